@@ -26,6 +26,7 @@ static const struct {
     [GUARD_SERVER_MARIADB] = {"mariadbd", "mariadb-install-db", "mariadb-server-core", "mysql"},
     [GUARD_SERVER_REDIS] = {"redis-server", NULL, "redis-tools", "redis"},
     [GUARD_SERVER_MYSQL] = {"mysqld", "mysqld", NULL, "mysql"},
+    [GUARD_SERVER_PGBOUNCER] = {"pgbouncer", NULL, "pgbouncer", "postgres"},
 };
 
 /* Its options, and how it tells its socket. */
@@ -120,7 +121,7 @@ static pid_t spawn(struct guard_server *s, enum guard_server_kind kind, const ch
     _exit(127);
 }
 
-static void fail(struct guard_server *s, const char *what)
+void guard_server_fail(struct guard_server *s, const char *what)
 {
     char path[96], end[3000];
     snprintf(path, sizeof path, "%s/log", s->dir);
@@ -133,6 +134,16 @@ static void fail(struct guard_server *s, const char *what)
         fclose(log);
     guard_server_stop(s);
     exit(1);
+}
+
+bool guard_server_run(struct guard_server *s, char *const argv[])
+{
+    char path[256];
+    int status;
+    if (!find(argv[0], path))
+        return false;
+    pid_t pid = spawn(s, s->kind, path, argv);
+    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
 /* The usual log of 96 MB takes most of the time of a start where the disk is busy. */
@@ -163,10 +174,10 @@ static void initialise(struct guard_server *s, enum guard_server_kind kind)
     assert(all[kind] != NULL); /* who has a program for it, has its arguments */
     pid_t pid = spawn(s, kind, init, all[kind]);
     if (waitpid(pid, &status, 0) != pid || status != 0)
-        fail(s, "the server's folder could not be initialised");
+        guard_server_fail(s, "the server's folder could not be initialised");
 }
 
-void guard_server_start(struct guard_server *s, enum guard_server_kind kind)
+void guard_server_create(struct guard_server *s, enum guard_server_kind kind)
 {
     char program[256], data[256];
     memset(s, 0, sizeof *s);
@@ -186,11 +197,17 @@ void guard_server_start(struct guard_server *s, enum guard_server_kind kind)
     }
     const struct passwd *user = who(kind);
     if (user != NULL && chown(s->dir, user->pw_uid, user->pw_gid) != 0)
-        fail(s, "chown");
+        guard_server_fail(s, "chown");
     initialise(s, kind);
-    snprintf(s->socket, sizeof s->socket, kind == GUARD_SERVER_POSTGRESQL ? "%s" : "%s/socket", s->dir);
+    bool folder = kind == GUARD_SERVER_POSTGRESQL || kind == GUARD_SERVER_PGBOUNCER;
+    snprintf(s->socket, sizeof s->socket, folder ? "%s" : "%s/socket", s->dir);
     snprintf(s->program, sizeof s->program, "%s", program);
     s->kind = kind;
+}
+
+void guard_server_start(struct guard_server *s, enum guard_server_kind kind)
+{
+    guard_server_create(s, kind);
     guard_server_restart(s, NULL);
 }
 
@@ -248,7 +265,8 @@ void guard_server_restart(struct guard_server *s, const char *const *options)
                      "--innodb-lock-wait-timeout=30",
                      tmp,
                      NULL};
-    char *const *all[] = {postgresql, mariadb, redis, mysql};
+    char *pgbouncer[] = {s->program, "pgbouncer.ini", NULL};
+    char *const *all[] = {postgresql, mariadb, redis, mysql, pgbouncer};
     char *argv[2 * OPTIONS_MAX + 1];
     size_t n = 0;
     for (char *const *option = all[s->kind]; *option != NULL; option++)
@@ -259,7 +277,7 @@ void guard_server_restart(struct guard_server *s, const char *const *options)
     s->waits = 0;
     s->pid = spawn(s, s->kind, s->program, argv);
     if (s->pid < 0)
-        fail(s, "fork");
+        guard_server_fail(s, "fork");
 }
 
 /* PostgreSQL ends its children itself, without a word to the disk. */
@@ -277,10 +295,10 @@ void guard_server_wait(struct guard_server *s)
     int status;
     if (waitpid(s->pid, &status, WNOHANG) == s->pid) {
         s->pid = 0;
-        fail(s, "the server ended");
+        guard_server_fail(s, "the server ended");
     }
     if (++s->waits > 3000)
-        fail(s, "the server does not answer");
+        guard_server_fail(s, "the server does not answer");
     nanosleep(&(struct timespec){.tv_nsec = 20 * 1000 * 1000}, NULL);
 }
 

@@ -10,7 +10,8 @@ enum guard_server_kind {
     GUARD_SERVER_POSTGRESQL,
     GUARD_SERVER_MARIADB,
     GUARD_SERVER_REDIS,
-    GUARD_SERVER_MYSQL /* the program that ASSENT_MYSQLD names, or mysqld in the usual folders */
+    GUARD_SERVER_MYSQL,    /* the program that ASSENT_MYSQLD names, or mysqld in the usual folders */
+    GUARD_SERVER_PGBOUNCER /* started by pooler.h */
 };
 
 struct guard_server {
@@ -27,6 +28,13 @@ bool guard_server_installed(enum guard_server_kind kind);
 /* Start one; it may not answer yet.  Ends the test program as skipped (77), with the package's
  * name, when the server is not installed, and as failed when it does not start. */
 void guard_server_start(struct guard_server *s, enum guard_server_kind kind);
+/* The same without starting it; guard_server_restart() does that. */
+void guard_server_create(struct guard_server *s, enum guard_server_kind kind);
+/* Run the tool argv[0] as the server's user in its folder, with the output in its log.  False: the tool is
+ * missing or has failed. */
+bool guard_server_run(struct guard_server *s, char *const argv[]);
+/* Print `what` and the end of the server's log, stop the server and end the program as failed. */
+_Noreturn void guard_server_fail(struct guard_server *s, const char *what);
 /* Kill it as a loss of power would, but for what the operating system holds.  Its folder
  * stays. */
 void guard_server_crash(struct guard_server *s);
