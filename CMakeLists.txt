@@ -8,6 +8,8 @@ add_library(assent_headers INTERFACE)
 target_include_directories(assent_headers INTERFACE
     $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 
+include_directories(${CMAKE_SOURCE_DIR}) # includes name their folder: "node/node.h"
+
 add_custom_target(generated) # every source that the build writes; `make lint` reads them
 add_subdirectory(tls)          # TLS without sockets, for the links below
 add_subdirectory(client)       # libassent, assentctl; the pure algebra that statemachine uses too

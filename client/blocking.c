@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "internal.h"
+#include "client/internal.h"
 
 struct posted {
     struct posted *next;

@@ -2,7 +2,7 @@
 #ifndef CLIENT_CALLS_H
 #define CLIENT_CALLS_H
 
-#include "internal.h"
+#include "client/internal.h"
 
 /* Send `request` and close it (NULL: memory was missing).  On success the caller reads `reply`;
  * it always has to close it. */

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "internal.h"
+#include "client/internal.h"
 
 /* When the socket has this many unsent bytes, the rest waits in our queues, where it can
  * be reordered. */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "calls.h"
+#include "client/calls.h"
 
 /* One function builds two commands if their first fields are the same. */
 #define SAME(a, b) static_assert((int)(a) == (int)(b), "these fields stand at the same place")

@@ -2,7 +2,7 @@
  * cannot be. */
 #include <string.h>
 
-#include "calls.h"
+#include "client/calls.h"
 
 /* Pauses between two questions while a freeze waits: a short wait is noticed at once, a long
  * one costs ten reads a second. */

@@ -6,9 +6,9 @@
 #include <uv.h>
 
 #include "assent/client.h"
-#include "command.h"
-#include "retry.h"
-#include "transport.h"
+#include "client/retry.h"
+#include "client/transport.h"
+#include "statemachine/codec/command.h"
 
 /* ---- lists: a ring through the members, its head a member too ---- */
 

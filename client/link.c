@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "internal.h"
+#include "client/internal.h"
 
 /* How long a node that we leave may still answer calls it has received, in ms. */
 #define LEAVE_MS 100

@@ -1,7 +1,7 @@
 /* Typed calls of sagas, messages, workflows, the business catalogue, and operators. */
 #include <string.h>
 
-#include "calls.h"
+#include "client/calls.h"
 
 static_assert((int)SAGA_SUBMIT_STEPS == (int)MESSAGE_STEPS, "one function adds the steps of both");
 static_assert((int)SAGA_SUBMIT_CONCURRENT == (int)MESSAGE_CONCURRENT, "and says whether they are concurrent");

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "internal.h"
-#include "tls_identity.h"
+#include "client/internal.h"
+#include "tls/tls_identity.h"
 
 static const struct assent_options defaults = {.timeout_ms = 10000,
                                                .connect_timeout_ms = 1000,

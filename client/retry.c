@@ -1,5 +1,5 @@
 /* What the client does after a failure: pure decisions about errors, pauses and addresses. */
-#include "retry.h"
+#include "client/retry.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "internal.h"
+#include "client/internal.h"
 
 void session_begin(struct session *s, uint64_t client, uint64_t now_ms)
 {

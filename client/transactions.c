@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "calls.h"
+#include "client/calls.h"
 
 int calls_text(const struct assent_reply *reply, const char *key, char *out, size_t size, bool whole)
 {

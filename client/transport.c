@@ -8,7 +8,7 @@
  *
  * The socket is our own, under a uv_poll_t: libuv's streams write without MSG_NOSIGNAL, so a
  * connection that a node has closed would kill a program that does not ignore SIGPIPE. */
-#include "transport.h"
+#include "client/transport.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -19,9 +19,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "retry.h"
-#include "tls_channel.h"
-#include "tls_identity.h"
+#include "client/retry.h"
+#include "tls/tls_channel.h"
+#include "tls/tls_identity.h"
 
 #define READ_BYTES_MIN (64 * 1024)
 #define SEALED_BYTES   (64 * 1024)

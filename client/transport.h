@@ -5,7 +5,7 @@
 
 #include <uv.h>
 
-#include "frame.h"
+#include "statemachine/codec/frame.h"
 
 struct tls_identity;
 struct transport;

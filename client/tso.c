@@ -5,7 +5,7 @@
  * that has left. */
 #include <assert.h>
 
-#include "internal.h"
+#include "client/internal.h"
 
 static struct call *call_of(struct ring *member)
 {

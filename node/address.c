@@ -1,5 +1,5 @@
 /* Addresses as people write them, host:port, and as sockets want them. */
-#include "address.h"
+#include "node/address.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,15 +1,15 @@
 /* Alerts: one HTTP POST to `alert-url` when a transaction fails again and again, or
  * for good. */
-#include "alert.h"
+#include "node/alert.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "node.h"
-#include "node_app.h"
-#include "outcomes.h"
+#include "node/node.h"
+#include "node/node_app.h"
+#include "node/outcomes.h"
+#include "statemachine/codec/bytes.h"
 
 static bool is(const char *text, const char *what)
 {

@@ -19,9 +19,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "caller.h"
-#include "events.h"
-#include "json.h"
+#include "node/events.h"
+#include "node/executor/caller.h"
+#include "node/json.h"
 
 #define ALERT_QUEUE_MAX  256
 #define ALERT_BYTES_MAX  16384 /* of one body; its texts have bounds of their own */

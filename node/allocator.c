@@ -5,7 +5,7 @@
 #include <mimalloc.h>
 #include <stdlib.h>
 
-#include "zeroed.h"
+#include "node/zeroed.h"
 
 #define LARGE_BYTES (32u * 1024)
 

@@ -3,7 +3,7 @@
  * The happy path of a restore: the cover says what the image is, the image proves it (CRC and
  * digest), the options say who the members are, raftlog_restore() builds the directory.  The
  * failures leave a directory that is not empty, and say so. */
-#include "backup.h"
+#include "node/backup.h"
 
 #include <assert.h>
 #include <dirent.h>
@@ -14,10 +14,10 @@
 #include <unistd.h>
 
 #include "assent/error.h"
-#include "config.h"
-#include "entry.h"
-#include "statemachine.h"
-#include "wire.h"
+#include "node/config.h"
+#include "raftlog/entry.h"
+#include "raftlog/wire.h"
+#include "statemachine/statemachine.h"
 
 #define BACKUP_FORMAT   1
 #define EXIT_USAGE      64 /* sysexits: EX_USAGE */

@@ -5,7 +5,7 @@
  * between the nodes.  New files count when they have been the same for two looks, so that a pair
  * that is half written is left alone.  A failure: files that cannot be used are logged once, and
  * the old identity stays. */
-#include "certificates.h"
+#include "node/certificates.h"
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "node.h"
-#include "tls_identity.h"
+#include "node/node.h"
+#include "tls/tls_identity.h"
 
 #define LOOK_MS 1000
 #define FILES   4 /* certificate, key, authorities of clients and of nodes */

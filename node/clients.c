@@ -1,5 +1,5 @@
 /* What each client takes of a node: requests a second, connections, bytes under way. */
-#include "clients.h"
+#include "node/clients.h"
 
 #include <arpa/inet.h>
 #include <assert.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "range.h"
+#include "node/executor/range.h"
 
 #define BUCKETS    4096 /* of the hash table */
 #define SECOND_US  1000000ull

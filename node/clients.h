@@ -15,7 +15,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#include "config.h"
+#include "node/config.h"
 
 #define CLIENTS_IDLE_MAX 4096
 

@@ -1,5 +1,5 @@
 /* What one node is told at its start, from flags, environment and file. */
-#include "config.h"
+#include "node/config.h"
 
 #include <assert.h>
 #include <ctype.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <yaml.h>
 
-#include "config_private.h"
+#include "node/config_private.h"
 
 /* Which options have been given. */
 struct seen {

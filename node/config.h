@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 #define CONFIG_LISTENERS_MAX 8
 #define CONFIG_LIST_MAX      64 /* values of a list that is not one of listeners */

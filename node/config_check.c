@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "config_private.h"
-#include "log.h"
+#include "node/address.h"
+#include "node/config_private.h"
+#include "node/log.h"
 
 static bool check_address(const char *option, const char *text, char *err, size_t err_size)
 {

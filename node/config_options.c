@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "config_private.h"
+#include "node/config_private.h"
 
 #define FIELD(name)      offsetof(struct config, name)
 #define TEXT(field)      OPTION_TEXT, FIELD(field)

@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include "config.h"
+#include "node/config.h"
 
 /* LISTENERS and LIST may be given several times; in the environment their values are separated
  * by commas, those of RULES, which hold commas, by semicolons. */

@@ -1,5 +1,5 @@
 /* Watching one transaction: what the node's events say of it, by xid. */
-#include "event_watch.h"
+#include "node/event_watch.h"
 
 #include <assert.h>
 #include <stdio.h>

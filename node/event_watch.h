@@ -7,8 +7,8 @@
 
 #include <stdbool.h>
 
-#include "command.h"
-#include "events.h"
+#include "node/events.h"
+#include "statemachine/codec/command.h"
 
 #define EVENT_WATCH_BUCKETS   1024
 #define EVENT_WATCH_TEXT_SIZE 512

@@ -1,5 +1,5 @@
 /* What happened to transactions lately, and who is told of what happens next. */
-#include "events.h"
+#include "node/events.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 /* Memory of all kept events together: at the usual 200 to 300 bytes each, the default
  * count fits. */

@@ -1,6 +1,6 @@
 /* JSON text: written directly into a bounded buffer, and cut into raw pieces without
  * being changed. */
-#include "json.h"
+#include "node/json.h"
 
 #include <assert.h>
 #include <jansson.h>
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 /* ---- a bounded buffer ---- */
 

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "codec.h"
+#include "statemachine/codec/codec.h"
 
 /* A growable run of characters that cannot grow past its maximum: beyond it `overflow` is set
  * and nothing more is written.  Reusable; `base` is not terminated. */

@@ -1,13 +1,13 @@
 /* A reader of plain JSON by recursive descent.  It may refuse what it likes, but what it takes jansson takes
  * too and reads in the same way: the fuzzer fuzz_json_plain compares them. */
-#include "json_plain.h"
+#include "node/json_plain.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
 #include "assent/limits.h"
-#include "text.h"
+#include "statemachine/codec/text.h"
 
 #define FLAGS            (JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL)
 #define WHOLE_DIGITS_MAX 18 /* they fit into 64 bits */

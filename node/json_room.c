@@ -1,9 +1,9 @@
 /* jansson takes its memory from the room that the thread has open, if there is one. */
-#include "json_room.h"
+#include "node/json_room.h"
 
 #include <stdlib.h>
 
-#include "json_plain.h"
+#include "node/json_plain.h"
 
 static _Thread_local struct json_room *open_room;
 static bool installed;

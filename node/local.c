@@ -1,16 +1,16 @@
 /* What a node answers by itself: health, metrics, what it is, and how it sees the cluster. */
-#include "local.h"
+#include "node/local.h"
 
 #include <assert.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "access.h"
-#include "bytes.h"
-#include "dtm.h"
-#include "node.h"
-#include "request.h"
+#include "node/access/access.h"
+#include "node/dtm/dtm.h"
+#include "node/http/request.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* Are there enough voters to choose a leader? */
 static bool most_are_connected(const struct node *node)

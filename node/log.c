@@ -1,6 +1,6 @@
 /* The log of the node: one event per line on stderr, as a JSON object for machines or as text
  * for people. */
-#include "log.h"
+#include "node/log.h"
 
 #include <assert.h>
 #include <ctype.h>
@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 /* So many bytes of details fit into a line even when each of them is escaped by six. */
 #define LOG_ESCAPED_BYTES 512

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/types.h>
 
-#include "log.h"
+#include "node/log.h"
 
 #pragma GCC diagnostic ignored "-Wformat-nonliteral" /* pieces of a format that the compiler has checked */
 

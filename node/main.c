@@ -6,11 +6,11 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "backup.h"
-#include "json_room.h"
-#include "node.h"
-#include "notify.h"
-#include "reload.h"
+#include "node/backup.h"
+#include "node/json_room.h"
+#include "node/node.h"
+#include "node/notify.h"
+#include "node/reload.h"
 
 extern char **environ;
 

@@ -2,33 +2,33 @@
  *
  * Names are written here without "assent_", which every line gets when it is printed: to find
  * the source of assent_log_reads_total, search for log_reads_total. */
-#include "metrics.h"
+#include "node/metrics.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "access.h"
-#include "alert.h"
-#include "bytes.h"
-#include "clients.h"
-#include "databases.h"
-#include "dtm.h"
-#include "executor.h"
-#include "forward.h"
-#include "grpc.h"
-#include "http.h"
-#include "node.h"
-#include "orphans.h"
-#include "outcomes.h"
-#include "request.h"
-#include "rpc.h"
-#include "seata.h"
-#include "simulate.h"
-#include "spans.h"
-#include "stream.h"
-#include "tso_service.h"
+#include "node/access/access.h"
+#include "node/alert.h"
+#include "node/clients.h"
+#include "node/databases/databases.h"
+#include "node/dtm/dtm.h"
+#include "node/executor/executor.h"
+#include "node/executor/simulate.h"
+#include "node/grpc/grpc.h"
+#include "node/http/http.h"
+#include "node/http/request.h"
+#include "node/http/stream.h"
+#include "node/leader/forward.h"
+#include "node/leader/tso_service.h"
+#include "node/node.h"
+#include "node/orphans.h"
+#include "node/outcomes.h"
+#include "node/rpc/rpc.h"
+#include "node/seata/seata.h"
+#include "node/spans.h"
+#include "statemachine/codec/bytes.h"
 
 /* Codes told apart; what is in no row is counted in the last one. */
 static const int codes[METRICS_CODES] = {200, 301, 302, 304, 307, 400, 401, 403, 404, 405, 409, 410,

@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
-#include "json.h"
-#include "raftlog.h"
+#include "node/json.h"
+#include "raftlog/raftlog.h"
 
 #define METRICS_CODES      23 /* HTTP status codes told apart */
 #define METRICS_ROUTES_MAX 128

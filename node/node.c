@@ -3,7 +3,7 @@
  * What callbacks of raftlog, sockets and timers find is queued where it belongs; the end of
  * each turn of the loop (on_turn) then does it for all at once: one resume of HTTP, one
  * confirmed read, one message per peer, one write per native connection. */
-#include "node.h"
+#include "node/node.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,35 +15,35 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "access.h"
-#include "address.h"
-#include "alert.h"
-#include "bytes.h"
-#include "certificates.h"
-#include "clients.h"
-#include "databases.h"
-#include "dtm.h"
-#include "executor.h"
-#include "forward.h"
-#include "grpc.h"
-#include "http.h"
-#include "manager_call.h"
-#include "networks.h"
-#include "node_app.h"
-#include "node_private.h"
-#include "orphans.h"
-#include "outcomes.h"
-#include "read_gate.h"
-#include "request.h"
-#include "rpc.h"
-#include "seal.h"
-#include "seata.h"
-#include "secrets.h"
-#include "signature.h"
-#include "simulate.h"
-#include "spans.h"
-#include "stream.h"
-#include "tso_service.h"
+#include "node/access/access.h"
+#include "node/address.h"
+#include "node/alert.h"
+#include "node/certificates.h"
+#include "node/clients.h"
+#include "node/databases/databases.h"
+#include "node/dtm/dtm.h"
+#include "node/executor/executor.h"
+#include "node/executor/networks.h"
+#include "node/executor/signature.h"
+#include "node/executor/simulate.h"
+#include "node/grpc/grpc.h"
+#include "node/http/http.h"
+#include "node/http/request.h"
+#include "node/http/stream.h"
+#include "node/leader/forward.h"
+#include "node/leader/manager_call.h"
+#include "node/leader/read_gate.h"
+#include "node/leader/tso_service.h"
+#include "node/node_app.h"
+#include "node/node_private.h"
+#include "node/orphans.h"
+#include "node/outcomes.h"
+#include "node/rpc/rpc.h"
+#include "node/seal/seal.h"
+#include "node/seata/seata.h"
+#include "node/secrets.h"
+#include "node/spans.h"
+#include "statemachine/codec/bytes.h"
 
 #define MIB (1024ull * 1024)
 #define GIB (1024ull * MIB)

@@ -10,19 +10,19 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "codec.h"
-#include "config.h"
-#include "event_watch.h"
-#include "events.h"
-#include "log.h"
-#include "metrics.h"
-#include "raftlog.h"
-#include "room.h"
-#include "seal_watch.h"
-#include "state_pages.h"
-#include "statemachine.h"
-#include "turns.h"
-#include "upgrade.h"
+#include "node/config.h"
+#include "node/event_watch.h"
+#include "node/events.h"
+#include "node/log.h"
+#include "node/metrics.h"
+#include "node/room.h"
+#include "node/seal_watch.h"
+#include "node/state_pages.h"
+#include "node/turns.h"
+#include "node/upgrade.h"
+#include "raftlog/raftlog.h"
+#include "statemachine/codec/codec.h"
+#include "statemachine/statemachine.h"
 
 #define NODE_VERSION "0.1.0"
 /* Exit status when the replica cannot go on (sysexits: EX_SOFTWARE). */

@@ -1,6 +1,6 @@
 /* Where raftlog, the executor and the state machine meet: what each calls when it has something
  * for the others. */
-#include "node_app.h"
+#include "node/node_app.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -8,11 +8,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "forward.h"
-#include "manager_call.h"
-#include "node_private.h"
-#include "spans.h"
-#include "state_look.h"
+#include "node/leader/forward.h"
+#include "node/leader/manager_call.h"
+#include "node/node_private.h"
+#include "node/spans.h"
+#include "node/state_look.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
 #define FULL_BYTES (1024ull * 1024)

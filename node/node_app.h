@@ -2,10 +2,10 @@
 #ifndef NODE_NODE_APP_H
 #define NODE_NODE_APP_H
 
-#include "caller.h"
-#include "databases.h"
-#include "executor.h"
-#include "node.h"
+#include "node/databases/databases.h"
+#include "node/executor/caller.h"
+#include "node/executor/executor.h"
+#include "node/node.h"
 
 /* The callbacks for raftlog_open(), executor_open() and databases_open(). */
 struct raftlog_app node_app(struct node *node);

@@ -2,7 +2,7 @@
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
-#include "node.h"
+#include "node/node.h"
 
 /* ---- node_time.c ---- */
 

@@ -1,7 +1,7 @@
 /* Time: what is due without anybody asking. */
-#include "node_private.h"
-#include "raftlog.h"
-#include "statemachine.h"
+#include "node/node_private.h"
+#include "raftlog/raftlog.h"
+#include "statemachine/statemachine.h"
 
 #define TICK_RETRY_MS 100
 /* How often an idle leader looks whether the time should be written down, and after what part of the wait for

@@ -1,5 +1,5 @@
 /* What the supervisor of the process is told, by the protocol of systemd. */
-#include "notify.h"
+#include "node/notify.h"
 
 #include <stddef.h>
 #include <stdio.h>

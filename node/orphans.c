@@ -5,17 +5,17 @@
  *
  * One thing at a time.  Callbacks store what they got and go on with row(), which ends in place(),
  * which ends in the timer. */
-#include "orphans.h"
+#include "node/orphans.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "alert.h"
-#include "at.h"
-#include "node.h"
-#include "planted.h"
+#include "include/planted.h"
+#include "node/alert.h"
+#include "node/databases/at/at.h"
+#include "node/node.h"
 
 #define TIMEOUT_MS 5000u
 /* What is there for so many times `orphan-after-ms` is worth an alert. */

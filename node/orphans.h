@@ -20,8 +20,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "prepared_row.h"
-#include "read_gate.h"
+#include "node/leader/prepared_row.h"
+#include "node/leader/read_gate.h"
 
 /* Between two rounds; less when `orphan-after-ms` is short. */
 #define ORPHANS_ROUND_MS 10000u

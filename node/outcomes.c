@@ -1,9 +1,9 @@
 /* How transactions end, counted for the cluster. */
-#include "outcomes.h"
+#include "node/outcomes.h"
 
 #include <string.h>
 
-#include "node.h"
+#include "node/node.h"
 
 /* Did a limit turn it back?  What a participant refused is business as usual. */
 static bool gave_up(struct assent_bytes reason)

@@ -5,8 +5,8 @@
 #ifndef NODE_OUTCOMES_H
 #define NODE_OUTCOMES_H
 
-#include "events.h"
-#include "json.h"
+#include "node/events.h"
+#include "node/json.h"
 
 struct node;
 

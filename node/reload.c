@@ -1,12 +1,12 @@
 /* SIGHUP: read again what may change while a node runs. */
-#include "reload.h"
+#include "node/reload.h"
 
 #include <string.h>
 
-#include "access.h"
-#include "certificates.h"
-#include "node.h"
-#include "secrets.h"
+#include "node/access/access.h"
+#include "node/certificates.h"
+#include "node/node.h"
+#include "node/secrets.h"
 
 bool reload_has_use(const struct config *config)
 {

@@ -1,8 +1,8 @@
 /* The key file of sealed texts, read again when it changes. */
-#include "seal_watch.h"
+#include "node/seal_watch.h"
 
-#include "node.h"
-#include "seal.h"
+#include "node/node.h"
+#include "node/seal/seal.h"
 
 #define LOOK_MS 1000
 

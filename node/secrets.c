@@ -1,11 +1,11 @@
 /* Who may read the files that hold secrets. */
-#include "secrets.h"
+#include "node/secrets.h"
 
 #include <string.h>
 #include <sys/stat.h>
 
-#include "config.h"
-#include "log.h"
+#include "node/config.h"
+#include "node/log.h"
 
 static void look(const struct log *logger, const char *option, const char *path)
 {

@@ -1,10 +1,10 @@
 /* What an address serves: its part of all that a node can be asked for. */
-#include "serves.h"
+#include "node/serves.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "command.h"
+#include "statemachine/codec/command.h"
 
 uint8_t serves_command(uint32_t type, bool query)
 {

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "config.h"
+#include "node/config.h"
 
 /* The set of a command or query. */
 uint8_t serves_command(uint32_t type, bool query);

@@ -1,14 +1,14 @@
 /* Spans of transactions and of calls to participants, for a tracing system. */
-#include "spans.h"
+#include "node/spans.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "node.h"
-#include "node_app.h"
-#include "outcomes.h"
-#include "span_ids.h"
+#include "node/executor/span_ids.h"
+#include "node/node.h"
+#include "node/node_app.h"
+#include "node/outcomes.h"
+#include "statemachine/codec/bytes.h"
 
 #define RETRY_MS 1000 /* before the second try; twice as long before each further one */
 

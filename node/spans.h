@@ -11,10 +11,10 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "caller.h"
-#include "events.h"
-#include "executor.h"
-#include "json.h"
+#include "node/events.h"
+#include "node/executor/caller.h"
+#include "node/executor/executor.h"
+#include "node/json.h"
 
 #define SPANS_WAIT_MS    1000
 #define SPANS_POST_BYTES (256 * 1024)      /* a post leaves at once when it is so large */

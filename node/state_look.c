@@ -1,6 +1,6 @@
 /* After a crash all nodes begin anew at once, and nobody can write until two of them serve.  So the look at
  * what the crash left comes later: sm_look(). */
-#include "state_look.h"
+#include "node/state_look.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "node.h"
-#include "statemachine.h"
+#include "node/node.h"
+#include "statemachine/statemachine.h"
 
 /* It takes a processor for seconds.  With this much less priority it gets what the loop leaves. */
 #define LOOK_NICE 10

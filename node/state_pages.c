@@ -1,5 +1,5 @@
 /* The thread that writes the pages of the state early; see state_pages.h. */
-#include "state_pages.h"
+#include "node/state_pages.h"
 
 #include <fcntl.h>
 #include <stdint.h>

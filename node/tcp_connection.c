@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clients.h"
-#include "node.h"
-#include "tcp_door.h"
-#include "tls_identity.h"
+#include "node/clients.h"
+#include "node/node.h"
+#include "node/tcp_door.h"
+#include "tls/tls_identity.h"
 
 /* ---- what came and is not taken yet ---- */
 

@@ -1,14 +1,14 @@
 /* Doors on TCP: listeners; connections that come, are let in, have their turn, and go. */
-#include "tcp_door.h"
+#include "node/tcp_door.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "certificates.h"
-#include "clients.h"
-#include "node.h"
-#include "tls_identity.h"
+#include "node/certificates.h"
+#include "node/clients.h"
+#include "node/node.h"
+#include "tls/tls_identity.h"
 
 #define BACKLOG     1024
 #define KEEPALIVE_S 60

@@ -13,10 +13,10 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "address.h"
 #include "assent/types.h"
-#include "config.h"
-#include "tls_channel.h"
+#include "node/address.h"
+#include "node/config.h"
+#include "tls/tls_channel.h"
 
 struct client;
 struct node;

@@ -1,8 +1,8 @@
 /* How long the turns of the loop take. */
-#include "turns.h"
+#include "node/turns.h"
 
-#include "log.h"
-#include "metrics.h"
+#include "node/log.h"
+#include "node/metrics.h"
 
 /* Before the loop waits: the turn is over.  What it waited before it is idle time. */
 static void on_prepare(uv_prepare_t *prepare)

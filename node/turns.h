@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 /* A longer turn is logged: the leader's heartbeats are late by then. */
 #define TURN_LONG_MS 50

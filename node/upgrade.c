@@ -1,12 +1,12 @@
 /* Who supports what, and the command that raises the level. */
-#include "upgrade.h"
+#include "node/upgrade.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
-#include "node.h"
+#include "node/node.h"
 
 #define LOOK_MS 1000
 /* The newest level at which names are made of positions. */

@@ -11,8 +11,8 @@
 
 #include <uv.h>
 
-#include "command.h"
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
+#include "statemachine/codec/command.h"
 
 struct node;
 

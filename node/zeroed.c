@@ -1,4 +1,4 @@
-#include "zeroed.h"
+#include "node/zeroed.h"
 
 #include <stdint.h>
 #include <stdlib.h>

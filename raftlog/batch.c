@@ -1,6 +1,6 @@
 /* Command entries: the leader's time stamp and the commands of one loop turn, packed
  * and checked. */
-#include "batch.h"
+#include "raftlog/batch.h"
 
 #include <assert.h>
 #include <endian.h>

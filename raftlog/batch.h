@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "assent/limits.h"
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #define BATCH_FORMAT       1
 #define BATCH_FORMAT_WALL  2

@@ -1,6 +1,6 @@
 /* One framed TCP connection: a receive buffer that holds many small frames or one large, and a
  * queue of frames whose entry payloads are written in place. */
-#include "connection.h"
+#include "raftlog/connection.h"
 
 #include <assert.h>
 #include <netinet/in.h>
@@ -10,8 +10,8 @@
 #include <sys/socket.h>
 
 #include "assent/error.h"
-#include "tls_channel.h"
-#include "tls_identity.h"
+#include "tls/tls_channel.h"
+#include "tls/tls_identity.h"
 
 /* Holds a busy turn's worth of small frames; one read of it is far cheaper than many
  * small ones. */

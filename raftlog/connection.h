@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "message.h"
+#include "raftlog/message.h"
 
 struct connection;
 struct frame;

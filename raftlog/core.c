@@ -1,6 +1,6 @@
 /* The consensus driver: life cycle, events in, status.  What a step of the library asks for
  * is core_update.c. */
-#include "core.h"
+#include "raftlog/core.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "raftlog/core_state.h"
 
 static_assert(RAFT_VERSION_NUMBER == 2201, "the guards are written for libraft 0.22.1 exactly");
 static_assert((int)ENTRY_COMMAND == (int)RAFT_COMMAND && (int)ENTRY_BARRIER == (int)RAFT_BARRIER &&

@@ -15,9 +15,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "entry.h"
-#include "message.h"
-#include "raftlog.h"
+#include "raftlog/entry.h"
+#include "raftlog/message.h"
+#include "raftlog/raftlog.h"
 
 struct core;
 

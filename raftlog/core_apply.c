@@ -3,8 +3,8 @@
 #include <assert.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "planted.h"
+#include "include/planted.h"
+#include "raftlog/core_state.h"
 
 /* One pass of apply, so that replaying a long log leaves the loop free for heartbeats
  * in between. */

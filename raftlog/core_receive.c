@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "raftlog/core_state.h"
 
 /* A fetch that has neither ended nor failed (core_unstaged()) by then gives way to a newer
  * offer of the same leader. */

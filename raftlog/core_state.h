@@ -12,12 +12,12 @@
 #ifndef RAFTLOG_CORE_STATE_H
 #define RAFTLOG_CORE_STATE_H
 
-#include "core.h"
-#include "guard.h"
-#include "membership.h"
-#include "memlog.h"
-#include "read_index.h"
-#include "recall.h"
+#include "raftlog/core.h"
+#include "raftlog/guard.h"
+#include "raftlog/membership.h"
+#include "raftlog/memlog.h"
+#include "raftlog/read_index.h"
+#include "raftlog/recall.h"
 
 /* The library's flags are unparenthesised shifts. */
 enum core_update_flag {

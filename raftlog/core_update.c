@@ -13,9 +13,9 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
-#include "planted.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "raftlog/core_state.h"
 
 /* One AppendEntries frame; longer runs leave as several messages, because the library counts
  * entries, not bytes. */

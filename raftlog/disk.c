@@ -5,7 +5,7 @@
  * Whatever does not add up stops the node with a sentence; nothing here deletes or repairs.  A
  * voter that lost acknowledged entries must not vote again under its old id, so the way back is
  * always the same: wipe it and let it join as a new node. */
-#include "disk.h"
+#include "raftlog/disk.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -23,8 +23,8 @@
 #include <unistd.h>
 
 #include "assent/error.h"
-#include "fault.h"
-#include "writer.h"
+#include "raftlog/fault.h"
+#include "raftlog/writer.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(16) << 30)
 /* How old the answer of disk_free_bytes() may be. */

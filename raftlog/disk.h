@@ -13,9 +13,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "entry.h"
-#include "message.h"
-#include "raftlog.h"
+#include "raftlog/entry.h"
+#include "raftlog/message.h"
+#include "raftlog/raftlog.h"
 
 struct disk;
 

@@ -6,7 +6,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "writer.h"
+#include "raftlog/writer.h"
 
 static struct entry *configuration_entry(struct assent_bytes configuration, uint64_t index, uint64_t term)
 {

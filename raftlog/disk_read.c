@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 struct reading {
     struct entry **entries;

@@ -1,5 +1,5 @@
 /* Log entries in memory: reference counts, sealing, and CRC32C by libisal. */
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -1,5 +1,5 @@
 /* Signal handlers with a landing place, for reading maps that may be damaged. */
-#include "fault.h"
+#include "raftlog/fault.h"
 
 #include <setjmp.h>
 #include <signal.h>

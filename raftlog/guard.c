@@ -1,6 +1,6 @@
 /* The guards around raft_step(); see guard.h.  Field accesses into struct raft are all here and
  * in core*.c. */
-#include "guard.h"
+#include "raftlog/guard.h"
 
 #include <assert.h>
 #include <stdlib.h>

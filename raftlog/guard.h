@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #if RAFT_VERSION_NUMBER != 2201
 #error "assent drives libraft 0.22.1 exactly: other versions change who owns memory and what must be guarded"

@@ -1,5 +1,5 @@
 /* The journal: entries and votes that are durable and that LMDB does not have yet. */
-#include "journal.h"
+#include "raftlog/journal.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 #define MAGIC 0x4c4a5341u /* "ASJL" */
 #define ALIGN 512u

@@ -1,6 +1,6 @@
 /* The LMDB environment of the log: entries, meta records and manifests, each under its
  * own checksum. */
-#include "logdb.h"
+#include "raftlog/logdb.h"
 
 #include <assert.h>
 #include <endian.h>

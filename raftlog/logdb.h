@@ -15,8 +15,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "entry.h"
-#include "message.h"
+#include "raftlog/entry.h"
+#include "raftlog/message.h"
 
 struct MDB_env;
 struct MDB_txn;

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fault.h"
-#include "logdb.h"
-#include "planted.h"
+#include "include/planted.h"
+#include "raftlog/fault.h"
+#include "raftlog/logdb.h"
 
 /* One step of writing ahead: small, so that the commit after it is late by a few ms at most. */
 #define AHEAD_STEP_BYTES (1024 * 1024)

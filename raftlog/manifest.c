@@ -8,8 +8,8 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "message.h"
-#include "wire.h"
+#include "raftlog/message.h"
+#include "raftlog/wire.h"
 
 #define MANIFEST_FORMAT 1
 #define MANIFEST_BYTES  (1 + 5 * 8 + 4 + 8 + 4)

@@ -1,6 +1,6 @@
 /* Changes of the set of servers and transfers of leadership, one at a time;
  * see membership.h. */
-#include "membership.h"
+#include "raftlog/membership.h"
 
 #include <assert.h>
 #include <stdarg.h>
@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "raftlog/core_state.h"
 
 /* Patience, in election timeouts. */
 #define GATE_PATIENT_ELECTIONS 2  /* for every voter to confirm the configuration in force */

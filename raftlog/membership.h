@@ -19,7 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 struct core;
 

@@ -1,5 +1,5 @@
 /* The log in memory: a ring of entry references, indexed by log index modulo a power of two. */
-#include "memlog.h"
+#include "raftlog/memlog.h"
 
 #include <assert.h>
 #include <stdlib.h>

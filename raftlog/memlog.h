@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "entry.h"
+#include "raftlog/entry.h"
 
 struct memlog {
     struct entry **ring; /* private; capacity is 0 or a power of two */

@@ -30,7 +30,7 @@
  *   CHUNK           the fields of a PULL, then `size` bytes
  *
  *   POST            bytes */
-#include "message.h"
+#include "raftlog/message.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -38,7 +38,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "wire.h"
+#include "raftlog/wire.h"
 
 static_assert((int)ENTRY_COMMAND == (int)RAFT_COMMAND, "types on the wire are libraft's");
 static_assert((int)ENTRY_BARRIER == (int)RAFT_BARRIER, "types on the wire are libraft's");

@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #define MESSAGE_VERSION      1
 #define MESSAGE_HEADER_BYTES 16

@@ -1,7 +1,7 @@
 /* The thread beside the writer's that works on LMDB; see mover.h. */
-#include "mover.h"
+#include "raftlog/mover.h"
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 bool mover_can_trim(const struct extent *lmdb)
 {

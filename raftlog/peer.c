@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transport_private.h"
+#include "raftlog/transport_private.h"
 
 /* ---- slots and addresses ---- */
 

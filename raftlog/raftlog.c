@@ -16,7 +16,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 const uint32_t raftlog_bucket_us[RAFTLOG_BUCKETS] = {50,     100,     200,     500,       1000,   2000,
                                                      5000,   10000,   20000,   50000,     100000, 200000,

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* ---- what the core wants done ---- */
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* So much is written twice at a time, and the commit that does it is late by a few milliseconds. */
 #define JOURNAL_BYTES (1024 * 1024)

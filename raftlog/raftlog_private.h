@@ -16,12 +16,12 @@
 #ifndef RAFTLOG_PRIVATE_H
 #define RAFTLOG_PRIVATE_H
 
-#include "core.h"
-#include "disk.h"
-#include "raftlog.h"
-#include "snapshot.h"
-#include "stamp.h"
-#include "transport.h"
+#include "raftlog/core.h"
+#include "raftlog/disk.h"
+#include "raftlog/raftlog.h"
+#include "raftlog/snapshot.h"
+#include "raftlog/stamp.h"
+#include "raftlog/transport.h"
 
 /* ---- effects ---- */
 

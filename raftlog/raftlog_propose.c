@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "batch.h"
-#include "raftlog_private.h"
+#include "raftlog/batch.h"
+#include "raftlog/raftlog_private.h"
 
 /* One entry is in the disk's commit, one waits for the next commit, two are on their way: more
  * in flight make entries smaller, not commits faster. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* A read whose confirmation does not come (lost on the way, an election) is given back to be
  * tried again. */

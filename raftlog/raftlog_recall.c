@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* What one read brings. */
 #define RECALL_BYTES   (4 * 1024 * 1024)

@@ -5,7 +5,7 @@
  * If all decline, it asks again later, and the cluster is full. */
 #include <stdio.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* Entries are kept until a snapshot holds their effects.  Normally that is one snapshot_log_bytes and what
  * arrives during a dump.  At this multiple nothing more is taken, if snapshots fail. */

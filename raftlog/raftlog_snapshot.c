@@ -19,7 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 #define KEEP_FILES 2
 /* A chunk that was asked for and did not come: ask again. */

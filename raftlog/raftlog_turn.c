@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "raftlog_private.h"
+#include "raftlog/raftlog_private.h"
 
 /* Applying may keep the loop this long per turn: well below a heartbeat. */
 #define DRAIN_US 10000

@@ -1,14 +1,14 @@
 /* Linearizable reads by probe rounds; see read_index.h. */
-#include "read_index.h"
+#include "raftlog/read_index.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
-#include "planted.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "raftlog/core_state.h"
 
 /* A read without an answer ends after this many election timeouts; several elections fit. */
 #define READ_ELECTIONS 10

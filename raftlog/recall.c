@@ -1,12 +1,12 @@
 /* Entries whose payload is on the disk only; see recall.h. */
-#include "recall.h"
+#include "raftlog/recall.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "assent/error.h"
-#include "core_state.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "raftlog/core_state.h"
 
 /* After a read that failed, or found nothing yet. */
 #define AGAIN_MS 500

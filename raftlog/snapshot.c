@@ -1,5 +1,5 @@
 /* Snapshot files: names, checks, chunks, resumable pulls, clean-up. */
-#include "snapshot.h"
+#include "raftlog/snapshot.h"
 
 #include <assert.h>
 #include <dirent.h>

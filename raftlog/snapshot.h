@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "message.h"
+#include "raftlog/message.h"
 
 struct snapshot_dir {
     char path[960];

@@ -1,5 +1,5 @@
 /* Elapsed time goes on from the newest stamp, see stamp.h. */
-#include "stamp.h"
+#include "raftlog/stamp.h"
 
 int64_t stamp_now(const struct stamp *s, uint64_t monotonic_us)
 {

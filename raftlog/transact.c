@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 static void follow_append(struct extent *x, const struct op *op)
 {

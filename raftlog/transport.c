@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tls_identity.h"
-#include "transport_private.h"
+#include "raftlog/transport_private.h"
+#include "tls/tls_identity.h"
 
 #define QUEUE_BYTES_MAX  (64ull * 1024 * 1024)
 #define HELLO_TIMEOUT_MS 2000

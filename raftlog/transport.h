@@ -15,8 +15,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "message.h"
-#include "raftlog.h"
+#include "raftlog/message.h"
+#include "raftlog/raftlog.h"
 
 struct transport;
 

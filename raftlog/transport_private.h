@@ -6,8 +6,8 @@
 #ifndef RAFTLOG_TRANSPORT_PRIVATE_H
 #define RAFTLOG_TRANSPORT_PRIVATE_H
 
-#include "connection.h"
-#include "transport.h"
+#include "raftlog/connection.h"
+#include "raftlog/transport.h"
 
 /* Members, and strangers that wait to become or were some. */
 #define PEERS_MAX (2 * ASSENT_NODES_MAX)

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "assent/types.h"
-#include "message.h"
+#include "raftlog/message.h"
 
 struct wire_writer {
     uint8_t *p;

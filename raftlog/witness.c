@@ -1,5 +1,5 @@
 /* Two slots in a mapped file that remember the newest commit of the log. */
-#include "witness.h"
+#include "raftlog/witness.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -8,7 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #define FILE_BYTES 4096
 #define SLOT_BYTES 64

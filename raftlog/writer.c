@@ -8,7 +8,7 @@
  * called once, and no later operation is written or acknowledged: after EIO the kernel may
  * have thrown away dirty pages that a later fdatasync does not mention (Rebello et al., "Can
  * Applications Recover from fsync Failures?", 2020). */
-#include "writer.h"
+#include "raftlog/writer.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -20,7 +20,7 @@
 #include <time.h>
 
 #include "assent/error.h"
-#include "planted.h"
+#include "include/planted.h"
 
 /* Tree and free-list pages a commit writes besides its entries, generously. */
 #define FULL_SLACK_BYTES (1024 * 1024)

@@ -5,11 +5,11 @@
 
 #include <pthread.h>
 
-#include "disk.h"
-#include "journal.h"
-#include "logdb.h"
-#include "mover.h"
-#include "witness.h"
+#include "raftlog/disk.h"
+#include "raftlog/journal.h"
+#include "raftlog/logdb.h"
+#include "raftlog/mover.h"
+#include "raftlog/witness.h"
 
 /* One commit takes queued operations until it holds this much; one larger operation goes alone.
  * This bounds how long the next ones wait. */

@@ -3,12 +3,12 @@
 #define STATEMACHINE_APPLY_H
 
 #include "assent/clock.h"
-#include "command.h"
-#include "names.h"
-#include "sm.h"
-#include "statemachine.h"
-#include "store.h"
-#include "wall.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/names.h"
+#include "statemachine/sm.h"
+#include "statemachine/statemachine.h"
+#include "statemachine/store/store.h"
+#include "statemachine/wall.h"
 
 struct apply {
     struct store_txn *txn;

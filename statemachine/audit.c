@@ -1,12 +1,12 @@
 /* The record of what operators did: written with the act itself, in the order of the log, read
  * newest first. */
-#include "audit.h"
+#include "statemachine/audit.h"
 
 #include <stdio.h>
 
-#include "chain.h"
-#include "settings.h"
-#include "timer.h"
+#include "statemachine/codec/chain.h"
+#include "statemachine/settings.h"
+#include "statemachine/timer.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 /* Rows were written without subjects first, then without a place in the chain. */

@@ -13,7 +13,7 @@
 #ifndef STATEMACHINE_AUDIT_H
 #define STATEMACHINE_AUDIT_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 #define AUDIT_REASON_BYTES_MAX 1024 /* schema.c allows no longer one */
 #define AUDIT_REMOVE_ROWS      4    /* removed by one firing of the timer */

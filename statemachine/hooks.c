@@ -3,9 +3,9 @@
  * propose these commands; every door refuses them, and every build applies them alike. */
 #include <stdlib.h>
 
-#include "hooks.h"
-#include "timer.h"
-#include "txn.h"
+#include "statemachine/hooks.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/txn.h"
 
 /* META: there while polling is off. */
 static const char polling_off[] = "test_polling_off";

@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_HOOKS_H
 #define STATEMACHINE_HOOKS_H
 
-#include "apply.h"
+#include "statemachine/apply.h"
 
 int test_polling(struct apply *a), test_wipe(struct apply *a);
 /* Is polling on?  It is unless TEST_POLLING said otherwise. */

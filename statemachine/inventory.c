@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "audit.h"
-#include "row.h"
+#include "statemachine/audit.h"
+#include "statemachine/store/row.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 #define PARTS_MAX          2

@@ -1,8 +1,8 @@
 /* The cluster's draw, and tokens that grow beyond the life of one cluster. */
-#include "names.h"
+#include "statemachine/names.h"
 
-#include "apply.h"
-#include "row.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
 
 #define NAMES_FORMAT 1
 

@@ -13,18 +13,18 @@
  *             (2, time)            key: remembered keys, the oldest first
  * TIMERS hold one TIMER_SESSION per session (id: client) and one TIMER_REPLY for the
  * oldest key. */
-#include "session.h"
+#include "statemachine/session.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "mark.h"
-#include "planted.h"
-#include "row.h"
-#include "sm.h"
-#include "timer.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/sm.h"
+#include "statemachine/store/row.h"
+#include "statemachine/timer.h"
 
 #define HEAD_FORMAT 1
 #define HEAD_SIZE   (1 + 7 * 8)

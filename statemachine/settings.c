@@ -1,9 +1,9 @@
 /* Settings of the whole cluster: how long what has ended is kept. */
-#include "settings.h"
+#include "statemachine/settings.h"
 
 #include <stdio.h>
 
-#include "audit.h"
+#include "statemachine/audit.h"
 
 #define SETTINGS_FORMAT 1
 

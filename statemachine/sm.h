@@ -2,8 +2,8 @@
 #ifndef STATEMACHINE_SM_H
 #define STATEMACHINE_SM_H
 
-#include "statemachine.h"
-#include "store.h"
+#include "statemachine/statemachine.h"
+#include "statemachine/store/store.h"
 
 /* The store, for reading outside of apply (due work).  Borrowed; lives as long as `sm`. */
 struct store *sm_store(const struct sm *sm);

@@ -3,7 +3,7 @@
  * Order within a command: its time is fixed, timers due by then fire, its session is asked, its function
  * runs, its reply is stored.  Nothing here depends on how commands are gathered into batches: replicas cut
  * them differently and must still agree on every byte. */
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 #include <assert.h>
 #include <stdarg.h>
@@ -11,10 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "hooks.h"
-#include "nest.h"
-#include "session.h"
-#include "timer.h"
+#include "statemachine/hooks.h"
+#include "statemachine/session.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/nest.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
 

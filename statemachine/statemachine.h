@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "role.h"
+#include "statemachine/codec/role.h"
 
 struct sm;
 

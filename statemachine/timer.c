@@ -1,9 +1,9 @@
 /* Timers: the index of (due time, kind, id) in the store, and the function of each kind. */
-#include "timer.h"
+#include "statemachine/timer.h"
 
 #include <assert.h>
 
-#include "nest.h"
+#include "statemachine/transactions/nest.h"
 
 static const timer_fn functions[TIMER_KIND_NR] = {
     [TIMER_SESSION] = session_expire,  [TIMER_REPLY] = reply_expire,

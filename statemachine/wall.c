@@ -1,10 +1,10 @@
 /* Rows of META: "wall", from_us u64 -> apart_us, as an i64 in 8 bytes. */
-#include "wall.h"
+#include "statemachine/wall.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "row.h"
+#include "statemachine/store/row.h"
 
 static const struct assent_bytes prefix = {(const uint8_t *)"wall", 4};
 

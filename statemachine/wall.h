@@ -12,8 +12,8 @@
 
 #include <stdint.h>
 
-#include "codec.h"
-#include "store.h"
+#include "statemachine/codec/codec.h"
+#include "statemachine/store/store.h"
 
 /* Beyond this number the oldest row goes, and what it was for is shown by the next one. */
 #define WALL_ROWS_MAX 256

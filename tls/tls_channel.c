@@ -4,7 +4,7 @@
  * then for records; what GnuTLS pushes is gathered in one of two blocks while the other is on its
  * way.  The failures: `error` keeps the first sentence, and the alert that tells the other side
  * is the last output. */
-#include "tls_channel.h"
+#include "tls/tls_channel.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 
 /* Where both ends are ours, neither needs older versions. */
 #define PRIORITIES       "NORMAL:-VERS-ALL:+VERS-TLS1.3"

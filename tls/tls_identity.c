@@ -1,5 +1,5 @@
 /* What one side of TLS shows and whom it trusts, read from PEM files once. */
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 
 #include <assert.h>
 #include <errno.h>

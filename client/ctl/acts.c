@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define BASE "/api/v1"
 

@@ -7,7 +7,7 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define REPLY_BYTES_MAX (64u << 20) /* a page of 1000 rows with payloads of 64 KiB */
 #define PAUSE_MS        100

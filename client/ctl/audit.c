@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "chain.h"
-#include "ctl.h"
+#include "client/ctl/ctl.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/chain.h"
 
 #define PAGE_ROWS 1000
 

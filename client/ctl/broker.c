@@ -16,7 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "follow.h"
+#include "client/ctl/follow.h"
 
 #define CHANNEL     1
 #define WINDOW      256 /* messages that wait for their confirmation */

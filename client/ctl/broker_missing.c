@@ -1,5 +1,5 @@
 /* `events --amqp` of an assentctl that was built without librabbitmq. */
-#include "follow.h"
+#include "client/ctl/follow.h"
 
 enum exit_code broker_main(struct follow *f, const struct broker_options *options)
 {

@@ -11,8 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "certificate.h"
-#include "ctl.h"
+#include "client/ctl/certificate.h"
+#include "client/ctl/ctl.h"
 
 #define DAY_S          86400
 #define AUTHORITY_DAYS 3650

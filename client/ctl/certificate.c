@@ -1,5 +1,5 @@
 /* Certificates and their keys: made, signed, and kept in PEM files that only their owner reads. */
-#include "certificate.h"
+#include "client/ctl/certificate.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

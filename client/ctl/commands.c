@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ctl.h"
-#include "help.h"
-#include "text.h"
+#include "client/ctl/ctl.h"
+#include "client/ctl/help.h"
+#include "statemachine/codec/text.h"
 
 #define BASE "/api/v1"
 

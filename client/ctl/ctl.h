@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "piece.h"
+#include "client/ctl/piece.h"
 
 /* Documented in assentctl(1). */
 enum exit_code {

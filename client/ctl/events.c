@@ -1,5 +1,5 @@
 /* `events`: follow what happens to transactions, on the terminal or into a broker.  follow.c: the stream. */
-#include "follow.h"
+#include "client/ctl/follow.h"
 
 #include <errno.h>
 #include <poll.h>

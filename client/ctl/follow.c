@@ -4,7 +4,7 @@
  * failures: the connection breaks or is silent for too long, the node stops or is too busy: the next
  * node goes on after the remembered id, and nothing is told twice.  When no node answers for the time
  * limit, that is the end. */
-#include "follow.h"
+#include "client/ctl/follow.h"
 
 #include <curl/curl.h>
 #include <stdio.h>

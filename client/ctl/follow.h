@@ -2,7 +2,7 @@
 #ifndef CTL_FOLLOW_H
 #define CTL_FOLLOW_H
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define EVENT_ID_BYTES 64
 

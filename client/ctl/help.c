@@ -1,12 +1,12 @@
 /* What can be typed: the list of all commands, a page for each, and what somebody may have
  * meant. */
-#include "help.h"
+#include "client/ctl/help.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define COMMANDS_MAX 160
 #define WORD_MAX     64

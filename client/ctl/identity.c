@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define BASE         "/api/v1/identities/"
 #define RANDOM_BYTES 32

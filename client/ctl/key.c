@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "command.h"
-#include "ctl.h"
+#include "client/ctl/ctl.h"
+#include "statemachine/codec/command.h"
 
 #define KEY_BYTES   64
 #define FILE_MAX    (64 * 1024)

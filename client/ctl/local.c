@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "local.h"
-#include "process.h"
+#include "client/ctl/local.h"
+#include "client/ctl/process.h"
 
 /* ---- removing ---- */
 

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define NODES_MAX      9
 #define DAEMON         "assentd"

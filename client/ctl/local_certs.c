@@ -5,7 +5,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "local.h"
+#include "client/ctl/local.h"
 
 #define CERT_DAYS 365
 

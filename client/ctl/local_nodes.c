@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "local.h"
-#include "process.h"
+#include "client/ctl/local.h"
+#include "client/ctl/process.h"
 
 enum exit_code local_fail(const char *what, const char *path)
 {

@@ -9,8 +9,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "local.h"
-#include "ports.h"
+#include "client/ctl/local.h"
+#include "client/ctl/ports.h"
 
 /* Where the first node listens.  --port P chooses all three: P, P + 10 and P + 20. */
 #define HTTP_PORT    8080

@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "local.h"
-#include "process.h"
+#include "client/ctl/local.h"
+#include "client/ctl/process.h"
 
 #define READY_MS   30000 /* a first start makes files; an old log is verified */
 #define POLL_MS    50

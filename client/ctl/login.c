@@ -12,7 +12,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define TOKEN_BYTES_MAX 8192
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 /* Of names in headers; what the nodes refuse need not be sent. */
 #define NAMESPACE_BYTES_MAX 47

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "ctl.h"
-#include "process.h"
+#include "client/ctl/ctl.h"
+#include "client/ctl/process.h"
 
 #define BASE "/api/v1"
 /* In front of the image; the checksum is of what follows (docs/api.md). */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define HEALTH   "/api/actuator/health" /* as /readyz, in JSON */
 #define TRANSFER "/api/v1/cluster/transfer"

@@ -1,5 +1,5 @@
 /* JSON text cut into pieces. */
-#include "piece.h"
+#include "client/ctl/piece.h"
 
 #include <jansson.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Which ports of 127.0.0.1 a cluster can listen on. */
-#include "ports.h"
+#include "client/ctl/ports.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

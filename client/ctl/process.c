@@ -1,5 +1,5 @@
 /* Processes of ours: start one that outlives us, recognise it again, end it. */
-#include "process.h"
+#include "client/ctl/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 /* The version, and what an administrator should do. */
 static json_t *says(const json_t *data)

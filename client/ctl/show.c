@@ -13,7 +13,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define COLUMNS_MAX    16
 #define WIDTH_CUT      12 /* no column is cut below this */

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "ctl.h"
+#include "client/ctl/ctl.h"
 
 #define PATH   "/api/v1/cluster"
 #define ASK_MS 2000 /* for one node */

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "demo.h"
-#include "service.h"
+#include "client/demo/demo.h"
+#include "client/demo/service.h"
 
 #define PATIENCE_MS 20000
 #define ERROR_MAX   512

@@ -9,8 +9,8 @@
  *   POST /query       did the action of the branch happen?  200, or 409, and then it never will
  *
  * Amounts are cents, negative off the account. */
-#include "demo.h"
-#include "service.h"
+#include "client/demo/demo.h"
+#include "client/demo/service.h"
 
 static struct service_reply reserve(const struct service_call *call)
 {

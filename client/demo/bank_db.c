@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "mover.h"
-#include "plays_databases.h"
+#include "client/demo/mover.h"
+#include "client/demo/plays_databases.h"
 
 #define TYPE "demo-transfer" /* in the business catalogue */
 /* Cents.  Alice can pay the largest amount twice. */

@@ -1,5 +1,5 @@
 /* Two database servers of the demonstration's own. */
-#include "databases.h"
+#include "client/demo/databases.h"
 
 #include <libpq-fe.h>
 #include <mysql.h>
@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "demo.h"
-#include "guard_server.h"
+#include "client/demo/demo.h"
+#include "client/servers/guard_server.h"
 
 #define ADMINISTRATOR "guard" /* of PostgreSQL; guard_server.c makes it */
 

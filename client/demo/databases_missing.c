@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "plays_databases.h"
+#include "client/demo/plays_databases.h"
 
 static bool missing(void)
 {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 #define ENDS_MAX 4
 

@@ -1,5 +1,5 @@
 /* Faults that a call itself asks for. */
-#include "fault.h"
+#include "client/demo/fault.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 #define ANSWER_MAX (8u * 1024 * 1024)
 

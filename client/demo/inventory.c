@@ -9,8 +9,8 @@
  * all pieces never changes: what an order promises has left a shelf. */
 #include <stdio.h>
 
-#include "demo.h"
-#include "service.h"
+#include "client/demo/demo.h"
+#include "client/demo/service.h"
 
 static struct service_reply order_action(const struct service_call *call)
 {

@@ -1,5 +1,5 @@
 /* Accounts and guard of the demonstrations' participants. */
-#include "ledger.h"
+#include "client/demo/ledger.h"
 
 #include <errno.h>
 #include <lmdb.h>

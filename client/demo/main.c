@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 static const struct {
     const char *name, *what;

@@ -1,5 +1,5 @@
 /* The application that dies between its last prepare and the decision. */
-#include "mover.h"
+#include "client/demo/mover.h"
 
 #include <libpq-fe.h>
 #include <mysql.h>
@@ -9,7 +9,7 @@
 
 #include "assent/client.h"
 #include "assent/xa.h"
-#include "databases.h"
+#include "client/demo/databases.h"
 
 static int told; /* where the xid goes */
 

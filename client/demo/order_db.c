@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "plays_databases.h"
+#include "client/demo/plays_databases.h"
 
 #define TYPE   "demo-order" /* in the business catalogue */
 #define PIECES 10

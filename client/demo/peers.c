@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 #define ARGS_MAX 24
 

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "plays.h"
+#include "client/demo/plays.h"
 
 #define HOLDINGS_MAX 32
 

@@ -1,9 +1,9 @@
 /* What each demonstration does itself; play.c is the rest. */
-#include "plays.h"
+#include "client/demo/plays.h"
 
 #include <string.h>
 
-#include "plays_databases.h"
+#include "client/demo/plays_databases.h"
 
 #define RETRY_CAP_MS 1000 /* people are watching: no long back-off */
 #define SOON_MS      300  /* a prepared message of this age is asked for: its sender is dead */

@@ -2,7 +2,7 @@
 #ifndef DEMO_PLAYS_H
 #define DEMO_PLAYS_H
 
-#include "stage.h"
+#include "client/demo/stage.h"
 
 #define PLAYS_AMOUNT_MAX 100000 /* cents: what alice has */
 

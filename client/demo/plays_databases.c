@@ -1,5 +1,5 @@
 /* What the demonstrations with databases share. */
-#include "plays_databases.h"
+#include "client/demo/plays_databases.h"
 
 #include <string.h>
 

@@ -3,8 +3,8 @@
 #ifndef DEMO_PLAYS_DATABASES_H
 #define DEMO_PLAYS_DATABASES_H
 
-#include "databases.h"
-#include "stage.h"
+#include "client/demo/databases.h"
+#include "client/demo/stage.h"
 
 bool bank_db(struct stage *s);
 bool order_db(struct stage *s);

@@ -1,5 +1,5 @@
 /* The frame of a participant: options, HTTP, gate. */
-#include "service.h"
+#include "client/demo/service.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fault.h"
+#include "client/demo/fault.h"
 
 #define BODY_MAX        65536
 #define CONNECTIONS_MAX 256

@@ -1,5 +1,5 @@
 /* Narration, the cluster and its leader, participants. */
-#include "stage.h"
+#include "client/demo/stage.h"
 
 #include <errno.h>
 #include <libgen.h>

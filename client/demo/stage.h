@@ -7,7 +7,7 @@
 
 #include <sys/types.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 #define STAGE_PEERS_MAX   4
 #define STAGE_EFFECTS_MAX 8

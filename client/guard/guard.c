@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "planted.h"
+#include "include/planted.h"
 
 /* ---- the call ---- */
 

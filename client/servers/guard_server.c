@@ -1,5 +1,5 @@
 /* Starts and ends a private database server. */
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -4,7 +4,7 @@
  *                               '--- the only one that wrote: xa_commit in one phase
  *
  * Nobody else commits, and until the decision is in the log it is "rollback". */
-#include "branches.h"
+#include "client/tx/branches.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "assent/xopen/tx.h"
-#include "prepared.h"
-#include "switch.h"
+#include "client/xa/switch.h"
+#include "statemachine/codec/prepared.h"
 
 /* After the decision: how often, and with what pause, a resource manager is tried. */
 #define TRIES    50

@@ -3,7 +3,7 @@
 #ifndef CLIENT_TX_BRANCHES_H
 #define CLIENT_TX_BRANCHES_H
 
-#include "decision.h"
+#include "client/tx/decision.h"
 
 enum tx_stage {
     TX_STAGE_NONE, /* not part of the transaction, or done with it */

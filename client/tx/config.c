@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "manager.h"
+#include "client/tx/manager.h"
 
 static bool refuse(char detail[TX_DETAIL_BYTES], int line, const char *why)
 {

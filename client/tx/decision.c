@@ -1,5 +1,5 @@
 /* Decisions as workflows without steps. */
-#include "decision.h"
+#include "client/tx/decision.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #ifndef CLIENT_TX_DECISION_H
 #define CLIENT_TX_DECISION_H
 
-#include "manager.h"
+#include "client/tx/manager.h"
 
 enum tx_verdict { TX_VERDICT_COMMIT, TX_VERDICT_ROLLBACK, TX_VERDICT_UNKNOWN };
 

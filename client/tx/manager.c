@@ -1,5 +1,5 @@
 /* Makes and ends what all threads share. */
-#include "manager.h"
+#include "client/tx/manager.h"
 
 #include <dlfcn.h>
 #include <errno.h>

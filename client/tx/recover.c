@@ -8,9 +8,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "branches.h"
-#include "prepared.h"
-#include "switch.h"
+#include "client/tx/branches.h"
+#include "client/xa/switch.h"
+#include "statemachine/codec/prepared.h"
 
 #define PAUSE_S   1
 #define ROWS_MAX  1024

@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "assent/xopen/tx.h"
-#include "branches.h"
+#include "client/tx/branches.h"
 
 /* How long after one try to end what is left prepared tx_begin() makes the next. */
 #define RECOVER_MS 30000

@@ -1,5 +1,5 @@
 /* Calls to the cluster for one transaction over several databases. */
-#include "coordinator.h"
+#include "client/xa/coordinator.h"
 
 #include <stdio.h>
 #include <stdlib.h>

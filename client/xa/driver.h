@@ -14,7 +14,7 @@
 #include <stdbool.h>
 
 #include "assent/guard.h"
-#include "prepared.h"
+#include "statemachine/codec/prepared.h"
 
 enum xa_vote {
     XA_WROTE,

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "assent/xa.h"
-#include "driver.h"
+#include "client/xa/driver.h"
 
 /* How long the answer to "did it commit?" may wait for a session that still holds the row. */
 #define OUTCOME_WAIT_MS 2000

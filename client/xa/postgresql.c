@@ -13,7 +13,7 @@
 #include <time.h>
 
 #include "assent/xa.h"
-#include "driver.h"
+#include "client/xa/driver.h"
 
 /* How often, and with what pause, a transaction that still runs in a session without a client
  * is looked at: together 2 s. */

@@ -7,7 +7,7 @@
  *                                        '-- commit in one phase, rollback, prepare of a reader --> FREE
  *
  * A prepared branch is named by its XID alone, so any thread may end it. */
-#include "switch.h"
+#include "client/xa/switch.h"
 
 #include <stdio.h>
 #include <stdlib.h>

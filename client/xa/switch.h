@@ -5,7 +5,7 @@
 #define CLIENT_XA_SWITCH_H
 
 #include "assent/xopen/xa.h"
-#include "driver.h"
+#include "client/xa/driver.h"
 
 /* What begins the gtrid of every transaction of libassent-tx.  The leader of a cluster claims
  * "assent:" alone, so it leaves these to the application. */

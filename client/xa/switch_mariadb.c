@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "assent/tx.h"
-#include "switch.h"
+#include "client/xa/switch.h"
 
 enum { HOST, PORT, SOCKET, USER, PASSWORD, DATABASE, DEFAULTS, KEY_NR };
 static const char *const keys[KEY_NR] = {"host",     "port",     "socket",  "user",

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "assent/tx.h"
-#include "switch.h"
+#include "client/xa/switch.h"
 
 static void *pq_connect(const char *info, struct assent_guard_result *said)
 {

@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "assent/xa.h"
-#include "coordinator.h"
-#include "driver.h"
+#include "client/xa/coordinator.h"
+#include "client/xa/driver.h"
 
 #define TIMEOUT_MS 60000
 /* How often, and with what pause, a branch is tried that the leader is finishing at this

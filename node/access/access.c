@@ -1,5 +1,5 @@
 /* From what a caller brings to a principal. */
-#include "access.h"
+#include "node/access/access.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,11 +12,11 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "bytes.h"
-#include "identities.h"
-#include "node.h"
-#include "signed.h"
+#include "node/access/identities.h"
+#include "node/access/signed.h"
+#include "node/address.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* What nobody guesses: 80 bits and more, however they are written. */
 #define TOKEN_BYTES_MIN 20

@@ -10,7 +10,7 @@
 #ifndef NODE_ACCESS_H
 #define NODE_ACCESS_H
 
-#include "principal.h"
+#include "node/access/principal.h"
 
 struct access;
 struct node;

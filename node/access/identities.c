@@ -1,5 +1,5 @@
 /* The identities of the cluster as this node's copy of the state has them. */
-#include "identities.h"
+#include "node/access/identities.h"
 
 #include <nettle/memops.h>
 #include <nettle/sha2.h>
@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "node.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* What one of them may prove itself by. */
 struct proof {

@@ -3,7 +3,7 @@
 #ifndef NODE_IDENTITIES_H
 #define NODE_IDENTITIES_H
 
-#include "principal.h"
+#include "node/access/principal.h"
 
 struct identities;
 struct node;

@@ -1,10 +1,10 @@
 /* Who makes a request, and what they may do. */
-#include "principal.h"
+#include "node/access/principal.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static bool counts(const struct grant *g, enum reach reach, struct assent_bytes ns)
 {

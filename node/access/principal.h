@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "address.h"
-#include "command.h"
+#include "node/address.h"
+#include "statemachine/codec/command.h"
 
 #define PRINCIPAL_GRANTS_MAX  16
 #define PRINCIPAL_PROOF_BYTES 32

@@ -3,16 +3,16 @@
  * libjwt takes the algorithm from the token.  Given a public key, a token that names HS256 would be
  * checked with that key as if it were a secret, and everybody knows it.  So the header is read here
  * first, only keys made for its algorithm are tried, and what libjwt has checked is compared. */
-#include "signed.h"
+#include "node/access/signed.h"
 
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "signed_keys.h"
-#include "text.h"
+#include "node/access/signed_keys.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/text.h"
 
 /* How far the clock of who signs may be ahead. */
 #define AHEAD_S 60

@@ -5,8 +5,8 @@
 #ifndef NODE_SIGNED_H
 #define NODE_SIGNED_H
 
-#include "config.h"
-#include "principal.h"
+#include "node/access/principal.h"
+#include "node/config.h"
 
 /* Tokens above this are refused unread. */
 #define SIGNED_BYTES_MAX 8192

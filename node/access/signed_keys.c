@@ -1,6 +1,6 @@
 /* The keys that JSON Web Tokens are checked by, from three kinds of files: a public key or a
  * certificate as PEM, a set of keys as JSON (JWKS, RFC 7517), a secret. */
-#include "signed_keys.h"
+#include "node/access/signed_keys.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 #define FILE_BYTES_MAX   (256u * 1024)
 #define SECRET_BYTES_MIN 32 /* of HS256 (RFC 7518, 3.2) */

@@ -4,7 +4,7 @@
 
 #include <jwt.h>
 
-#include "signed.h"
+#include "node/access/signed.h"
 
 #define SIGNED_KEYS_MAX 64
 

@@ -1,5 +1,5 @@
 /* The console's files: by their names, and plain for clients that do not take them compressed. */
-#include "console.h"
+#include "node/console/console.h"
 
 #include <stdlib.h>
 #include <string.h>

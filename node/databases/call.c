@@ -1,5 +1,5 @@
 /* Calls of branches: what is copied of the work, and which operation it is. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,9 +7,9 @@
 #include <strings.h>
 
 #include "assent/guard.h"
-#include "at.h"
-#include "bytes.h"
-#include "payload.h"
+#include "node/databases/at/at.h"
+#include "node/databases/payload.h"
+#include "statemachine/codec/bytes.h"
 
 /* "xa://bank-a" -> "bank-a".  False: not of a resource. */
 static bool url_split(struct assent_bytes url, bool *at, struct assent_bytes *resource)

@@ -7,14 +7,14 @@
  *
  * Each may be repeated: begin() knows a branch that has committed, and the others say "done"
  * again. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "at.h"
-#include "bytes.h"
+#include "node/databases/at/at.h"
+#include "statemachine/codec/bytes.h"
 
 #define MISSING "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 

@@ -6,14 +6,14 @@
  *
  * If the database refuses them together, each goes on alone, so that one that waits for a lock fails by
  * itself. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "at.h"
-#include "bytes.h"
+#include "node/databases/at/at.h"
+#include "statemachine/codec/bytes.h"
 
 #define TOGETHER_MAX 64 /* branches in one statement */
 

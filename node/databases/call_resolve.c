@@ -11,7 +11,7 @@
  * A database tells "never heard of it" and "finished before" by the same error, therefore
  * the traces.  Where the application has left none, the coordinator writes a guard row before it
  * commits: the next leader may have to ask.  It makes the table for it where that is missing. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
  *
  * The guard row is a part of the branch.  It waits for another try of the same branch, and
  * shows a tombstone when the branch was cancelled before.  A refused try leaves nothing. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -15,8 +15,8 @@
 #include <string.h>
 
 #include "assent/guard.h"
-#include "named.h"
-#include "payload.h"
+#include "node/databases/named.h"
+#include "node/databases/payload.h"
 
 /* ---- the ways out ---- */
 

@@ -1,5 +1,5 @@
 /* What all connections need: the password, and errors as one line. */
-#include "conn.h"
+#include "node/databases/conn.h"
 
 #include <errno.h>
 #include <fcntl.h>

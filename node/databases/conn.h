@@ -15,7 +15,7 @@
 #include <uv.h>
 
 #include "assent/types.h"
-#include "rows.h"
+#include "node/databases/rows.h"
 
 #define CONN_ERROR_BYTES_MAX 256
 

@@ -9,7 +9,7 @@
  *
  * Its non-blocking calls would need no thread.  But up to 3.3 they wait inside when the
  * connection has TLS. */
-#include "maria.h"
+#include "node/databases/maria.h"
 
 #include <assert.h>
 #include <poll.h>

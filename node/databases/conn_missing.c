@@ -1,5 +1,5 @@
 /* Stands in for the client libraries that were not found when assent was built. */
-#include "conn.h"
+#include "node/databases/conn.h"
 
 #ifndef ASSENT_POSTGRESQL
 const struct conn_driver *const conn_postgresql = NULL;

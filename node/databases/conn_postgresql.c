@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "conn.h"
-#include "names.h"
+#include "node/databases/conn.h"
+#include "node/databases/names.h"
 
 #define ADDRESSES_MAX 8
 

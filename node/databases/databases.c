@@ -1,11 +1,11 @@
 /* Opens and closes the wing, and knows which resources are in use. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "assent/error.h"
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 #define CONNECT_MS 5000
 #define IDLE_MS    60000

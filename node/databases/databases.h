@@ -14,7 +14,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 #define DATABASES_ERROR_BYTES_MAX 256
 

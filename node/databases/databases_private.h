@@ -20,10 +20,10 @@
 
 #include <sys/queue.h>
 
-#include "conn.h"
-#include "databases.h"
-#include "dialect.h"
-#include "script.h"
+#include "node/databases/conn.h"
+#include "node/databases/databases.h"
+#include "node/databases/dialect.h"
+#include "node/databases/script.h"
 
 struct pool;
 TAILQ_HEAD(slots, slot);

@@ -1,5 +1,5 @@
 /* The statements, and the rows that list prepared branches. */
-#include "dialect.h"
+#include "node/databases/dialect.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -11,7 +11,7 @@
  * Each answer of the server wakes somebody here, and within a block there is only one.  It ends at the
  * first error.  Only statements that count rows can go so: those that return some are left to the binary
  * protocol. */
-#include "joined.h"
+#include "node/databases/joined.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 
 #include <pthread.h>
 
-#include "conn.h"
+#include "node/databases/conn.h"
 
 enum job { JOB_NONE, JOB_CONNECT, JOB_RUN, JOB_RESET };
 

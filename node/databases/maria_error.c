@@ -1,5 +1,5 @@
 /* What errors of MariaDB and MySQL mean. */
-#include "maria.h"
+#include "node/databases/maria.h"
 
 #include <errmsg.h>
 #include <mysqld_error.h>

@@ -1,12 +1,12 @@
 /* Statements for MariaDB and MySQL, in the thread of their connection: as texts, prepared, or all as one
  * text. */
-#include "maria.h"
+#include "node/databases/maria.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "joined.h"
+#include "node/databases/joined.h"
 
 #define DIGITS_MAX       65           /* of a DECIMAL */
 #define FRACTION_MAX     30           /* of them behind the point; MariaDB takes 38 */

@@ -1,5 +1,5 @@
 /* Finds named parameters in SQL: enough of its grammar to know what is quoted. */
-#include "named.h"
+#include "node/databases/named.h"
 
 #include <string.h>
 #include <strings.h>

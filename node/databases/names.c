@@ -1,5 +1,5 @@
 /* Finds a statement by its text. */
-#include "names.h"
+#include "node/databases/names.h"
 
 #include <stdio.h>
 #include <stdlib.h>

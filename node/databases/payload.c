@@ -1,13 +1,13 @@
 /* Reads members of a JSON object without turning numbers into doubles. */
-#include "payload.h"
+#include "node/databases/payload.h"
 
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "json.h"
+#include "node/json.h"
+#include "statemachine/codec/bytes.h"
 
 /* Zeros that an exponent may stand for. */
 #define EXPONENT_MAX 400

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "conn.h"
+#include "node/databases/conn.h"
 
 /* Find the member `name`.  Texts are decoded; numbers keep every digit and lose their
  * exponent; objects and lists stay JSON.  `out` holds memory for payload_free().  False:

@@ -5,14 +5,14 @@
  *
  * Requests that may wait for locks (tries) leave a quarter of the connections to those that
  * free them. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 /* Longest time that a session usually takes to be reset. */
 #define CLEANING_MS 20

@@ -1,5 +1,5 @@
 /* Rows of texts, kept in one run of characters. */
-#include "rows.h"
+#include "node/databases/rows.h"
 
 #include <stdlib.h>
 #include <string.h>

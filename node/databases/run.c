@@ -1,5 +1,5 @@
 /* Requests that are about no branch: list what is prepared, run statements, test the server. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static void rows_answer(struct databases_request *r, struct rows *rows)
 {

@@ -1,11 +1,11 @@
 /* Puts statements together.  Texts and values move while they grow, so pointers come last. */
-#include "script.h"
+#include "node/databases/script.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "payload.h"
+#include "node/databases/payload.h"
 
 void script_init(struct script *s, size_t bytes_max)
 {

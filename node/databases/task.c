@@ -1,5 +1,5 @@
 /* One request: a connection, statements one after the other, an answer. */
-#include "databases_private.h"
+#include "node/databases/databases_private.h"
 
 #include <assert.h>
 #include <stdarg.h>

@@ -8,7 +8,7 @@
  * it sees there is looked up once more before it is told, unless it is the end that was wanted.
  *
  * docs/dtm.md says what is different from DTM on purpose. */
-#include "dtm.h"
+#include "node/dtm/dtm.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
 
 /* A round of a saga is waited for so much longer than one call may take. */
 #define ROUND_EXTRA_MS 2000

@@ -7,8 +7,8 @@
 #ifndef NODE_DTM_H
 #define NODE_DTM_H
 
-#include "events.h"
-#include "request.h"
+#include "node/events.h"
+#include "node/http/request.h"
 
 /* What a node keeps for the door. */
 struct dtm {

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
 
 static const struct {
     int http_status;

@@ -3,7 +3,7 @@
  * What DTM keeps of a transaction and the state machine has no word for (wait_result, the
  * options as they were written) travels in the custom data, as {"dtm":{...}}, and is read by
  * dtm_view.c only. */
-#include "dtm_commands.h"
+#include "node/dtm/dtm_commands.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "json.h"
-#include "text.h"
+#include "node/json.h"
+#include "statemachine/codec/text.h"
 
 /* The bounds of the state machine: 30 days, a retry at least once a day. */
 #define TIMEOUT_S_MAX (30ll * 24 * 3600)

@@ -6,8 +6,8 @@
 #ifndef NODE_DTM_COMMANDS_H
 #define NODE_DTM_COMMANDS_H
 
-#include "command.h"
-#include "dtm_json.h"
+#include "node/dtm/dtm_json.h"
+#include "statemachine/codec/command.h"
 
 /* What the server adds where a client says nothing; seconds. */
 struct dtm_defaults {

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "dtm_private.h"
 #include "dtmgimp.pb-c.h"
+#include "node/dtm/dtm_private.h"
+#include "statemachine/codec/bytes.h"
 
 #define BASE "/dtmgimp.Dtm/"
 /* Each payload of a request takes memory, also an empty one. */

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
 
 #define ROUND_MS 1500
 #define SLOTS    65536u

@@ -3,7 +3,7 @@
  * The server's own decoder is Go's, so its rules are the contract: a field may be written in
  * any case, the last of several counts, null leaves it absent, a whole number has neither point
  * nor exponent. */
-#include "dtm_json.h"
+#include "node/dtm/dtm_json.h"
 
 #include <assert.h>
 #include <stdio.h>

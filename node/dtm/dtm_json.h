@@ -4,7 +4,7 @@
 #ifndef NODE_DTM_JSON_H
 #define NODE_DTM_JSON_H
 
-#include "json_room.h"
+#include "node/json_room.h"
 #include <stdbool.h>
 #include <stdint.h>
 

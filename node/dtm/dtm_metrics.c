@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
 
 enum { OK, FAIL, RESULT_NR };
 static const char *const results[RESULT_NR] = {"ok", "fail"};

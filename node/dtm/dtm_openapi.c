@@ -3,8 +3,8 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "dtm.h"
-#include "dtm_routes.h"
+#include "node/dtm/dtm.h"
+#include "node/dtm/dtm_routes.h"
 
 /* What the query string may say, with the marks of next_member(); body and answer name schemas below, and no
  * answer means text. */

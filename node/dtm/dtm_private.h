@@ -2,10 +2,10 @@
 #ifndef NODE_DTM_PRIVATE_H
 #define NODE_DTM_PRIVATE_H
 
-#include "dtm.h"
-#include "dtm_commands.h"
-#include "dtm_routes.h"
-#include "node.h"
+#include "node/dtm/dtm.h"
+#include "node/dtm/dtm_commands.h"
+#include "node/dtm/dtm_routes.h"
+#include "node/node.h"
 
 /* DTM's words for what came of a request. */
 enum dtm_outcome {

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "bytes.h"
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
+#include "statemachine/codec/bytes.h"
 
 /* DTM's own version this door was written after. */
 #define DTM_VERSION_TEXT "v1.19.0"

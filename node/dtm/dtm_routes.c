@@ -1,10 +1,10 @@
 /* The paths of the DTM door. */
-#include "dtm_routes.h"
+#include "node/dtm/dtm_routes.h"
 
 #include <string.h>
 
-#include "dtm.h"
-#include "routes.h"
+#include "node/dtm/dtm.h"
+#include "node/http/routes.h"
 
 #define BASE "/api/dtmsvr"
 

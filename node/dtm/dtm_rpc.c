@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
 
 enum { PARSE_ERROR = -32700, BAD_REQUEST = -32600, NO_METHOD = -32601 };
 

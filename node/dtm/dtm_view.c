@@ -9,8 +9,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "bytes.h"
-#include "dtm_private.h"
+#include "node/dtm/dtm_private.h"
+#include "statemachine/codec/bytes.h"
 
 static struct assent_bytes text_of(const struct codec_node *data, const char *key)
 {

@@ -2,12 +2,12 @@
  *
  * Only a few members matter.  Whatever else the answer holds must not keep it from being read: numbers beyond
  * 64 bits become floating-point ones, and strings may contain \u0000. */
-#include "answer.h"
+#include "node/executor/answer.h"
 
 #include <jansson.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 #define LOAD_FLAGS   (JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL)
 #define CODE_FAILURE (-32901)

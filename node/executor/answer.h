@@ -2,7 +2,7 @@
 #ifndef NODE_ANSWER_H
 #define NODE_ANSWER_H
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 #define ANSWER_WORD_BODY_MAX (64u * 1024) /* bytes of an answer beyond which it is data, whatever it holds */
 

@@ -17,7 +17,7 @@
  * Redirects are followed here, one transfer for each, because libcurl would keep credentials it does not
  * know for such.  Each connection of libcurl's begins in on_open(), with the address that was found:
  * there the rules of networks.h hold, whatever name or redirect led to it. */
-#include "caller.h"
+#include "node/executor/caller.h"
 
 #include <assert.h>
 #include <curl/curl.h>
@@ -30,10 +30,10 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "caller_private.h"
-#include "lean.h"
-#include "networks.h"
-#include "redirect.h"
+#include "node/executor/caller_private.h"
+#include "node/executor/lean.h"
+#include "node/executor/networks.h"
+#include "node/executor/redirect.h"
 
 #define EASY_POOL          64    /* idle handles kept for the next call */
 #define RECEIVE_BYTES      4096L /* of each call under way; answers are short */

@@ -2,7 +2,7 @@
 #ifndef NODE_CALLER_PRIVATE_H
 #define NODE_CALLER_PRIVATE_H
 
-#include "caller.h"
+#include "node/executor/caller.h"
 
 /* A piece of the decoded answer.  False: it is more than CALLER_BODY_MAX (`call->total` says so), or there is
  * no memory. */

@@ -14,16 +14,16 @@
  * Each host has a share of the table; what is due beyond it is passed over and stays in the store, and a
  * second walk goes back for it when the host has room again (host.c).  KNOWN_MAX bounds the table: when many
  * hosts have filled it with their shares, the walks wait. */
-#include "executor.h"
+#include "node/executor/executor.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "assent/error.h"
-#include "executor_private.h"
-#include "mark.h"
-#include "planted.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "node/executor/executor_private.h"
 
 #define PASS_STEPS        512u           /* index steps per loop turn */
 #define SEALED_BYTES_TURN (512u * 1024u) /* payloads that are opened in one turn, about */

@@ -29,7 +29,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 struct databases;
 struct executor;

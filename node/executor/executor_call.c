@@ -4,14 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "answer.h"
 #include "assent/error.h"
-#include "bytes.h"
-#include "executor_private.h"
-#include "grpc_wire.h"
-#include "mark.h"
-#include "planted.h"
-#include "seal.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "node/executor/answer.h"
+#include "node/executor/executor_private.h"
+#include "node/grpc/grpc_wire.h"
+#include "node/seal/seal.h"
+#include "statemachine/codec/bytes.h"
 
 static int64_t monotonic_us(void)
 {

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "executor_private.h"
-#include "planted.h"
+#include "include/planted.h"
+#include "node/executor/executor_private.h"
 
 bool database_url(struct assent_bytes url)
 {

@@ -9,13 +9,13 @@
 #include <string.h>
 #include <strings.h>
 
-#include "answer.h"
 #include "assent/error.h"
-#include "bytes.h"
-#include "executor_private.h"
-#include "jsonrpc.h"
-#include "seal.h"
-#include "trace.h"
+#include "node/executor/answer.h"
+#include "node/executor/executor_private.h"
+#include "node/executor/jsonrpc.h"
+#include "node/seal/seal.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/trace.h"
 
 #define DTM_TIMEOUT_MS 3000u /* DTM's own default */
 

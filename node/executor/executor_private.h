@@ -18,14 +18,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "caller.h"
-#include "command.h"
-#include "databases.h"
-#include "executor.h"
-#include "participants.h"
-#include "signature.h"
-#include "simulate.h"
-#include "span_ids.h"
+#include "node/databases/databases.h"
+#include "node/executor/caller.h"
+#include "node/executor/executor.h"
+#include "node/executor/participants.h"
+#include "node/executor/signature.h"
+#include "node/executor/simulate.h"
+#include "node/executor/span_ids.h"
+#include "statemachine/codec/command.h"
 
 #define TABLE_SIZE      16384u
 #define HOST_TABLE_SIZE 4096u

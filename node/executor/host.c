@@ -17,8 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "executor_private.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "node/executor/executor_private.h"
 
 #define HOSTS_IDLE_MAX  1024u /* hosts only remembered for their failures */
 #define SHARE           1024u /* pieces of one host in the table */

@@ -7,7 +7,7 @@
  * A path that answers again is forgotten as soon as it has nothing to do. */
 #include <string.h>
 
-#include "executor_private.h"
+#include "node/executor/executor_private.h"
 
 #define PATHS_MAX 8u
 

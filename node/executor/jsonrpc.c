@@ -2,14 +2,14 @@
  *
  * The request is spliced from the payload's own text, so that its numbers arrive as they were written: our
  * members stand last, and the last of a name is the one that counts with every reader we know. */
-#include "jsonrpc.h"
+#include "node/executor/jsonrpc.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 bool jsonrpc_wanted(struct assent_bytes url)
 {

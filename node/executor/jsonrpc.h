@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 /* One call; all borrowed until return. */
 struct jsonrpc_call {

@@ -6,7 +6,7 @@
  * call changes what the loop watches.
  *
  * Every other end is a verdict; settle() holds what follows from each. */
-#include "lean.h"
+#include "node/executor/lean.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -15,10 +15,10 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "caller_private.h"
-#include "lean_answer.h"
-#include "lean_request.h"
-#include "networks.h"
+#include "node/executor/caller_private.h"
+#include "node/executor/lean_answer.h"
+#include "node/executor/lean_request.h"
+#include "node/executor/networks.h"
 
 #define HOSTS_MAX  1024 /* more are libcurl's */
 #define BUCKETS    256

@@ -8,7 +8,7 @@
 #ifndef NODE_LEAN_H
 #define NODE_LEAN_H
 
-#include "caller.h"
+#include "node/executor/caller.h"
 
 struct lean;
 

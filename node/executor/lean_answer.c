@@ -2,7 +2,7 @@
  *
  * Heads are read strictly.  What this file does not know for certain is LEAN_ODD and left to libcurl, whose
  * reading has seen more servers. */
-#include "lean_answer.h"
+#include "node/executor/lean_answer.h"
 
 #include <curl/curl.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
-#include "caller_private.h"
+#include "node/executor/caller_private.h"
 
 #define PIECE_BYTES 16384 /* of a compressed answer, decoded at once */
 

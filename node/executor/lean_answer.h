@@ -2,7 +2,7 @@
 #ifndef NODE_LEAN_ANSWER_H
 #define NODE_LEAN_ANSWER_H
 
-#include "caller.h"
+#include "node/executor/caller.h"
 
 #define LEAN_VALUE_MAX 64
 

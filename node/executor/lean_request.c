@@ -1,5 +1,5 @@
 /* Requests as libcurl writes them, from URLs and headers it would leave as they are. */
-#include "lean_request.h"
+#include "node/executor/lean_request.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #ifndef NODE_LEAN_REQUEST_H
 #define NODE_LEAN_REQUEST_H
 
-#include "caller.h"
+#include "node/executor/caller.h"
 
 /* A URL's parts; borrowed from its text. */
 struct lean_url {

@@ -1,5 +1,5 @@
 /* Which networks calls out may go to. */
-#include "networks.h"
+#include "node/executor/networks.h"
 
 #include <arpa/inet.h>
 #include <assert.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "range.h"
+#include "node/executor/range.h"
 
 #define TEXT_MAX (INET6_ADDRSTRLEN + 4) /* with "/128" */
 

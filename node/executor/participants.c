@@ -1,5 +1,5 @@
 /* How participants have answered, by host. */
-#include "participants.h"
+#include "node/executor/participants.h"
 
 #include <string.h>
 

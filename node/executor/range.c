@@ -1,5 +1,5 @@
 /* Ranges of addresses as people write them. */
-#include "range.h"
+#include "node/executor/range.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -1,5 +1,5 @@
 /* Where a redirect leads, and what may go along. */
-#include "redirect.h"
+#include "node/executor/redirect.h"
 
 #include <curl/curl.h>
 #include <stdio.h>

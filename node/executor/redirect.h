@@ -6,7 +6,7 @@
 #ifndef NODE_REDIRECT_H
 #define NODE_REDIRECT_H
 
-#include "caller.h"
+#include "node/executor/caller.h"
 
 #define REDIRECT_URL_ROOM  (16 * 1024) /* longer targets are no URLs */
 #define REDIRECT_WHY_BYTES 120

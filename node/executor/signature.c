@@ -1,5 +1,5 @@
 /* Signed calls: HMAC-SHA-256 of nettle. */
-#include "signature.h"
+#include "node/executor/signature.h"
 
 #include <assert.h>
 #include <curl/curl.h>

@@ -1,5 +1,5 @@
 /* Faults on demand: rules, counts and dice. */
-#include "simulate.h"
+#include "node/executor/simulate.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "signature.h" /* url_below() */
+#include "node/executor/signature.h" /* url_below() */
+#include "statemachine/codec/bytes.h"
 
 struct rule {
     char *url; /* NULL: any */

@@ -26,7 +26,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 enum simulate_fault {
     SIMULATE_NONE,

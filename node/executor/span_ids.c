@@ -1,5 +1,5 @@
 /* Names of the spans that tell a tracing system of transactions and their calls. */
-#include "span_ids.h"
+#include "node/executor/span_ids.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "trace.h"
+#include "statemachine/codec/trace.h"
 
 /* No id is all zeros: that means none. */
 static void id_of(uint64_t hash, uint8_t out[8])

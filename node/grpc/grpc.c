@@ -7,11 +7,11 @@
  *
  * With TLS the clear text is refused, unless the node was started with --insecure: DTM's own client for Go
  * knows no TLS. */
-#include "grpc.h"
+#include "node/grpc/grpc.h"
 
 #include <stdlib.h>
 
-#include "grpc_private.h"
+#include "node/grpc/grpc_private.h"
 
 /* So much gathers for one write. */
 #define GATHER_BYTES   (256u * 1024)

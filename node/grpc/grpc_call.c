@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "access.h"
-#include "bytes.h"
-#include "grpc_private.h"
-#include "tls_channel.h"
+#include "node/access/access.h"
+#include "node/grpc/grpc_private.h"
+#include "statemachine/codec/bytes.h"
+#include "tls/tls_channel.h"
 
 /* Who does not take what he asked for has this long. */
 #define STALL_MS 30000

@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "bytes.h"
-#include "grpc_private.h"
 #include "health.pb-c.h"
-#include "local.h"
+#include "node/grpc/grpc_private.h"
+#include "node/local.h"
+#include "statemachine/codec/bytes.h"
 
 typedef Grpc__Health__V1__HealthCheckRequest check_request;
 typedef Grpc__Health__V1__HealthCheckResponse check_response;

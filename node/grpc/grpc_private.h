@@ -10,12 +10,12 @@
 #include <nghttp2/nghttp2.h>
 #include <uv.h>
 
-#include "clients.h"
-#include "grpc.h"
-#include "grpc_wire.h"
-#include "node.h"
-#include "request.h"
-#include "tcp_door.h"
+#include "node/clients.h"
+#include "node/grpc/grpc.h"
+#include "node/grpc/grpc_wire.h"
+#include "node/http/request.h"
+#include "node/node.h"
+#include "node/tcp_door.h"
 
 /* Calls of one connection at once: clients send them all over one. */
 #define GRPC_STREAMS_MAX 512u

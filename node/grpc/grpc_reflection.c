@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "files.pb-c.h"
-#include "grpc_private.h"
-#include "grpc_protos.h"
+#include "node/grpc/grpc_private.h"
+#include "node/grpc/grpc_protos.h"
 #include "reflection_v1.pb-c.h"
 
 #define FILES_MAX    16

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "grpc_private.h"
+#include "node/grpc/grpc_private.h"
+#include "statemachine/codec/bytes.h"
 
 /* What a client may send before it hears from us: of one call, and of all. */
 #define STREAM_WINDOW     (1024 * 1024)

@@ -1,5 +1,5 @@
 /* The words of gRPC on HTTP/2, for both ends. */
-#include "grpc_wire.h"
+#include "node/grpc/grpc_wire.h"
 
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* What each path answers: one table of fields for each shape, and rows that say who answers it.
  *
  * Whoever gives an answer another field adds it here: test_openapi fails until then. */
-#include "answers.h"
+#include "node/http/answers.h"
 
 #include <string.h>
 

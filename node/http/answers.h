@@ -3,7 +3,7 @@
 #ifndef NODE_ANSWERS_H
 #define NODE_ANSWERS_H
 
-#include "routes.h"
+#include "node/http/routes.h"
 
 enum answer_kind {
     ANSWER_BOOL,

@@ -1,6 +1,6 @@
 /* From what a client wrote (JSON body, query string, path) to the arguments of a command, by
  * its field table. */
-#include "arguments.h"
+#include "node/http/arguments.h"
 
 #include <assert.h>
 #include <jansson.h>

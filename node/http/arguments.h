@@ -3,8 +3,8 @@
 #ifndef NODE_ARGUMENTS_H
 #define NODE_ARGUMENTS_H
 
-#include "json_room.h"
-#include "routes.h"
+#include "node/http/routes.h"
+#include "node/json_room.h"
 
 /* What a request brought.  All borrowed. */
 struct argument_source {

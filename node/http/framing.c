@@ -1,11 +1,11 @@
 /* Does everybody read the head of this request alike?  (RFC 9112) */
-#include "framing.h"
+#include "node/http/framing.h"
 
 #include <stdint.h>
 #include <string.h>
 #include <strings.h>
 
-#include "text.h"
+#include "statemachine/codec/text.h"
 
 /* Fields that decide something here: a second one would be read by one side and not by the other. */
 enum single { HOST, CODING, KEY, NAMESPACE, ORIGIN, LOGIN, SINGLE_NR };

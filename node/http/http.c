@@ -11,7 +11,7 @@
  *
  * With TLS (tls.h) a connection begins with a handshake, which MHD drives by the same loop; the
  * time limit of the first request includes it. */
-#include "http.h"
+#include "node/http/http.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -23,14 +23,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "bytes.h"
-#include "certificates.h"
-#include "http_private.h"
-#include "node.h"
-#include "origin.h"
-#include "serves.h"
-#include "stream.h"
+#include "node/address.h"
+#include "node/certificates.h"
+#include "node/http/http_private.h"
+#include "node/http/origin.h"
+#include "node/http/stream.h"
+#include "node/node.h"
+#include "node/serves.h"
+#include "statemachine/codec/bytes.h"
 
 /* How often slow connections are looked for. */
 #define SWEEP_MS 1000

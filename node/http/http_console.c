@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "console.h"
-#include "http_private.h"
-#include "node.h"
-#include "serves.h"
+#include "node/console/console.h"
+#include "node/http/http_private.h"
+#include "node/node.h"
+#include "node/serves.h"
+#include "statemachine/codec/bytes.h"
 
 /* Scripts, styles and requests of the page itself only, and no page around it. */
 #define CONTENT_POLICY                                                                                       \

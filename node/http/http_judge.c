@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "access.h"
-#include "framing.h"
-#include "http_private.h"
-#include "node.h"
+#include "node/access/access.h"
+#include "node/http/framing.h"
+#include "node/http/http_private.h"
+#include "node/node.h"
 
 /* ---- the bodies of all requests together ---- */
 

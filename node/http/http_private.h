@@ -6,13 +6,13 @@
 #include <microhttpd.h>
 #include <uv.h>
 
-#include "address.h"
-#include "clients.h"
-#include "config.h"
-#include "framing.h"
-#include "http.h"
-#include "request.h"
-#include "tls.h"
+#include "node/address.h"
+#include "node/clients.h"
+#include "node/config.h"
+#include "node/http/framing.h"
+#include "node/http/http.h"
+#include "node/http/request.h"
+#include "node/http/tls.h"
 
 #define URI_SMALL_BYTES 256
 /* A buffer larger than this is not kept for the next exchange.  Bodies up to this size are not

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "http_private.h"
-#include "node.h"
-#include "stream.h"
+#include "node/http/http_private.h"
+#include "node/http/stream.h"
+#include "node/node.h"
 
 /* Memory of a back-up being streamed; one piece is read from the disk per turn. */
 #define STREAM_BLOCK_BYTES (256u * 1024)

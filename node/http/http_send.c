@@ -1,7 +1,7 @@
 /* From the response of a request, or the door's own refusal, to what MHD sends. */
-#include "bytes.h"
-#include "http_private.h"
-#include "node.h"
+#include "node/http/http_private.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* RFC 6585, 4; with Retry-After. */
 #define HTTP_TOO_MANY 429

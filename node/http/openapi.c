@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "openapi_schema.h"
-#include "wait.h"
+#include "node/http/openapi_schema.h"
+#include "node/http/wait.h"
 
 #define REF(part, name) "{\"$ref\":\"#/components/" part "/" name "\"}"
 

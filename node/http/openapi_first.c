@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "openapi_schema.h"
+#include "node/http/openapi_schema.h"
 
 static void put_object(struct text *out, const struct route *route, const struct field *fields);
 

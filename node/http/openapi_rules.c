@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "openapi_schema.h"
+#include "node/http/openapi_schema.h"
 
 #define WORD_MAX 64
 

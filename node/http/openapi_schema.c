@@ -1,5 +1,5 @@
 /* Schemas of OpenAPI from the tables of fields (schema.c) and answers (answers.c). */
-#include "openapi_schema.h"
+#include "node/http/openapi_schema.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #ifndef NODE_OPENAPI_SCHEMA_H
 #define NODE_OPENAPI_SCHEMA_H
 
-#include "answers.h"
+#include "node/http/answers.h"
 
 /* ",": between members, not before the first. */
 void openapi_comma(struct text *out, bool *first);

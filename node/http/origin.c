@@ -1,5 +1,5 @@
 /* Did a web page of another site make this request? */
-#include "origin.h"
+#include "node/http/origin.h"
 
 #include <string.h>
 #include <strings.h>

@@ -14,19 +14,19 @@
  *   the leader was   504 UNKNOWN_OUTCOME, or another try when an Idempotency-Key makes it safe
  *   lost meanwhile
  *   time ran out     504; the call below is abandoned, not stopped */
-#include "request.h"
+#include "node/http/request.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "access.h"
-#include "bytes.h"
-#include "local.h"
-#include "node.h"
-#include "request_private.h"
-#include "seal_command.h"
+#include "node/access/access.h"
+#include "node/http/request_private.h"
+#include "node/local.h"
+#include "node/node.h"
+#include "node/seal/seal_command.h"
+#include "statemachine/codec/bytes.h"
 
 #define REMOVED "this node was removed from the cluster: ask another one"
 

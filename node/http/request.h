@@ -8,14 +8,14 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "arguments.h"
-#include "backup.h"
-#include "forward.h"
-#include "leader_call.h"
-#include "principal.h"
-#include "read_gate.h"
-#include "routes.h"
-#include "worker.h"
+#include "node/access/principal.h"
+#include "node/backup.h"
+#include "node/http/arguments.h"
+#include "node/http/routes.h"
+#include "node/http/worker.h"
+#include "node/leader/forward.h"
+#include "node/leader/leader_call.h"
+#include "node/leader/read_gate.h"
 
 struct event_watch;
 struct node;

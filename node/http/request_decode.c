@@ -4,14 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "node.h"
-#include "request_private.h"
-#include "seal_command.h"
-#include "serves.h"
-#include "stream.h"
-#include "trace.h"
-#include "wait.h"
+#include "node/http/request_private.h"
+#include "node/http/stream.h"
+#include "node/http/wait.h"
+#include "node/node.h"
+#include "node/seal/seal_command.h"
+#include "node/serves.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/trace.h"
 
 #define RESEAL_BYTES_MAX (64u * 1024) /* of a command: it is done on the loop */
 

@@ -6,9 +6,9 @@
  * for the body at hand and answers the others. */
 #include <stdlib.h>
 
-#include "node.h"
-#include "request_private.h"
-#include "seal_command.h"
+#include "node/http/request_private.h"
+#include "node/node.h"
+#include "node/seal/seal_command.h"
 
 struct decoding {
     struct worker_job job;

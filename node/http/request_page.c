@@ -3,10 +3,10 @@
  * does not ask hundreds of times.  Each page has a read of its own, hence a turn of the loop. */
 #include <assert.h>
 
-#include "bytes.h"
-#include "command.h"
-#include "node.h"
-#include "request_private.h"
+#include "node/http/request_private.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/command.h"
 
 /* So long, and for half of the time that a request has at most. */
 #define LOOK_ON_MS 1000

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "request.h"
+#include "node/http/request.h"
 
 static const struct assent_bytes nothing = {NULL, 0};
 

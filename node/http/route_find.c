@@ -1,11 +1,11 @@
 /* From method and path to a row of routes.c. */
-#include "routes.h"
+#include "node/http/routes.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static int hex_digit(uint8_t c)
 {

@@ -3,12 +3,12 @@
  *
  * The first row that fits is taken, so a path without braces is above one that has them in the
  * same place.  Rows may share method and path; `when` then tells which one a body means. */
-#include "routes.h"
+#include "node/http/routes.h"
 
 #include <string.h>
 
-#include "serves.h"
-#include "stream.h"
+#include "node/http/stream.h"
+#include "node/serves.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
 

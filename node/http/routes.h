@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
-#include "json.h"
-#include "leader_call.h"
+#include "node/json.h"
+#include "node/leader/leader_call.h"
+#include "statemachine/codec/command.h"
 
 #define ROUTES_BASE         "/api/v1"
 #define ROUTES_CAPTURES_MAX 5 /* of the path, and of what the path says by itself */

@@ -6,7 +6,7 @@
  * at once), later than anything this node knows (a confirmed read tells whether the node is
  * only behind: then the events come, or nobody has them: gap), the state was replaced under it
  * (gap), the reader is too slow (gap, end), the node stops (end). */
-#include "stream.h"
+#include "node/http/stream.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -14,9 +14,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "access.h"
-#include "bytes.h"
-#include "node.h"
+#include "node/access/access.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* One event is rendered while so much is free: its texts, each byte escaped to six at most, and
  * its frame. */

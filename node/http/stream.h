@@ -14,9 +14,9 @@
 #include <sys/types.h>
 #include <uv.h>
 
-#include "arguments.h"
-#include "events.h"
-#include "principal.h"
+#include "node/access/principal.h"
+#include "node/events.h"
+#include "node/http/arguments.h"
 
 /* Text of one stream on its way to its socket; the largest event is far smaller. */
 #define STREAM_BUFFER_BYTES (64u * 1024)

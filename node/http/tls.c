@@ -1,5 +1,5 @@
 /* TLS of connections that libmicrohttpd drives. */
-#include "tls.h"
+#include "node/http/tls.h"
 
 #include <errno.h>
 #include <gnutls/x509.h>
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 
 struct tls_session {
     struct tls *tls;

@@ -6,15 +6,15 @@
  * The watch is set before the first question, so nothing falls between.  The failures: the
  * command is refused (answered at once), the status cannot be read (the last answer that was is
  * given), the request's own time runs out (the same, before it does). */
-#include "wait.h"
+#include "node/http/wait.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "event_watch.h"
-#include "node.h"
+#include "node/event_watch.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* Kept free of the request's own time limit. */
 #define SPARE_MS 250

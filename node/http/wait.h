@@ -3,7 +3,7 @@
 #ifndef NODE_WAIT_H
 #define NODE_WAIT_H
 
-#include "request.h"
+#include "node/http/request.h"
 
 /* Is it a command whose transaction may be waited for? */
 bool wait_takes(const struct route *route);

@@ -1,5 +1,5 @@
 /* One thread beside the loop, for the few pieces of work that would keep the loop too long. */
-#include "worker.h"
+#include "node/http/worker.h"
 
 #include <stdlib.h>
 

@@ -1,14 +1,14 @@
 /* A follower's requests on their way to the leader, and the leader's answers. */
-#include "forward.h"
+#include "node/leader/forward.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "access.h"
-#include "command.h"
-#include "leader_call.h"
-#include "node.h"
+#include "node/access/access.h"
+#include "node/leader/leader_call.h"
+#include "node/node.h"
+#include "statemachine/codec/command.h"
 
 #define MESSAGE_VERSION   1
 #define RECORD_HEAD_BYTES 13u /* size, kind, id */

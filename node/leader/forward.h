@@ -15,10 +15,10 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "command.h"
-#include "json.h"
-#include "principal.h"
-#include "raftlog.h"
+#include "node/access/principal.h"
+#include "node/json.h"
+#include "raftlog/raftlog.h"
+#include "statemachine/codec/command.h"
 
 struct node;
 struct forward_wait;

@@ -1,17 +1,17 @@
 /* One thing only the leader does: a command of the log, timestamps, a change of the cluster. */
-#include "leader_call.h"
+#include "node/leader/leader_call.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "address.h"
 #include "assent/clock.h"
-#include "bytes.h"
-#include "command.h"
-#include "executor.h"
-#include "manager_call.h"
-#include "node.h"
-#include "orphans.h"
+#include "node/address.h"
+#include "node/executor/executor.h"
+#include "node/leader/manager_call.h"
+#include "node/node.h"
+#include "node/orphans.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/command.h"
 
 /* ---- answers as encoded results ---- */
 

@@ -1,15 +1,15 @@
 /* Ending branches at resource managers of Seata's clients, wherever they are connected. */
-#include "manager_call.h"
+#include "node/leader/manager_call.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "forward.h"
-#include "leader_call.h"
-#include "node.h"
-#include "seata_url.h"
+#include "node/leader/forward.h"
+#include "node/leader/leader_call.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/seata_url.h"
 
 /* What an answer of another node may take longer than one of this node. */
 #define WAY_MS 1000u

@@ -12,8 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "managers.h"
-#include "statemachine.h"
+#include "node/seata/managers.h"
+#include "statemachine/statemachine.h"
 
 struct codec_node;
 struct manager_call; /* one under way */

@@ -1,10 +1,10 @@
 /* A row of databases_scan(), read: whose branch it is, and what is to become of it. */
-#include "prepared_row.h"
+#include "node/leader/prepared_row.h"
 
 #include <string.h>
 
-#include "command.h"
-#include "node.h"
+#include "node/node.h"
+#include "statemachine/codec/command.h"
 
 /* Columns of databases_scan(). */
 enum { COLUMN_NAME, COLUMN_AGE_MS, COLUMN_OWNER, COLUMN_DATABASE, COLUMN_NR };

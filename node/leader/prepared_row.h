@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "databases.h"
-#include "prepared.h"
-#include "statemachine.h"
+#include "node/databases/databases.h"
+#include "statemachine/codec/prepared.h"
+#include "statemachine/statemachine.h"
 
 struct node;
 

@@ -1,10 +1,10 @@
 /* One confirmed read for all who wait: the linearizable reads of a loop turn share a
  * single raftlog_read(). */
-#include "read_gate.h"
+#include "node/leader/read_gate.h"
 
 #include <stdlib.h>
 
-#include "node.h"
+#include "node/node.h"
 
 /* Those who wait for one raftlog_read(). */
 struct read_batch {

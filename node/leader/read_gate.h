@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 struct node;
 struct read_wait;

@@ -1,14 +1,14 @@
 /* What the leader asks a registered database for somebody. */
-#include "resource_call.h"
+#include "node/leader/resource_call.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "at.h"
-#include "bytes.h"
-#include "node.h"
-#include "prepared_row.h"
+#include "node/databases/at/at.h"
+#include "node/leader/prepared_row.h"
+#include "node/node.h"
+#include "statemachine/codec/bytes.h"
 
 /* Below what an HTTP request may take. */
 #define TIMEOUT_MS 5000u

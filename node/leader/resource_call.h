@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-#include "command.h"
-#include "prepared.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/prepared.h"
 
 struct at_sql;
 struct databases_request;

@@ -7,12 +7,12 @@
  * led.  Without that check a deposed leader could still hand out numbers of its window after
  * the next leader has answered larger ones.  Source: reference of Percolator's and TiDB PD's
  * oracles; Raft dissertation 6.4 for the confirmation. */
-#include "tso_service.h"
+#include "node/leader/tso_service.h"
 
 #include <assert.h>
 
-#include "command.h"
-#include "node.h"
+#include "node/node.h"
+#include "statemachine/codec/command.h"
 
 /* How long a confirmed request waits for a window. */
 #define GRANT_WAIT_MS 2000

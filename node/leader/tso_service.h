@@ -3,9 +3,9 @@
 #ifndef NODE_TSO_SERVICE_H
 #define NODE_TSO_SERVICE_H
 
-#include "raftlog.h"
-#include "read_gate.h"
-#include "tso.h"
+#include "node/leader/read_gate.h"
+#include "raftlog/raftlog.h"
+#include "statemachine/clocks/tso.h"
 
 struct node;
 struct tso_wait;

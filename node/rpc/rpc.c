@@ -7,13 +7,13 @@
  * failures: what is not a frame closes the connection with a logged reason; a connection that does
  * not greet in time or does not take its answers is closed; calls of a closed connection go on and
  * their answers are dropped. */
-#include "rpc.h"
+#include "node/rpc/rpc.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "rpc_private.h"
-#include "serves.h"
+#include "node/rpc/rpc_private.h"
+#include "node/serves.h"
 
 #define FRAME_MAX (ASSENT_FRAME_BYTES_MAX + FRAME_LENGTH_BYTES)
 /* A whole one, and what one read of TLS may bring behind it while it waits. */

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "rpc_private.h"
-#include "seal_command.h"
-#include "serves.h"
-#include "tls_channel.h"
+#include "node/rpc/rpc_private.h"
+#include "node/seal/seal_command.h"
+#include "node/serves.h"
+#include "statemachine/codec/bytes.h"
+#include "tls/tls_channel.h"
 
 /* What a RESULT frame holds before the result: list, kind, id, index, term. */
 #define RESULT_HEAD_BYTES 64

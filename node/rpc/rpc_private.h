@@ -7,16 +7,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "access.h"
-#include "clients.h"
-#include "command.h"
-#include "frame.h"
-#include "leader_call.h"
-#include "node.h"
-#include "read_gate.h"
-#include "rpc.h"
-#include "tcp_door.h"
-#include "tso_service.h"
+#include "node/access/access.h"
+#include "node/clients.h"
+#include "node/leader/leader_call.h"
+#include "node/leader/read_gate.h"
+#include "node/leader/tso_service.h"
+#include "node/node.h"
+#include "node/rpc/rpc.h"
+#include "node/tcp_door.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/frame.h"
 
 /* A sentence on what is wrong with a command. */
 #define WHY_BYTES_MAX 256

@@ -1,5 +1,5 @@
 /* Keys from their file, and single sealed texts. */
-#include "seal.h"
+#include "node/seal/seal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Commands in, results out. */
-#include "seal_command.h"
+#include "node/seal/seal_command.h"
 
 #include <assert.h>
 #include <nettle/sha2.h>
@@ -9,8 +9,8 @@
 #include <sys/random.h>
 
 #include "assent/error.h"
-#include "command.h"
-#include "text.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/text.h"
 
 static const struct assent_bytes none = {NULL, 0};
 

@@ -3,15 +3,15 @@
  * Resources are found by their name in a table, so that a call looks at those alone who serve it.  An answer
  * is found by the id of its request, whatever connection it comes over, and at whichever node: clients answer
  * over any connection that they have. */
-#include "managers.h"
+#include "node/seata/managers.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "manager_call.h"
-#include "seata_private.h"
+#include "node/leader/manager_call.h"
+#include "node/seata/seata_private.h"
+#include "statemachine/codec/bytes.h"
 
 #define BUCKETS       1024u
 #define RESOURCES_MAX 1024u  /* of one connection */

@@ -7,12 +7,12 @@
  * Seata's clients do not notice when a connection with a request under way is closed: they wait for their
  * whole 30 seconds.  So a connection is closed only when nobody could use it: what comes is no frame, the
  * client says nothing for long, or does not take its answers. */
-#include "seata.h"
+#include "node/seata/seata.h"
 
 #include <stdlib.h>
 
-#include "seata_login.h"
-#include "seata_private.h"
+#include "node/seata/seata_login.h"
+#include "node/seata/seata_private.h"
 
 #define READ_BYTES         (16u * 1024)
 #define IN_BYTES_MAX       (SEATA_FRAME_BYTES_MAX + READ_BYTES)

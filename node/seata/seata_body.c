@@ -1,5 +1,5 @@
 /* Messages of Seata's protocol: what stands in the body of a frame, by its codec `seata`. */
-#include "seata_body.h"
+#include "node/seata/seata_body.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "json.h"
+#include "node/json.h"
 
 /* An answer has the number of its request and one more. */
 enum seata_type {

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "seata_private.h"
-#include "seata_url.h"
-#include "text.h"
+#include "node/seata/seata_private.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/seata_url.h"
+#include "statemachine/codec/text.h"
 
 #define RM_PATIENCE_MS 12000 /* clients wait 15 s */
 

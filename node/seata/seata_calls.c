@@ -14,10 +14,10 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "bytes.h"
-#include "seata_private.h"
-#include "seata_url.h"
-#include "text.h"
+#include "node/seata/seata_private.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/seata_url.h"
+#include "statemachine/codec/text.h"
 
 /* Clients wait 30 s for what transaction managers ask, 15 s for the requests of resource managers. */
 #define TM_PATIENCE_MS 24000

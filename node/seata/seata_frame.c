@@ -1,11 +1,11 @@
 /* Frames of Seata's protocol: where one begins and ends in a stream of bytes. */
-#include "seata_frame.h"
+#include "node/seata/seata_frame.h"
 
 #include <endian.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "seata_pack.h"
+#include "node/seata/seata_pack.h"
 
 #define MAGIC   0xda
 #define VERSION 1 /* clients that know 2 take it and stay with it */

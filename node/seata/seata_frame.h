@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "json.h"
+#include "node/json.h"
 
 #define SEATA_HEAD_BYTES      16
 #define SEATA_FRAME_BYTES_MAX (8u * 1024 * 1024) /* as in Seata */

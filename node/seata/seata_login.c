@@ -1,5 +1,5 @@
 /* Logins of Seata's clients: the HMAC that they send, as their version 4 makes it. */
-#include "seata_login.h"
+#include "node/seata/seata_login.h"
 
 #include <errno.h>
 #include <nettle/base64.h>
@@ -11,7 +11,7 @@
 #include <time.h>
 
 #include "assent/error.h"
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 #define LOGINS_MAX     1024
 #define LINE_BYTES     1024

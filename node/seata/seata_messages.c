@@ -10,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "managers.h"
-#include "seata_login.h"
-#include "seata_pack.h"
-#include "seata_private.h"
-#include "text.h"
+#include "node/seata/managers.h"
+#include "node/seata/seata_login.h"
+#include "node/seata/seata_pack.h"
+#include "node/seata/seata_private.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/text.h"
 
 /* What answers say of this server.  Clients from 2.6 on expect more of one that names a later version. */
 #define SERVER_VERSION "2.2.0"

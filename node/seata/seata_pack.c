@@ -1,5 +1,5 @@
 /* Compressed bodies of Seata's frames. */
-#include "seata_pack.h"
+#include "node/seata/seata_pack.h"
 
 #include <endian.h>
 #include <lz4.h>

@@ -4,15 +4,15 @@
 
 #include <stdbool.h>
 
-#include "access.h"
-#include "clients.h"
-#include "event_watch.h"
-#include "node.h"
-#include "request.h"
-#include "seata.h"
-#include "seata_body.h"
-#include "seata_frame.h"
-#include "tcp_door.h"
+#include "node/access/access.h"
+#include "node/clients.h"
+#include "node/event_watch.h"
+#include "node/http/request.h"
+#include "node/node.h"
+#include "node/seata/seata.h"
+#include "node/seata/seata_body.h"
+#include "node/seata/seata_frame.h"
+#include "node/tcp_door.h"
 
 #define SEATA_WHY_BYTES 256
 /* Members of one merged frame.  Clients put into it what their threads ask at one time. */

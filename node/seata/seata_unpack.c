@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "seata_pack.h"
-#include "seata_private.h"
+#include "node/seata/seata_pack.h"
+#include "node/seata/seata_private.h"
 
 #define HERE_BYTES_MAX (64u * 1024)
 

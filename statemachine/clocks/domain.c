@@ -1,8 +1,8 @@
 /* Members of a vector clock and their exact retirement; the problem and the rules are
  * in domain.h. */
-#include "domain.h"
+#include "statemachine/clocks/domain.h"
 
-#include "row.h"
+#include "statemachine/store/row.h"
 
 #define REGISTRY 0
 

@@ -1,8 +1,8 @@
 /* Named Lamport clocks (Lamport 1978): one counter each, moved by ticks and by
  * received stamps. */
-#include "apply.h"
-#include "planted.h"
-#include "row.h"
+#include "include/planted.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
 
 /* The clock a call without a name means; timestamp events are stamped by it too. */
 static const char default_name[] = "default";

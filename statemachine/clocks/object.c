@@ -1,8 +1,8 @@
 /* Versioned objects: state, siblings, history; the ideas are in object.h. */
-#include "object.h"
+#include "statemachine/clocks/object.h"
 
-#include "planted.h"
-#include "row.h"
+#include "include/planted.h"
+#include "statemachine/store/row.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {
     [OBJECT_SIBLINGS] = "siblings",

@@ -9,9 +9,9 @@
  *
  *   NODES  (0, name)  what was registered
  *          (1, name)  last beat, status, when its timer is due (0: none) */
-#include "apply.h"
-#include "row.h"
-#include "timer.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
+#include "statemachine/timer.h"
 
 #define INACTIVE_MS 10000
 #define FAILED_MS   30000

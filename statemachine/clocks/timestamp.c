@@ -13,8 +13,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "apply.h"
-#include "row.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
 
 /* Rows of events kept (an event takes one, with data two); beyond, the oldest events go.  Tests
  * build with fewer. */

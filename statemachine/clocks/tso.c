@@ -1,12 +1,12 @@
 /* The timestamp oracle: allocation inside a window, and the command that moves the
  * window's bound. */
-#include "tso.h"
+#include "statemachine/clocks/tso.h"
 
 #include <assert.h>
 
-#include "apply.h"
-#include "planted.h"
-#include "row.h"
+#include "include/planted.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
 
 /* A new window must reach this much further than the last: overload then waits for time instead
  * of writing an entry every millisecond. */

@@ -4,10 +4,10 @@
  * event that received a stamp; `observe` takes a stamp's knowledge without an event.  Members
  * may also tick on their own: a counter first shown by somebody else's stamp is accepted and
  * never handed out again.  Membership, epochs and retirement: domain.h. */
-#include "counters.h"
-#include "domain.h"
-#include "planted.h"
-#include "row.h"
+#include "include/planted.h"
+#include "statemachine/clocks/counters.h"
+#include "statemachine/clocks/domain.h"
+#include "statemachine/store/row.h"
 
 static struct assent_vector *stamp_of_counts(struct counters *s, const struct domain *d,
                                              const struct domain_counts *counts)

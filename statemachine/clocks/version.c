@@ -1,8 +1,8 @@
 /* Version vectors of objects: writes with their causal context, conflicts, resolution, history.
  * The model is in object.h; Parker et al. 1983, Preguica et al. 2010. */
-#include "counters.h"
-#include "object.h"
-#include "row.h"
+#include "statemachine/clocks/counters.h"
+#include "statemachine/clocks/object.h"
+#include "statemachine/store/row.h"
 
 /* A history page stops here: what a frame holds, less room for its frame. */
 #define PAGE_BYTES_MAX (4 * 1024 * 1024)

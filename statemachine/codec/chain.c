@@ -1,12 +1,12 @@
 /* The hashes that chain the record of acts (SHA-256 of nettle). */
-#include "chain.h"
+#include "statemachine/codec/chain.h"
 
 #include <inttypes.h>
 #include <nettle/sha2.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static void add(struct sha256_ctx *sha, struct assent_bytes value)
 {

@@ -1,6 +1,6 @@
 /* Values in msgpack: the writer, a skimmer that proves a buffer safe to parse, and the
  * parsed tree. */
-#include "codec.h"
+#include "statemachine/codec/codec.h"
 
 #include <assert.h>
 #include <msgpack.h>
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "unpack.h"
+#include "statemachine/codec/unpack.h"
 
 /* A writer that once held a huge value gives its memory back at the next reset. */
 #define WRITER_KEEP_BYTES (4u * 1024 * 1024)

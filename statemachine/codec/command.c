@@ -1,12 +1,12 @@
 /* A command, query or result as a whole: written, taken apart, held against its schema. */
-#include "command.h"
+#include "statemachine/codec/command.h"
 
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "text.h"
+#include "statemachine/codec/text.h"
 
 /* Value of one header of a branch call; signed tokens reach several kilobytes. */
 #define HEADER_VALUE_BYTES_MAX 8192

@@ -7,9 +7,9 @@
 
 #include <assert.h>
 
-#include "codec.h"
-#include "level.h"
-#include "role.h"
+#include "statemachine/codec/codec.h"
+#include "statemachine/codec/level.h"
+#include "statemachine/codec/role.h"
 
 /* Numbers in the log; an entry means the same for ever, so a number is never reused. */
 enum command_type {

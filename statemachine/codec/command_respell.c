@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command.h"
+#include "statemachine/codec/command.h"
 
 /* ASCII only: no locale has a say. */
 static bool is_like(const char *word, struct assent_bytes text)

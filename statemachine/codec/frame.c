@@ -1,6 +1,6 @@
 /* Frames of the native protocol: written into a codec writer, found in a stream, held against
  * their kind. */
-#include "frame.h"
+#include "statemachine/codec/frame.h"
 
 #include <assert.h>
 #include <string.h>

@@ -25,7 +25,7 @@
 #ifndef STATEMACHINE_FRAME_H
 #define STATEMACHINE_FRAME_H
 
-#include "codec.h"
+#include "statemachine/codec/codec.h"
 
 /* The versions this program speaks. */
 #define FRAME_VERSION_OLDEST 1

@@ -1,5 +1,5 @@
 /* Names of prepared branches: written, and read back. */
-#include "prepared.h"
+#include "statemachine/codec/prepared.h"
 
 #include <stdio.h>
 #include <string.h>

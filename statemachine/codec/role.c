@@ -1,7 +1,7 @@
 /* The names of the roles. */
-#include "role.h"
+#include "statemachine/codec/role.h"
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static const char *const names[] = {
     [ROLE_UNSET] = "none",    [ROLE_PUBLIC] = "public",     [ROLE_VIEWER] = "viewer",

@@ -1,6 +1,6 @@
 /* The fields of every command and query, as tables: names, kinds, bounds.  The doors, the client library and
  * the state machine check against the same rows. */
-#include "command.h"
+#include "statemachine/codec/command.h"
 
 /* Free text that people read: reasons, errors. */
 #define TEXT_BYTES_MAX 1024

@@ -1,9 +1,9 @@
 /* Addresses of branches at resource managers: written, and read back. */
-#include "seata_url.h"
+#include "statemachine/codec/seata_url.h"
 
 #include <string.h>
 
-#include "bytes.h"
+#include "statemachine/codec/bytes.h"
 
 static const char scheme[] = "seata://", query[] = "?client=", digits[] = "0123456789ABCDEF";
 static const char *const types[SEATA_URL_TYPE_NR] = {"AT", "TCC", "SAGA", "XA", "SAGA_ANNOTATION"};

@@ -1,6 +1,6 @@
 /* Checks of text: UTF-8, control characters, and a JSON recogniser that neither recurses
  * nor allocates. */
-#include "text.h"
+#include "statemachine/codec/text.h"
 
 #include <string.h>
 

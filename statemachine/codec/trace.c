@@ -1,10 +1,10 @@
 /* Which traces a distributed tracing system knows again (W3C Trace Context, 3.2). */
-#include "trace.h"
+#include "statemachine/codec/trace.h"
 
 #include <stddef.h>
 #include <string.h>
 
-#include "command.h"
+#include "statemachine/codec/command.h"
 
 #define TRACE_BYTES 55 /* of version 00, and of what all later ones begin with */
 

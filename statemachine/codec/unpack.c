@@ -3,13 +3,13 @@
  * msgpack-c's own parser allocates a container by the count in its head, before it has seen a member, so its
  * input has to be walked before.  Here a container gets memory only if the bytes that are left can hold all
  * values that are still to come: 24 bytes for each byte of the input at most. */
-#include "unpack.h"
+#include "statemachine/codec/unpack.h"
 
 #include <endian.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "codec.h"
+#include "statemachine/codec/codec.h"
 
 struct input {
     msgpack_zone *zone;

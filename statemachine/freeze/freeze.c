@@ -16,13 +16,13 @@
  * command that makes the transaction COMMITTED, ROLLED_BACK or STOPPED, so no other transaction
  * sees what a participant has not confirmed or cancelled yet.  Sources: Gray and Reuter,
  * Transaction Processing, chapters 7 and 8. */
-#include "freeze.h"
+#include "statemachine/freeze/freeze.h"
 
 #include <stdio.h>
 
-#include "audit.h"
-#include "planted.h"
-#include "timer.h"
+#include "include/planted.h"
+#include "statemachine/audit.h"
+#include "statemachine/timer.h"
 
 static const char token_key[] = "freeze_token";
 

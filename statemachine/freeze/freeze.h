@@ -13,7 +13,7 @@
 #ifndef STATEMACHINE_FREEZE_H
 #define STATEMACHINE_FREEZE_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* Resources one transaction may hold, wait for or have waited for: what its end has to walk. */
 #define FREEZES_PER_TXN_MAX 512

@@ -1,6 +1,6 @@
 /* Who holds what: one transaction at one resource, everybody at a resource, everything of a
  * transaction, every frozen resource. */
-#include "freeze.h"
+#include "statemachine/freeze/freeze.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 

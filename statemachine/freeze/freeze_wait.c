@@ -15,8 +15,8 @@
  * Computer Systems (1972). */
 #include <stdlib.h>
 
-#include "freeze.h"
-#include "nest.h"
+#include "statemachine/freeze/freeze.h"
+#include "statemachine/transactions/nest.h"
 
 #define SLOTS (2 * FREEZE_SEARCH_ROWS_MAX) /* a power of two */
 

@@ -1,11 +1,11 @@
 /* Row locks: the text of Seata's clients taken apart, and its rows frozen. */
-#include "rows.h"
+#include "statemachine/freeze/rows.h"
 
 #include <nettle/sha2.h>
 #include <stdio.h>
 
-#include "chain.h"
-#include "freeze.h"
+#include "statemachine/codec/chain.h"
+#include "statemachine/freeze/freeze.h"
 
 /* ---- the text */
 

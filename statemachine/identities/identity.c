@@ -1,12 +1,12 @@
 /* Identities: put and remove. */
-#include "identity.h"
+#include "statemachine/identities/identity.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "audit.h"
-#include "row.h"
-#include "text.h"
+#include "statemachine/audit.h"
+#include "statemachine/codec/text.h"
+#include "statemachine/store/row.h"
 
 enum { IDENTITY_FORMAT = 1 };
 /* Each node holds all of them in memory. */

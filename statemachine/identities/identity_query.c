@@ -1,7 +1,7 @@
 /* Identities as people and nodes read them. */
-#include "identity.h"
-#include "row.h"
-#include "sm.h"
+#include "statemachine/identities/identity.h"
+#include "statemachine/sm.h"
+#include "statemachine/store/row.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 

@@ -1,15 +1,15 @@
 /* Registered databases: put, remove, ask; and what the leader reads of them. */
-#include "resource.h"
+#include "statemachine/resources/resource.h"
 
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "apply.h"
-#include "audit.h"
-#include "database.h"
-#include "prepared.h"
-#include "row.h"
+#include "statemachine/apply.h"
+#include "statemachine/audit.h"
+#include "statemachine/codec/prepared.h"
+#include "statemachine/store/row.h"
+#include "statemachine/transactions/database.h"
 
 enum { RESOURCE_FORMAT = 1 };
 /* The leader looks into every one of them every few seconds. */

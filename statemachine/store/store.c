@@ -1,6 +1,6 @@
 /* Tables of ordered keys in LMDB, one write transaction at a time, and the running digest of
  * every change. */
-#include "store.h"
+#include "statemachine/store/store.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -12,8 +12,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "planted.h"
-#include "store_private.h"
+#include "include/planted.h"
+#include "statemachine/store/store_private.h"
 
 #define PLACE_FORMAT 2 /* as IMAGE_FORMAT: what another format kept is built anew */
 #define PLACE_SIZE   (1 + 3 * 8 + STORE_EXTRA_MAX)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store_private.h"
+#include "statemachine/store/store_private.h"
 
 struct cursor {
     MDB_cursor *mdb;

@@ -20,8 +20,8 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "planted.h"
-#include "store_private.h"
+#include "include/planted.h"
+#include "statemachine/store/store_private.h"
 
 /* 2: transactions have options, and indexes by the time of their begin. */
 #define IMAGE_FORMAT 2

@@ -21,7 +21,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "store_private.h"
+#include "statemachine/store/store_private.h"
 
 #define HELD_BYTES 256
 /* Between the mark's text and its last line; the times of files are those of the system's last tick. */

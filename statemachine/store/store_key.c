@@ -6,7 +6,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "store.h"
+#include "statemachine/store/store.h"
 
 uint64_t store_hash(struct assent_bytes v, uint64_t seed)
 {

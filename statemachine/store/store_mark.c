@@ -16,8 +16,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "planted.h"
-#include "store_private.h"
+#include "include/planted.h"
+#include "statemachine/store/store_private.h"
 
 #define READ_BYTES (1024u * 1024)
 #define MARK_BYTES 96

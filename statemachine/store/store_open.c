@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "assent/error.h"
-#include "planted.h"
-#include "store_private.h"
+#include "include/planted.h"
+#include "statemachine/store/store_private.h"
 
 #define READERS_MAX 256
 #define LOCK_SIZE   (READERS_MAX * 64 + 128) /* of LMDB 0.9: a cache line a reader, and two */

@@ -8,8 +8,8 @@
 
 #include <lmdb.h>
 
-#include "store.h"
-#include "store_recent.h"
+#include "statemachine/store/store.h"
+#include "statemachine/store/store_recent.h"
 
 /* What a look at all of a state has found. */
 enum store_seen {

@@ -1,6 +1,6 @@
 /* A hash table of bounded size.  Its rows lie one behind the other in the order of their first change, so
  * that those of a transaction are neighbours; their memory is given back as a whole. */
-#include "store_recent.h"
+#include "statemachine/store/store_recent.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "store.h"
+#include "statemachine/store/store.h"
 
 enum recent_state {
     RECENT_UNKNOWN, /* ask LMDB */

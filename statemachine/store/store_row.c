@@ -7,7 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "store_private.h"
+#include "statemachine/store/store_private.h"
 
 /* `hash`: of the key, as in struct recent_row. */
 static uint32_t check_of(uint64_t hash, const void *value, size_t value_size)

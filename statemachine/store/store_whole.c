@@ -22,7 +22,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "store_private.h"
+#include "statemachine/store/store_private.h"
 
 #define MAGIC       0xBEEFC0DEu
 #define VERSION     1u

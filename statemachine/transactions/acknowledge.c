@@ -14,12 +14,12 @@
  * acknowledges afterwards. */
 #include <stdio.h>
 
-#include "mark.h"
-#include "planted.h"
-#include "saga.h"
-#include "suspend.h"
-#include "timer.h"
-#include "work.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/work.h"
 
 static struct store_key timer_id(struct assent_bytes xid, uint32_t ordinal)
 {

@@ -12,16 +12,16 @@
  * without effect. */
 #include <stdio.h>
 
-#include "branch.h"
-#include "database.h"
-#include "mark.h"
-#include "phase_two.h"
-#include "planted.h"
-#include "saga.h"
-#include "seata.h"
-#include "suspend.h"
-#include "two_phase.h"
-#include "whole.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/whole.h"
 
 #define BIT(n) (1u << (n))
 

@@ -12,7 +12,7 @@
 #ifndef STATEMACHINE_BRANCH_H
 #define STATEMACHINE_BRANCH_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* Numbers are stored and never reused. */
 enum branch_status {

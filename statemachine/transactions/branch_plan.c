@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "database.h"
-#include "seata.h"
-#include "text.h"
+#include "statemachine/codec/text.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/seata.h"
 
 /* ---- checking a branch of a command ---- */
 

@@ -8,10 +8,10 @@
  * removed leaves what was executed before as it is. */
 #include <stdlib.h>
 
-#include "audit.h"
-#include "database.h"
-#include "resource.h"
-#include "txn_begin.h"
+#include "statemachine/audit.h"
+#include "statemachine/resources/resource.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn_begin.h"
 
 /* Types of all namespaces together. */
 #define BUSINESS_TYPES_MAX  65536

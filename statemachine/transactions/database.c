@@ -1,10 +1,10 @@
 /* Branches at a registered database: their URLs, statements and names. */
-#include "database.h"
+#include "statemachine/transactions/database.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "resource.h"
+#include "statemachine/resources/resource.h"
 
 static const struct codec_node *field(const struct codec_node *args, uint32_t i, uint32_t skip)
 {

@@ -10,8 +10,8 @@
 #ifndef STATEMACHINE_DATABASE_H
 #define STATEMACHINE_DATABASE_H
 
-#include "branch.h"
-#include "prepared.h"
+#include "statemachine/codec/prepared.h"
+#include "statemachine/transactions/branch.h"
 
 /* The resource that a URL names; empty: it is no URL of a database. */
 struct assent_bytes database_of(struct assent_bytes url);

@@ -1,8 +1,8 @@
 /* Who still names a registered database. */
 #include <stdio.h>
 
-#include "database.h"
-#include "txn_index.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn_index.h"
 
 /* Transactions and branches that are looked at, because a command may only take a moment: 10 ms. */
 #define LOOKS_MAX 10000

@@ -1,9 +1,9 @@
 /* What is to become of a branch that is found prepared in a database (statemachine.h). */
 #include <stdio.h>
 
-#include "branch.h"
-#include "names.h"
-#include "sm.h"
+#include "statemachine/names.h"
+#include "statemachine/sm.h"
+#include "statemachine/transactions/branch.h"
 
 /* Would the state know the transaction, had there been a decision?  In a cluster that was restored or
  * recovered it does if this cluster has made the xid itself. */

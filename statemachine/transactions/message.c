@@ -22,12 +22,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "mark.h"
-#include "planted.h"
-#include "suspend.h"
-#include "topic.h"
-#include "txn_begin.h"
-#include "whole.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/topic.h"
+#include "statemachine/transactions/txn_begin.h"
+#include "statemachine/transactions/whole.h"
 
 /* What the copies of a message's steps may weigh: a topic's subscribers each get one, in
  * one command. */

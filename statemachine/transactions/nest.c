@@ -6,10 +6,10 @@
  * changes nothing. */
 #include <stdlib.h>
 
-#include "nest.h"
-#include "planted.h"
-#include "saga.h"
-#include "two_phase.h"
+#include "include/planted.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/two_phase.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */
 

@@ -37,7 +37,7 @@
 #ifndef STATEMACHINE_NEST_H
 #define STATEMACHINE_NEST_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* Levels below the outermost transaction: what one walk upward reads. */
 #define NEST_DEPTH_MAX 16

@@ -1,7 +1,7 @@
 /* A transaction and those nested in it, at any depth. */
 #include <stdlib.h>
 
-#include "nest.h"
+#include "statemachine/transactions/nest.h"
 
 /* One answer shows so many. */
 #define TREE_ROWS_MAX 1000

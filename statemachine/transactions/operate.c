@@ -13,12 +13,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "audit.h"
-#include "database.h"
-#include "nest.h"
-#include "planted.h"
-#include "suspend.h"
-#include "txn_index.h"
+#include "include/planted.h"
+#include "statemachine/audit.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/txn_index.h"
 
 #define BIT(n) (1u << (n))
 

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_PHASE_TWO_H
 #define STATEMACHINE_PHASE_TWO_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* The operation that follows from the decision, also while the transaction is suspended. */
 enum sm_op phase_two_op(const struct txn *t);

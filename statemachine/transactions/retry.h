@@ -9,8 +9,8 @@
 #ifndef STATEMACHINE_RETRY_H
 #define STATEMACHINE_RETRY_H
 
-#include "apply.h"
-#include "row.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
 
 #define RETRY_MS_MAX (24ull * 3600 * 1000) /* a call is retried at least once a day */
 

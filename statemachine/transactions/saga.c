@@ -25,14 +25,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "mark.h"
-#include "nest.h"
-#include "planted.h"
-#include "saga.h"
-#include "suspend.h"
-#include "timer.h"
-#include "txn_begin.h"
-#include "work.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/txn_begin.h"
+#include "statemachine/transactions/work.h"
 
 static bool started(enum branch_status status)
 {

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_SAGA_H
 #define STATEMACHINE_SAGA_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* ---- the plan: saga_plan.c ---- */
 

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "saga.h"
-#include "txn_begin.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/txn_begin.h"
 
 /* All the steps that all steps name: four for each of the largest saga. */
 #define SAGA_EDGES_MAX (4u * ASSENT_BRANCHES_MAX)

@@ -1,7 +1,7 @@
 /* Transactions of Seata's clients: what their rules add, and what their states are called. */
-#include "seata.h"
+#include "statemachine/transactions/seata.h"
 
-#include "phase_two.h"
+#include "statemachine/transactions/phase_two.h"
 
 const struct retry_policy seata_retry = {.base_ms = 1000, .cap_ms = 1000, .factor = 100};
 

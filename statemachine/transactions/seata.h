@@ -22,8 +22,8 @@
 #ifndef STATEMACHINE_SEATA_H
 #define STATEMACHINE_SEATA_H
 
-#include "branch.h"
-#include "rows.h"
+#include "statemachine/freeze/rows.h"
+#include "statemachine/transactions/branch.h"
 
 /* Of transactions of this style that name none. */
 extern const struct retry_policy seata_retry;

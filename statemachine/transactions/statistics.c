@@ -3,8 +3,8 @@
  *
  * Rows outlive the transactions they count.  Business types are the applications' words, so
  * their number is bounded: beyond it, what has no row of its own is counted under "*". */
-#include "statistics.h"
-#include "txn_index.h"
+#include "statemachine/transactions/statistics.h"
+#include "statemachine/transactions/txn_index.h"
 
 #define ROWS_MAX  4096
 #define OTHERS    "*"

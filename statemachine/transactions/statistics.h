@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_STATISTICS_H
 #define STATEMACHINE_STATISTICS_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* Count a transaction that has ended, or take it back when a nested one goes back after
  * its end. */

@@ -16,15 +16,15 @@
  *
  * A decision keeps its token: participants see the same one before and after.  What was not
  * decided gets a new one, larger than that of any call made before. */
-#include "suspend.h"
-#include "audit.h"
-#include "mark.h"
-#include "phase_two.h"
-#include "saga.h"
-#include "settings.h"
-#include "timer.h"
-#include "whole.h"
-#include "work.h"
+#include "include/mark.h"
+#include "statemachine/audit.h"
+#include "statemachine/settings.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/whole.h"
+#include "statemachine/transactions/work.h"
 
 enum txn_status txn_stands(const struct txn *t)
 {

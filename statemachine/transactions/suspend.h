@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_SUSPEND_H
 #define STATEMACHINE_SUSPEND_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* From ACTIVE, RUNNING, COMMITTING or ROLLING_BACK to SUSPENDED: nothing is due any
  * more.  Saves. */

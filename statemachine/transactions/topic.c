@@ -1,12 +1,12 @@
 /* Topics: subscribe, unsubscribe, remove, ask.  What they are is in topic.h; message.c
  * expands them. */
-#include "topic.h"
+#include "statemachine/transactions/topic.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "audit.h"
-#include "branch.h"
+#include "statemachine/audit.h"
+#include "statemachine/transactions/branch.h"
 
 enum { TOPIC_FORMAT = 1 };
 #define LIST_LIMIT_DEFAULT 100u

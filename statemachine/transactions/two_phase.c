@@ -24,11 +24,11 @@
  * left alone. */
 #include <stdio.h>
 
-#include "database.h"
-#include "mark.h"
-#include "planted.h"
-#include "two_phase.h"
-#include "work.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/work.h"
 
 void try_progress(const struct txn *t, const struct branch_plan *plan, uint32_t ordinal,
                   struct branch_progress *p)

@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_TWO_PHASE_H
 #define STATEMACHINE_TWO_PHASE_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* Take the report of a try. */
 void try_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,

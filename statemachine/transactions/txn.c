@@ -22,22 +22,22 @@
  * and Percolator for deciding in a log. */
 #include <stdio.h>
 
-#include "database.h"
-#include "freeze.h"
-#include "mark.h"
-#include "nest.h"
-#include "phase_two.h"
-#include "planted.h"
-#include "saga.h"
-#include "seata.h"
-#include "settings.h"
-#include "statistics.h"
-#include "suspend.h"
-#include "timer.h"
-#include "two_phase.h"
-#include "txn.h"
-#include "txn_index.h"
-#include "whole.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/freeze/freeze.h"
+#include "statemachine/settings.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/statistics.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/txn.h"
+#include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
 
 #define BIT(n) (1u << (n))
 

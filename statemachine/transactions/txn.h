@@ -30,9 +30,9 @@
 #ifndef STATEMACHINE_TXN_H
 #define STATEMACHINE_TXN_H
 
-#include "apply.h"
-#include "retry.h"
-#include "row.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
+#include "statemachine/transactions/retry.h"
 
 /* Numbers are stored and never reused. */
 enum txn_status {

@@ -3,14 +3,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "database.h"
-#include "mark.h"
-#include "nest.h"
-#include "planted.h"
-#include "seata.h"
-#include "timer.h"
-#include "two_phase.h"
-#include "txn_begin.h"
+#include "include/mark.h"
+#include "include/planted.h"
+#include "statemachine/timer.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/txn_begin.h"
 
 /* A word of a closed list; an absent one is the first. */
 static bool take_word(struct assent_bytes word, const char *const *words, uint32_t n, uint32_t *out)

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_TXN_BEGIN_H
 #define STATEMACHINE_TXN_BEGIN_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* The head that a begin or a submission asks for, checked; borrows from the command.  `mode`:
  * what it is when the command does not say; `options`: where enum txn_option begins in

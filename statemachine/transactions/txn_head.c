@@ -1,6 +1,6 @@
 /* A transaction's rows in the store: the head, rewritten at each step, and the rows beside it,
  * written once.  The keys are in txn.h. */
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 enum { TXN_FORMAT = 3 };
 enum {

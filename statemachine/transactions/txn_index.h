@@ -7,7 +7,7 @@
 #ifndef STATEMACHINE_TXN_INDEX_H
 #define STATEMACHINE_TXN_INDEX_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* Numbers are stored and never reused; 1 to 3 had neither namespaces nor places. */
 enum txn_index_kind { TXN_INDEX_STATUS = 4, TXN_INDEX_COUNT = 5, TXN_INDEX_BUSINESS = 6 };

@@ -1,7 +1,7 @@
 /* Many transactions at a time: pages of those a filter finds, and counts. */
-#include "branch.h"
-#include "freeze.h"
-#include "txn_index.h"
+#include "statemachine/freeze/freeze.h"
+#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/txn_index.h"
 
 /* Rows a page may look at for one it gives, and at least. */
 #define SCANNED_PER_ROW 20u

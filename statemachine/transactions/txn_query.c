@@ -1,9 +1,9 @@
 /* One transaction with its branches, as GET /transaction/{xid} shows it. */
-#include "audit.h"
-#include "database.h"
-#include "text.h"
-#include "txn_index.h"
-#include "workflow.h"
+#include "statemachine/audit.h"
+#include "statemachine/codec/text.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/workflow.h"
 
 /* A transaction's answer holds this much of its branches; 10,000 branches with payloads would
  * not fit a frame. */

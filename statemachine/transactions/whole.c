@@ -3,8 +3,8 @@
  * row TXN_ROW_CALLBACK says whom it goes to, the head when it is due. */
 #include <stdlib.h>
 
-#include "whole.h"
-#include "work.h"
+#include "statemachine/transactions/whole.h"
+#include "statemachine/transactions/work.h"
 
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, struct assent_bytes url,
                       struct assent_bytes name, struct assent_bytes payload)

@@ -3,7 +3,7 @@
 #ifndef STATEMACHINE_WHOLE_H
 #define STATEMACHINE_WHOLE_H
 
-#include "branch.h"
+#include "statemachine/transactions/branch.h"
 
 /* Whom it goes to: the row TXN_ROW_CALLBACK. */
 void txn_callback_put(struct store_txn *store, struct assent_bytes xid, struct assent_bytes url,

@@ -6,11 +6,11 @@
  * kept here, so that a new leader finds the same work and goes on. */
 #include <stdlib.h>
 
-#include "database.h"
-#include "seata.h"
-#include "sm.h"
-#include "two_phase.h"
-#include "work.h"
+#include "statemachine/sm.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/two_phase.h"
+#include "statemachine/transactions/work.h"
 
 static void work_key(struct store_key *k, int64_t due_us, struct assent_bytes xid, struct assent_bytes branch)
 {

@@ -13,10 +13,10 @@
  * twice.  Source: DTM's workflow mode; replay as in durable execution. */
 #include <stdio.h>
 
-#include "planted.h"
-#include "txn_begin.h"
-#include "whole.h"
-#include "workflow.h"
+#include "include/planted.h"
+#include "statemachine/transactions/txn_begin.h"
+#include "statemachine/transactions/whole.h"
+#include "statemachine/transactions/workflow.h"
 
 /* Silence after which the callback is made, unless the transaction's retryBaseMs is longer:
  * also while calls are answered, since a run takes its time. */

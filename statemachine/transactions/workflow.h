@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_WORKFLOW_H
 #define STATEMACHINE_WORKFLOW_H
 
-#include "txn.h"
+#include "statemachine/transactions/txn.h"
 
 /* The pairs of its name, its steps, its result, and when it is called. */
 #define WORKFLOW_PAIRS 7

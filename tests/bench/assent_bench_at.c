@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "at.h"
+#include "node/databases/at/at.h"
 
 #define ROWS 500 /* updates of each kind; a row is held until the end, so each is updated once */
 

@@ -8,7 +8,7 @@
 
 #include "assent_bench.h"
 #include "assent_bench_share.h"
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 #define BANK_CLIENTS_MAX 64
 

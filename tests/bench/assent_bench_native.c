@@ -11,8 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "command.h"
-#include "frame.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/frame.h"
 
 /* Ids start here, so that each takes nine bytes in msgpack and can be patched in place. */
 #define ID_BASE         (1ull << 63)

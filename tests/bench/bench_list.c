@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "command.h"
-#include "sm.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/sm.h"
 
 #define TXNS  1000000u
 #define BATCH 1000u

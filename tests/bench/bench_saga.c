@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "command.h"
-#include "level.h"
-#include "statemachine.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/level.h"
+#include "statemachine/statemachine.h"
 
 #define SAGAS_MAX 1000
 

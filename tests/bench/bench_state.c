@@ -13,9 +13,9 @@
 
 #include "assent/error.h"
 #include "bench_folder.h"
-#include "command.h"
-#include "level.h"
-#include "statemachine.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/level.h"
+#include "statemachine/statemachine.h"
 
 #define BATCH      1000
 #define TIMEOUT_MS 86400000 /* of the open ones */

@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "command.h"
-#include "statemachine.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/statemachine.h"
 
 #define CLIENTS   64
 #define BATCH_MAX 1000

@@ -5,8 +5,8 @@
 
 #include <uv.h>
 
-#include "command.h"
-#include "frame.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/frame.h"
 
 #define STUB_SEQUENCES 8192
 

@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "transport.h"
+#include "client/transport.h"
 
 #define ADDRESSES 3
 

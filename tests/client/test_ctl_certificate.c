@@ -11,7 +11,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "certificate.h"
+#include "client/ctl/certificate.h"
 
 static char err[512];
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fault.h"
+#include "client/demo/fault.h"
 
 static const struct row {
     const char *fault, *op, *attempt;

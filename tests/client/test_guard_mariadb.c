@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 #include "guard_sql.h"
 #include "own_my.h"
 

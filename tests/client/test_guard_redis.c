@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "assent/guard.h"
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 static struct guard_server server;
 static redisContext *a, *b;

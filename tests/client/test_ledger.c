@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "ledger.h"
+#include "client/demo/ledger.h"
 
 struct world {
     char dir[300];

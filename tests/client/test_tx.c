@@ -13,7 +13,7 @@
 
 #include "assent/tx.h"
 #include "assent/xopen/tx.h"
-#include "manager.h"
+#include "client/tx/manager.h"
 #include "tx_fake.h"
 
 #define CONFIG                                                                                               \

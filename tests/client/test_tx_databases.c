@@ -14,7 +14,7 @@
 
 #include "assent/tx.h"
 #include "assent/xopen/tx.h"
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 #include "own_my.h"
 #include "own_pq.h"
 #include "tx_fake.h"

@@ -15,7 +15,7 @@
 
 #include "assent/guard.h"
 #include "assent/xa.h"
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 #include "own_my.h"
 #include "own_pq.h"
 #include "xa_cluster.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "decision.h"
-#include "prepared.h"
+#include "client/tx/decision.h"
+#include "statemachine/codec/prepared.h"
 
 struct tx_fake fakes[TX_FAKES];
 struct tx_fake_cluster tx_cluster;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "coordinator.h"
+#include "client/xa/coordinator.h"
 
 struct xa_cluster cluster;
 

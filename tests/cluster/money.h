@@ -7,8 +7,8 @@
 #include <libpq-fe.h>
 #include <mysql.h>
 
+#include "client/servers/guard_server.h"
 #include "cluster.h"
-#include "guard_server.h"
 
 struct money {
     struct cluster cluster;

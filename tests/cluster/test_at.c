@@ -12,8 +12,8 @@
 #include <libpq-fe.h>
 #include <mysql.h>
 
+#include "client/servers/guard_server.h"
 #include "cluster.h"
-#include "guard_server.h"
 #include "own_my.h"
 #include "own_pq.h"
 

@@ -11,8 +11,8 @@
 #include <libpq-fe.h>
 #include <mysql.h>
 
+#include "client/servers/guard_server.h"
 #include "cluster.h"
-#include "guard_server.h"
 
 #define SUM       20000 /* cents, of both banks together */
 #define TRANSFERS 60

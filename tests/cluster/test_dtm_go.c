@@ -15,8 +15,8 @@
 
 #include <cmocka.h>
 
+#include "client/servers/guard_server.h"
 #include "cluster.h"
-#include "guard_server.h"
 
 #define DEATHS 2
 

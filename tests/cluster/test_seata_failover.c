@@ -14,10 +14,10 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
 #include "cluster_case.h"
-#include "seata_body.h"
-#include "seata_frame.h"
+#include "node/seata/seata_body.h"
+#include "node/seata/seata_frame.h"
+#include "statemachine/codec/bytes.h"
 
 #define CLIENTS    6
 #define DEATHS     3

@@ -19,7 +19,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "certificate.h"
+#include "client/ctl/certificate.h"
 #include "cluster.h"
 
 #define DAY_S       86400

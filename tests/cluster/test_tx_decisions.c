@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "assent/client.h"
+#include "client/tx/decision.h"
 #include "cluster.h"
-#include "decision.h"
 
 #define NAMES_BYTES 256
 

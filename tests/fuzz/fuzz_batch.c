@@ -1,5 +1,5 @@
 /* Fuzzer of batch_decode(): what it accepts must encode back to the same bytes. */
-#include "batch.h"
+#include "raftlog/batch.h"
 
 #include <assert.h>
 #include <stdlib.h>

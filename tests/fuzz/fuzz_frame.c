@@ -1,8 +1,8 @@
 /* Frames of the native protocol, from either side, and the results and commands inside. */
 #include <stdlib.h>
 
-#include "command.h"
-#include "frame.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/codec/frame.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

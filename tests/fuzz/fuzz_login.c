@@ -11,10 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "bytes.h"
-#include "command.h"
-#include "principal.h"
-#include "signed.h"
+#include "node/access/principal.h"
+#include "node/access/signed.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/command.h"
 #include "text_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

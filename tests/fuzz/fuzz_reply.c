@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ctl.h"
-#include "text.h"
+#include "client/ctl/ctl.h"
+#include "statemachine/codec/text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "seal_command.h"
+#include "node/seal/seal_command.h"
 #include "text_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

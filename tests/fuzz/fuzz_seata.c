@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "seata_body.h"
-#include "seata_frame.h"
-#include "seata_pack.h"
+#include "node/seata/seata_body.h"
+#include "node/seata/seata_frame.h"
+#include "node/seata/seata_pack.h"
+#include "statemachine/codec/bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -10,7 +10,7 @@
 #include <xxhash.h>
 
 #include "sm_harness.h"
-#include "store.h"
+#include "statemachine/store/store.h"
 
 #define HEADER_SIZE 64
 #define BODY_FIELDS 48 /* u64 size, u64 digest */

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "sm_harness.h"
-#include "store.h"
+#include "statemachine/store/store.h"
 
 #define EDIT 5
 

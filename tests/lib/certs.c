@@ -7,8 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "certificate.h"
-#include "tls_identity.h"
+#include "client/ctl/certificate.h"
+#include "tls/tls_identity.h"
 
 static char err[512];
 

@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "demo.h"
+#include "client/demo/demo.h"
 
 #define CLUSTER_NODES_MAX   8
 #define CLUSTER_SAID_BYTES  2000

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core.h"
+#include "raftlog/core.h"
 
 #define CLUSTER_NODES_MAX 9
 

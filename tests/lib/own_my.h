@@ -11,7 +11,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 /* Connect as soon as the server lets anybody in, to a database or to none (NULL). */
 static inline MYSQL *my_open(struct guard_server *server, const char *database)

@@ -12,7 +12,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 /* Connect as soon as the server lets anybody in. */
 static inline PGconn *pq_open(struct guard_server *server)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "planted.h"
+#include "include/planted.h"
 
 #define PLANTED_EXIT 64 /* sysexits: EX_USAGE */
 

@@ -17,8 +17,8 @@
 #ifndef TESTS_SM_HARNESS_H
 #define TESTS_SM_HARNESS_H
 
-#include "command.h"
-#include "statemachine.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/statemachine.h"
 
 struct sm_harness {
     struct sm *sm;

@@ -3,7 +3,7 @@
 #ifndef TESTS_EXECUTOR_WORLD_H
 #define TESTS_EXECUTOR_WORLD_H
 
-#include "executor.h"
+#include "node/executor/executor.h"
 #include "participant.h"
 #include "sm_harness.h"
 

@@ -3,7 +3,7 @@
 #ifndef TESTS_FAKE_RAFTLOG_H
 #define TESTS_FAKE_RAFTLOG_H
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 /* Make `log` the leader of `term`, known to every other fake; 0 known leader: fake_lose(). */
 void fake_lead(struct raftlog *log, uint64_t term, bool ready);

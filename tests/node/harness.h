@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "fake_raftlog.h"
-#include "node.h"
+#include "node/node.h"
 
 #define HARNESS_NODES_MAX   3
 #define HARNESS_PATIENCE_NS 30000000000ull

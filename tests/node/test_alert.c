@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "alert.h"
+#include "node/alert.h"
 #include "nodes.h"
 #include "participant.h"
 

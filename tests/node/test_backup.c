@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "backup.h"
-#include "raftlog.h"
+#include "node/backup.h"
+#include "raftlog/raftlog.h"
 
 static const struct raftlog_snapshot image = {.index = 0x0102030405060708,
                                               .term = 9,

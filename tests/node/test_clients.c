@@ -13,10 +13,10 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
-#include "clients.h"
-#include "http.h"
+#include "node/clients.h"
+#include "node/http/http.h"
+#include "node/rpc/rpc.h"
 #include "nodes.h"
-#include "rpc.h"
 #include "text_file.h"
 
 #define TICK "/api/v1/lamport/tick"

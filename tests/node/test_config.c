@@ -11,9 +11,9 @@
 
 #include <cmocka.h>
 
-#include "address.h"
-#include "config.h"
-#include "raftlog.h"
+#include "node/address.h"
+#include "node/config.h"
+#include "raftlog/raftlog.h"
 #include "text_file.h"
 
 #define BASE     "--id", "2", "--data", "d", "--cluster", "1=a:1,2=b:2,3=c:3", "--insecure"

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "events.h"
+#include "node/events.h"
+#include "statemachine/codec/bytes.h"
 
 #define KEPT 4
 

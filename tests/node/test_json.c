@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "json.h"
+#include "node/json.h"
+#include "statemachine/codec/bytes.h"
 
 static void expect(struct text *t, const char *want)
 {

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "json_plain.h"
+#include "node/json_plain.h"
 
 static void same_values(const char *text, size_t flags)
 {

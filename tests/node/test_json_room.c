@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "json_room.h"
+#include "node/json_room.h"
 
 static struct json_room room;
 

@@ -14,7 +14,7 @@
 #include <cmocka.h>
 #include <jansson.h>
 
-#include "log.h"
+#include "node/log.h"
 
 static void events_are_one_json_object_per_line(void **state)
 {

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "managers.h"
+#include "node/seata/managers.h"
 #include "nodes.h"
 
 #define AT "seata://stock/AT/jdbc:mysql://db/stock?client=10.0.0.7:4123"

@@ -10,12 +10,12 @@
 
 #include <cmocka.h>
 
-#include "alert.h"
-#include "bytes.h"
-#include "databases.h"
+#include "node/alert.h"
+#include "node/databases/databases.h"
+#include "node/orphans.h"
 #include "nodes.h"
-#include "orphans.h"
 #include "participant.h"
+#include "statemachine/codec/bytes.h"
 
 #define ROWS_MAX 8
 

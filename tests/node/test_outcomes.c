@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "node/outcomes.h"
 #include "nodes.h"
-#include "outcomes.h"
 #include "participant.h"
 
 static struct participant branch;

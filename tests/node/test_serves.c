@@ -9,12 +9,12 @@
 
 #include <cmocka.h>
 
-#include "frame.h"
-#include "http.h"
+#include "node/http/http.h"
+#include "node/http/routes.h"
+#include "node/rpc/rpc.h"
+#include "node/serves.h"
 #include "nodes.h"
-#include "routes.h"
-#include "rpc.h"
-#include "serves.h"
+#include "statemachine/codec/frame.h"
 
 /* In the order of the flags below; the harness has one address before them, which says nothing. */
 enum { ALL, PUBLIC, OPERATOR, METRICS, DTM, TWO, DOORS, ADDRESSES };

@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
+#include "node/executor/span_ids.h"
+#include "node/spans.h"
 #include "nodes.h"
 #include "participant.h"
-#include "span_ids.h"
-#include "spans.h"
 
 #define TRACE "4bf92f3577b34da6a3ce929d0e0e4736"
 #define GIVEN "00-" TRACE "-00f067aa0ba902b7-01"

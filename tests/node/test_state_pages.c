@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "state_pages.h"
+#include "node/state_pages.h"
 
 #ifndef SYS_cachestat /* of Linux 6.5 */
 #define SYS_cachestat 451

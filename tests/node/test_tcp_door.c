@@ -11,9 +11,9 @@
 
 #include "certs.h"
 #include "harness.h"
-#include "json.h"
-#include "tcp_door.h"
-#include "tls_identity.h"
+#include "node/json.h"
+#include "node/tcp_door.h"
+#include "tls/tls_identity.h"
 
 #define LOUD_BYTES (32u * 1024 * 1024)
 

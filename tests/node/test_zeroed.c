@@ -11,7 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "zeroed.h"
+#include "node/zeroed.h"
 
 #define LARGE_BYTES ((size_t)4 * 1024 * 1024)
 

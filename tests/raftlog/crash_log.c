@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "disk.h"
 #include "disk_trace.h"
+#include "raftlog/disk.h"
 
 #define STATES_MAX  256
 #define ENTRIES_MAX 256

@@ -10,7 +10,7 @@
 #include "assent/error.h"
 #include "disk_trace.h"
 #include "sm_harness.h"
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 #define COMMANDS  60
 #define MAP_BYTES (UINT64_C(1) << 28)

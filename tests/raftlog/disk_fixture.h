@@ -19,7 +19,7 @@
 #include <raft.h>
 
 #include "assent/error.h"
-#include "disk.h"
+#include "raftlog/disk.h"
 
 struct fixture {
     char dir[200];

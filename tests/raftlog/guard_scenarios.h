@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "guard.h"
+#include "raftlog/guard.h"
 
 struct guard_scenario {
     enum guard_number guard;

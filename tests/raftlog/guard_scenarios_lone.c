@@ -1,8 +1,8 @@
 /* What goes wrong without guard 12: one core alone, whose disk and network are this file. */
 #include <string.h>
 
-#include "core.h"
 #include "guard_scenarios.h"
+#include "raftlog/core.h"
 
 struct lone {
     uint64_t claimed; /* highest index that it told a leader it holds, of the term 3 */

@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "raftlog.h"
+#include "raftlog/raftlog.h"
 
 /* The thread sanitizer makes a turn with megabytes in it outlast an ordinary
  * election timeout. */

@@ -1,6 +1,6 @@
 /* Tests of raftlog/batch.c: round trip, pinned bytes, and every way a payload can fail to be
  * a batch. */
-#include "batch.h"
+#include "raftlog/batch.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

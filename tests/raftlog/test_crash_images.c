@@ -25,12 +25,12 @@
 #include <errno.h>
 
 #include "crash_images.h"
-#include "disk.h"
 #include "disk_trace.h"
-#include "planted.h"
+#include "include/planted.h"
+#include "raftlog/disk.h"
+#include "raftlog/snapshot.h"
 #include "sm_harness.h"
-#include "snapshot.h"
-#include "statemachine.h"
+#include "statemachine/statemachine.h"
 
 #define SEEDS 6
 

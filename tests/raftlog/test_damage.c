@@ -9,7 +9,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 #define PAGE   4096
 #define TRIALS 60

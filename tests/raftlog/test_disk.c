@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 /* ---- changing stored bytes without the program's knowledge ---- */
 

@@ -1,5 +1,5 @@
 /* Tests of raftlog/entry.c: the checksum and what it covers, reference counts. */
-#include "entry.h"
+#include "raftlog/entry.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "entry.h"
-#include "guard.h"
+#include "raftlog/entry.h"
+#include "raftlog/guard.h"
 
 #define SELF 1
 

@@ -1,6 +1,6 @@
 /* Tests of raftlog/journal.c: what a commit asks of the disk.  What it leaves there is judged by
  * test_writer.c and the crash images. */
-#include "journal.h"
+#include "raftlog/journal.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 #define JOURNAL_BYTES (64 * 1024)
 #define ENTRY_BYTES   1300 /* a record of it ends within a page */

@@ -1,6 +1,6 @@
 /* The codec: every type survives the round trip, its bytes are pinned, and malformed input
  * is refused. */
-#include "message.h"
+#include "raftlog/message.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

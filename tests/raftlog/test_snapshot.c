@@ -1,5 +1,5 @@
 /* Tests of raftlog/snapshot.c: names, chunks, pulls that break and resume, damage, clean-up. */
-#include "snapshot.h"
+#include "raftlog/snapshot.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

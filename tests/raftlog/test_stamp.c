@@ -1,5 +1,5 @@
 /* The stamping clock: goes on from the newest stamp by the monotonic clock alone. */
-#include "stamp.h"
+#include "raftlog/stamp.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

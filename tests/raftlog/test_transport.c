@@ -10,7 +10,7 @@
 #include "assent/error.h"
 #include "certs.h"
 #include "free_port.h"
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 
 /* ---- claims ---- */
 

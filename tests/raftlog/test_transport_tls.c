@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "certs.h"
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 #include "transport_nodes.h"
 
 static struct certs certs;

@@ -1,5 +1,5 @@
 /* Tests of raftlog/witness.c: which of two slots counts, and what contradicts a note. */
-#include "witness.h"
+#include "raftlog/witness.h"
 
 #include <fcntl.h>
 #include <setjmp.h>

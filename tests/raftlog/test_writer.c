@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "writer.h"
+#include "raftlog/writer.h"
 
 #define JOURNAL_BYTES (16 * 1024)
 

@@ -11,7 +11,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "transport.h"
+#include "raftlog/transport.h"
 
 #define CLUSTER 0xc0ffee
 

@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "assent/error.h"
+#include "client/internal.h"
 #include "clients.h"
-#include "internal.h"
 
 enum { STEP_OPEN, STEP_REQUEST, STEP_REPEAT, STEP_FORGOTTEN };
 

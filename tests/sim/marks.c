@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "mark.h"
+#include "include/mark.h"
 
 uint64_t assent_marks[MARK_NR];
 

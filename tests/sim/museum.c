@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "planted.h"
+#include "include/planted.h"
 #include "world.h"
 
 enum planted assent_planted;

@@ -3,7 +3,7 @@
  * A call reaches its participant after a while, or twice, or after the caller has given up; its
  * answer may be lost.  A call that was dropped (its leader stopped) still arrives.  Two calls
  * of one operation under way at one node at a time are an error of the executor's. */
-#include "caller.h"
+#include "node/executor/caller.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "databases.h"
-#include "seata_url.h"
+#include "node/databases/databases.h"
+#include "statemachine/codec/seata_url.h"
 #include "world.h"
 
 struct caller {

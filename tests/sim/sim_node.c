@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "batch.h"
 #include "faults.h"
-#include "mark.h"
+#include "include/mark.h"
+#include "raftlog/batch.h"
 #include "sim_store.h"
 #include "world.h"
 

@@ -14,9 +14,9 @@
 #include <xxhash.h>
 
 #include "assent/error.h"
-#include "planted.h"
-#include "statemachine.h"
-#include "store.h"
+#include "include/planted.h"
+#include "statemachine/statemachine.h"
+#include "statemachine/store/store.h"
 
 struct tree {
     uint64_t owners, priority;

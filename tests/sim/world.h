@@ -10,13 +10,13 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "codec.h"
-#include "command.h"
 #include "core_cluster.h"
-#include "executor.h"
+#include "node/executor/executor.h"
+#include "raftlog/stamp.h"
 #include "script.h"
-#include "stamp.h"
-#include "statemachine.h"
+#include "statemachine/codec/codec.h"
+#include "statemachine/codec/command.h"
+#include "statemachine/statemachine.h"
 
 #define WORLD_NODES_MAX        CLUSTER_NODES_MAX
 #define WORLD_CLIENTS_MAX      16

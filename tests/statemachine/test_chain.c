@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "chain.h"
 #include "sm_harness.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/chain.h"
 
 #define DAY_MS (24ll * 3600 * 1000)
 

@@ -7,11 +7,11 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "row.h"
-#include "session.h"
-#include "sm.h"
 #include "sm_harness.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/session.h"
+#include "statemachine/sm.h"
+#include "statemachine/store/row.h"
 
 /* Open a session; the harness's next commands are its first. */
 static uint64_t open_session(struct sm_harness *h, const char *args)

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "sm_harness.h"
-#include "timer.h"
+#include "statemachine/timer.h"
 
 #define FINISHED     1000
 #define RETENTION_MS 60000

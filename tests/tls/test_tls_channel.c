@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "certs.h"
-#include "tls_channel.h"
-#include "tls_identity.h"
+#include "tls/tls_channel.h"
+#include "tls/tls_identity.h"
 
 static struct certs certs;
 

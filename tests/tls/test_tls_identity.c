@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "certs.h"
-#include "tls_identity.h"
+#include "tls/tls_identity.h"
 
 static struct certs certs;
 

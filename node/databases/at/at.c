@@ -1,5 +1,5 @@
 /* The calls of AT mode, and the lists of statements that embed.cmake makes of the .sql files. */
-#include "at.h"
+#include "node/databases/at/at.h"
 
 #include <stddef.h>
 #include <string.h>

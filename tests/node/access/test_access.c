@@ -13,12 +13,12 @@
 #include <nettle/base64.h>
 #include <nettle/sha2.h>
 
-#include "access.h"
 #include "certs.h"
-#include "forward.h"
-#include "identities.h"
+#include "node/access/access.h"
+#include "node/access/identities.h"
+#include "node/http/routes.h"
+#include "node/leader/forward.h"
 #include "nodes.h"
-#include "routes.h"
 #include "text_file.h"
 
 #define ADMIN_TOKEN "0123456789abcdef0123456789abcdef"

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "principal.h"
-#include "routes.h"
+#include "node/access/principal.h"
+#include "node/http/routes.h"
+#include "statemachine/codec/bytes.h"
 
 static const struct row {
     const char *grants; /* role@namespace, "*": all; "": the default one */

@@ -16,8 +16,8 @@
 #include <jwt.h>
 #include <nettle/base64.h>
 
-#include "bytes.h"
-#include "signed.h"
+#include "node/access/signed.h"
+#include "statemachine/codec/bytes.h"
 
 #define NOW    INT64_C(1800000000)
 #define SECRET "a secret of more than 32 bytes, for HS256"

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "at.h"
+#include "node/databases/at/at.h"
 
 /* What a statement gave. */
 struct at_reply {

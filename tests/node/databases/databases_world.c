@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "bytes.h"
-#include "row.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/store/row.h"
 
 struct sm_resource world_resource;
 struct databases *world_db;

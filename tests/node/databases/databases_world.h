@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "databases.h"
-#include "guard_server.h"
-#include "prepared.h"
+#include "client/servers/guard_server.h"
+#include "node/databases/databases.h"
+#include "statemachine/codec/prepared.h"
 
 #define WORLD_TAG 0x1f3a9c04b2d7
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "at_claims.h"
-#include "guard_server.h"
+#include "client/servers/guard_server.h"
 
 static struct guard_server server;
 

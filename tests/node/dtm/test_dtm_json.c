@@ -9,11 +9,11 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "dtm.h"
-#include "dtm_commands.h"
-#include "dtm_json.h"
-#include "dtm_routes.h"
+#include "node/dtm/dtm.h"
+#include "node/dtm/dtm_commands.h"
+#include "node/dtm/dtm_json.h"
+#include "node/dtm/dtm_routes.h"
+#include "statemachine/codec/bytes.h"
 
 /* Each row: a body, whether it is taken, and a piece of what is said else. */
 static void tolerance_is_that_of_dtm(void **state)

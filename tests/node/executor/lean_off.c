@@ -1,6 +1,6 @@
 /* In place of node/executor/lean.c: every call is one for libcurl. */
 #include "assent/error.h"
-#include "lean.h"
+#include "node/executor/lean.h"
 
 int lean_open(struct lean **lean, uv_loop_t *loop, uint32_t connection_s, const struct networks *networks)
 {

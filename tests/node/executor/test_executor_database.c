@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "databases.h"
 #include "executor_world.h"
-#include "seal.h"
-#include "simulate.h"
+#include "node/databases/databases.h"
+#include "node/executor/simulate.h"
+#include "node/seal/seal.h"
 
 /* ---- the databases ---- */
 

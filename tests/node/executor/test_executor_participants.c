@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "participants.h"
+#include "node/executor/participants.h"
 
 static struct participants ps;
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "networks.h"
+#include "node/executor/networks.h"
 
 #define RULES_MAX 4
 

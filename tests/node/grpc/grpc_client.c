@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "grpc_wire.h"
+#include "node/grpc/grpc_wire.h"
 
 static struct grpc_try *try_of(nghttp2_session *session, int32_t stream)
 {

@@ -8,13 +8,13 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "grpc.h"
 #include "grpc_client.h"
-#include "grpc_wire.h"
 #include "health.pb-c.h"
+#include "node/grpc/grpc.h"
+#include "node/grpc/grpc_wire.h"
 #include "nodes.h"
 #include "reflection_v1.pb-c.h"
+#include "statemachine/codec/bytes.h"
 #include "text_file.h"
 
 #define NEW_GID "/dtmgimp.Dtm/NewGid"

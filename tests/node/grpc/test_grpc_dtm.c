@@ -11,10 +11,10 @@
 #include <jansson.h>
 
 #include "dtmgimp.pb-c.h"
-#include "grpc.h"
 #include "grpc_client.h"
 #include "grpc_participant.h"
-#include "grpc_wire.h"
+#include "node/grpc/grpc.h"
+#include "node/grpc/grpc_wire.h"
 #include "text_file.h"
 
 #define NODES 3

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "console.h"
-#include "http.h"
+#include "node/console/console.h"
+#include "node/http/http.h"
 #include "nodes.h"
+#include "statemachine/codec/bytes.h"
 
 #define FIRST_PAINT_BYTES_MAX (250u * 1024) /* all files together, compressed */
 

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "http.h"
+#include "node/http/http.h"
+#include "node/http/routes.h"
+#include "node/rpc/rpc.h"
 #include "nodes.h"
-#include "routes.h"
-#include "rpc.h"
 
 #define TICK        "/api/v1/lamport/tick"
 #define CONNECTIONS 16

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "http.h"
+#include "node/http/http.h"
 #include "nodes.h"
 
 /* In the rows ~ is the path of the door, ^ the length of its body, ; the same in hexadecimal digits, and $

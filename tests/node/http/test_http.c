@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "http.h"
+#include "node/http/http.h"
+#include "node/http/routes.h"
 #include "nodes.h"
-#include "routes.h"
+#include "statemachine/codec/bytes.h"
 
 #define TICK "/api/v1/lamport/tick"
 

@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
+#include "node/http/request.h"
+#include "node/turns.h"
 #include "nodes.h"
-#include "request.h"
-#include "turns.h"
 
 #define BEGIN  "/api/v1/transaction/begin"
 #define SUBMIT "/api/dtmsvr/submit"

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
+#include "node/http/origin.h"
 #include "nodes.h"
-#include "origin.h"
 
 #define LOCAL "127.0.0.1:8080"
 

@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
-#include "forward.h"
+#include "node/http/request.h"
+#include "node/leader/forward.h"
 #include "nodes.h"
-#include "request.h"
 
 #define TICK "/api/v1/lamport/tick"
 #define MEMBER_ADDRESS                                                                                       \

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "metrics.h"
-#include "routes.h"
+#include "node/http/routes.h"
+#include "node/metrics.h"
+#include "statemachine/codec/bytes.h"
 
 static int find(const char *method, const char *path, struct route_match *m)
 {

@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "node_app.h"
+#include "node/http/request.h"
+#include "node/http/stream.h"
+#include "node/node_app.h"
 #include "nodes.h"
-#include "request.h"
-#include "stream.h"
 
 #define EVENTS "/api/v1/events"
 #define KEPT   64

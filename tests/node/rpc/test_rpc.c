@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "frame.h"
+#include "node/rpc/rpc.h"
+#include "node/seal/seal.h"
 #include "nodes.h"
-#include "rpc.h"
-#include "seal.h"
+#include "statemachine/codec/frame.h"
 #include "text_file.h"
 
 #define TOKEN "a token that only the test knows"

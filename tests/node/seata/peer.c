@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bytes.h"
-#include "seata.h"
-#include "seata_pack.h"
+#include "node/seata/seata.h"
+#include "node/seata/seata_pack.h"
+#include "statemachine/codec/bytes.h"
 
 void peer_connect(struct peer *p, struct harness *h, int i)
 {

@@ -3,8 +3,8 @@
 #define TESTS_SEATA_PEER_H
 
 #include "harness.h"
-#include "seata_body.h"
-#include "seata_frame.h"
+#include "node/seata/seata_body.h"
+#include "node/seata/seata_frame.h"
 
 struct peer {
     struct client c;

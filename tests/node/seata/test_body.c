@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "seata_body.h"
-#include "seata_frame.h"
+#include "node/seata/seata_body.h"
+#include "node/seata/seata_frame.h"
+#include "statemachine/codec/bytes.h"
 
 #define LINE_BYTES (64 * 1024)
 

@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
 #include "nodes.h"
 #include "peer.h"
+#include "statemachine/codec/bytes.h"
 
 const struct nodes nodes = {.n = 2, .options = {"--seata", "127.0.0.1:0", "--drain-ms", "200"}};
 

@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
-#include "bytes.h"
-#include "seata_login.h"
+#include "node/seata/seata_login.h"
+#include "statemachine/codec/bytes.h"
 
 #define NOW_S 1702564471
 /* What the client's own test expects of "testGroup,127.0.0.1,1702564471650" and the key exampleEncryptKey. */

@@ -10,13 +10,13 @@
 
 #include <cmocka.h>
 
-#include "address.h"
-#include "bytes.h"
-#include "managers.h"
+#include "node/address.h"
+#include "node/seata/managers.h"
+#include "node/seata/seata.h"
+#include "node/seata/seata_private.h"
 #include "nodes.h"
 #include "peer.h"
-#include "seata.h"
-#include "seata_private.h"
+#include "statemachine/codec/bytes.h"
 
 #define XID "127.0.0.1:8091:1"
 

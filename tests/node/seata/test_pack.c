@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "seata_pack.h"
+#include "node/seata/seata_pack.h"
+#include "statemachine/codec/bytes.h"
 
 #define LINE_MAX_BYTES 16384
 

@@ -11,11 +11,11 @@
 #include <cmocka.h>
 #include <zlib.h>
 
-#include "bytes.h"
+#include "node/seata/seata.h"
+#include "node/seata/seata_pack.h"
 #include "nodes.h"
 #include "peer.h"
-#include "seata.h"
-#include "seata_pack.h"
+#include "statemachine/codec/bytes.h"
 
 const struct nodes nodes = {.n = 3,
                             .options = {"--seata", "127.0.0.1:0", "--hold-ms", "100", "--request-timeout-ms",

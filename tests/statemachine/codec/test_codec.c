@@ -8,9 +8,9 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
-#include "bytes.h"
-#include "codec.h"
-#include "text.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/codec.h"
+#include "statemachine/codec/text.h"
 
 static bool same(struct assent_bytes a, const char *s)
 {

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
 #include "sm_harness.h"
+#include "statemachine/codec/bytes.h"
 
 static struct codec_writer w;
 static struct codec_arena a;

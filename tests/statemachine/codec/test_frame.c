@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "frame.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/frame.h"
 
 static struct codec_writer w;
 static struct codec_arena a;

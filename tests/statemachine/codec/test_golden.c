@@ -14,9 +14,9 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "frame.h"
 #include "sm_harness.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/frame.h"
 
 #define GOLDEN_FILE GOLDEN_DIR "/statemachine.hex"
 

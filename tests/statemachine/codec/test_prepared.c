@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "prepared.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/prepared.h"
 
 #define TAG 0x1f3a9c04b2d7u
 

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "bytes.h"
-#include "seata_url.h"
+#include "statemachine/codec/bytes.h"
+#include "statemachine/codec/seata_url.h"
 
 static void an_address_is_read_as_it_was_written(void **state)
 {

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "freeze.h"
 #include "freezing.h"
+#include "statemachine/freeze/freeze.h"
 
 static uint64_t token_of(struct sm_harness *h, const char *xid, const char *resource)
 {

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "freeze.h"
 #include "freezing.h"
+#include "statemachine/freeze/freeze.h"
 
 enum { TXNS = 6, RESOURCES = 4 };
 

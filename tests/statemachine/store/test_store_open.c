@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "statemachine/store/store_private.h"
 #include "store_case.h"
-#include "store_private.h"
 
 /* How often the disk has no room for the lock file. */
 static int full;

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "rows.h"
 #include "seata_case.h"
+#include "statemachine/freeze/rows.h"
 
 static void a_branch_gets_all_its_rows_or_none(void **state)
 {
