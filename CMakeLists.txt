@@ -11,8 +11,8 @@ target_include_directories(assent_headers INTERFACE
 include_directories(${CMAKE_SOURCE_DIR}) # includes name their folder: "node/node.h"
 
 add_custom_target(generated) # every source that the build writes; `make lint` reads them
-add_subdirectory(tls)          # TLS without sockets, for the links below
-add_subdirectory(client)       # libassent, assentctl; the pure algebra that statemachine uses too
+add_subdirectory(common)       # what libassent and assentd share
+add_subdirectory(client)       # libassent, assentctl
 add_subdirectory(statemachine)
 add_subdirectory(raftlog)
 add_subdirectory(node)

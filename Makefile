@@ -157,7 +157,7 @@ lint: setup ## widths, shellcheck, flake8, mypy, clang-tidy and cppcheck over al
 GCOVR := gcovr --root . --exclude '.*/example/.*' \
   --exclude-lines-by-pattern '.*\bassert\(.*' --exclude-unreachable-branches --gcov-ignore-parse-errors \
   -j $(JOBS) --object-directory build/coverage
-COVERED_PRODUCT := (include|raftlog|statemachine|node|client)/
+COVERED_PRODUCT := (include|common|raftlog|statemachine|node|client)/
 COVERED_JUDGE := jepsen/(history|checkers|tools|harness/(judge|report))
 
 coverage: setup ## lines and branches that the tests execute: of the product, and of the judge's checkers
@@ -188,11 +188,11 @@ fuzz: setup ## every fuzzer with libFuzzer for FUZZ_SECONDS (60) each
 	done; [ -z "$$failed" ] || { echo "found something:$$failed (inputs and logs in build/fuzz/found)"; exit 1; }
 
 format-check: ## refuse what clang-format would change
-	@find include raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format --dry-run -Werror
+	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format --dry-run -Werror
 	@echo "every file is formatted"
 
 format: ## let clang-format change it
-	@find include raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format -i
+	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format -i
 
 install: ## build and install programs, libraries, headers, manuals (DESTDIR, and PREFIX of the build)
 	@deploy/setup.sh build guard

@@ -1,14 +1,9 @@
 include(GNUInstallDirs)
 
-# Pure, libc only: error table and clock algebra.  The state machine uses it too.
-add_library(assent_pure STATIC error.c clock.c)
-target_link_libraries(assent_pure PUBLIC assent_headers)
-
-# libassent: everything in one library, the codec of statemachine/ included, so that a program links one file.
+# libassent: everything in one library, the codec of common/ included, so that a program links one file.
 add_library(assent_client_objects OBJECT
-    client.c options.c link.c transport.c retry.c session.c tso.c request.c value.c blocking.c
-    clocks.c transactions.c modes.c freezes.c)
-target_include_directories(assent_client_objects PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/statemachine/codec)
+    lib/client.c lib/options.c lib/link.c lib/transport.c lib/retry.c lib/session.c lib/tso.c lib/request.c lib/value.c lib/blocking.c
+    lib/clocks.c lib/transactions.c lib/modes.c lib/freezes.c)
 set(objects $<TARGET_OBJECTS:assent_client_objects> $<TARGET_OBJECTS:assent_codec> $<TARGET_OBJECTS:assent_pure>
     $<TARGET_OBJECTS:assent_tls>)
 target_compile_definitions(assent_client_objects PRIVATE ASSENT_VERSION="${PROJECT_VERSION}")
@@ -16,10 +11,10 @@ target_link_libraries(assent_client_objects PUBLIC assent_headers assent_tls Pkg
 
 add_library(assent SHARED ${objects})
 set_target_properties(assent PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
-    LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/assent.map)
+    LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/lib/assent.map)
 target_link_libraries(assent PUBLIC assent_headers
     PRIVATE PkgConfig::LIBUV PkgConfig::MSGPACK PkgConfig::GNUTLS Threads::Threads)
-target_link_options(assent PRIVATE -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/assent.map)
+target_link_options(assent PRIVATE -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/lib/assent.map)
 
 # The archive is one object whose inner names are local: a program may have a codec_parse() of its own.  Without GnuTLS
 # it links too, as programs did before there was TLS; then there is none (tls_identity_read()).
@@ -42,7 +37,7 @@ set_target_properties(assent_static PROPERTIES IMPORTED_LOCATION ${archive}
 
 # Relative to itself, so that an installed tree may move.
 file(RELATIVE_PATH pc_to_prefix /prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig /prefix)
-configure_file(assent.pc.in assent.pc @ONLY)
+configure_file(lib/assent.pc.in assent.pc @ONLY)
 install(TARGETS assent LIBRARY COMPONENT library NAMELINK_COMPONENT library)
 install(FILES ${archive} DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/assent.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT library)

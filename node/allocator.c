@@ -5,7 +5,7 @@
 #include <mimalloc.h>
 #include <stdlib.h>
 
-#include "node/zeroed.h"
+#include "node/base/zeroed.h"
 
 #define LARGE_BYTES (32u * 1024)
 

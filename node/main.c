@@ -6,11 +6,11 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "node/backup.h"
-#include "node/json_room.h"
+#include "node/base/json_room.h"
 #include "node/node.h"
 #include "node/notify.h"
 #include "node/reload.h"
+#include "node/replica/backup.h"
 
 extern char **environ;
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "node/json.h"
+#include "node/base/json.h"
 #include "raftlog/raftlog.h"
 
 #define METRICS_CODES      23 /* HTTP status codes told apart */

@@ -10,18 +10,18 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "node/config.h"
-#include "node/event_watch.h"
-#include "node/events.h"
-#include "node/log.h"
+#include "common/codec/codec.h"
+#include "node/base/log.h"
+#include "node/config/config.h"
 #include "node/metrics.h"
-#include "node/room.h"
-#include "node/seal_watch.h"
-#include "node/state_pages.h"
-#include "node/turns.h"
-#include "node/upgrade.h"
+#include "node/replica/event_watch.h"
+#include "node/replica/events.h"
+#include "node/replica/room.h"
+#include "node/replica/seal_watch.h"
+#include "node/replica/state_pages.h"
+#include "node/replica/turns.h"
+#include "node/replica/upgrade.h"
 #include "raftlog/raftlog.h"
-#include "statemachine/codec/codec.h"
 #include "statemachine/statemachine.h"
 
 #define NODE_VERSION "0.1.0"

@@ -11,8 +11,8 @@
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/node_private.h"
-#include "node/spans.h"
-#include "node/state_look.h"
+#include "node/replica/state_look.h"
+#include "node/telemetry/spans.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
 #define FULL_BYTES (1024ull * 1024)

@@ -3,10 +3,10 @@
 
 #include <string.h>
 
-#include "node/access/access.h"
-#include "node/certificates.h"
+#include "node/config/secrets.h"
 #include "node/node.h"
-#include "node/secrets.h"
+#include "node/security/access/access.h"
+#include "node/security/certificates.h"
 
 bool reload_has_use(const struct config *config)
 {

@@ -1,9 +1,41 @@
 add_library(assent_raftlog STATIC
-    raftlog.c raftlog_turn.c raftlog_io.c raftlog_open.c raftlog_propose.c raftlog_read.c raftlog_snapshot.c
-    raftlog_room.c raftlog_recall.c
-    stamp.c entry.c batch.c message.c manifest.c connection.c peer.c transport.c
-    core.c core_receive.c core_update.c core_apply.c recall.c guard.c memlog.c read_index.c membership.c
-    disk.c disk_identity.c disk_read.c writer.c transact.c mover.c logdb.c logdb_open.c journal.c witness.c fault.c snapshot.c)
-target_include_directories(assent_raftlog PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
+    raftlog.c
+    raftlog_io.c
+    raftlog_open.c
+    raftlog_propose.c
+    raftlog_read.c
+    raftlog_recall.c
+    raftlog_room.c
+    raftlog_snapshot.c
+    raftlog_turn.c
+    stamp.c
+    consensus/core.c
+    consensus/core_apply.c
+    consensus/core_receive.c
+    consensus/core_update.c
+    consensus/guard.c
+    consensus/membership.c
+    consensus/memlog.c
+    consensus/read_index.c
+    consensus/recall.c
+    format/batch.c
+    format/entry.c
+    format/manifest.c
+    format/message.c
+    storage/disk.c
+    storage/disk_identity.c
+    storage/disk_read.c
+    storage/fault.c
+    storage/journal.c
+    storage/logdb.c
+    storage/logdb_open.c
+    storage/mover.c
+    storage/snapshot.c
+    storage/transact.c
+    storage/witness.c
+    storage/writer.c
+    transport/connection.c
+    transport/peer.c
+    transport/transport.c)
 target_link_libraries(assent_raftlog PUBLIC assent_pure assent_tls PkgConfig::RAFT PkgConfig::LIBUV
                       PRIVATE PkgConfig::LMDB PkgConfig::LIBISAL Threads::Threads)

@@ -16,12 +16,12 @@
 #ifndef RAFTLOG_PRIVATE_H
 #define RAFTLOG_PRIVATE_H
 
-#include "raftlog/core.h"
-#include "raftlog/disk.h"
+#include "raftlog/consensus/core.h"
 #include "raftlog/raftlog.h"
-#include "raftlog/snapshot.h"
 #include "raftlog/stamp.h"
-#include "raftlog/transport.h"
+#include "raftlog/storage/disk.h"
+#include "raftlog/storage/snapshot.h"
+#include "raftlog/transport/transport.h"
 
 /* ---- effects ---- */
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raftlog/batch.h"
+#include "raftlog/format/batch.h"
 #include "raftlog/raftlog_private.h"
 
 /* One entry is in the disk's commit, one waits for the next commit, two are on their way: more

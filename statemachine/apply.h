@@ -3,7 +3,7 @@
 #define STATEMACHINE_APPLY_H
 
 #include "assent/clock.h"
-#include "statemachine/codec/command.h"
+#include "common/codec/command.h"
 #include "statemachine/names.h"
 #include "statemachine/sm.h"
 #include "statemachine/statemachine.h"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "statemachine/codec/chain.h"
+#include "common/codec/chain.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
 

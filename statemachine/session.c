@@ -20,8 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/sm.h"
 #include "statemachine/store/row.h"
 #include "statemachine/timer.h"

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "statemachine/codec/role.h"
+#include "common/codec/role.h"
 
 struct sm;
 

@@ -12,7 +12,7 @@
 
 #include <stdint.h>
 
-#include "statemachine/codec/codec.h"
+#include "common/codec/codec.h"
 #include "statemachine/store/store.h"
 
 /* Beyond this number the oldest row goes, and what it was for is shown by the next one. */

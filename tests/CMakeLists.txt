@@ -39,10 +39,10 @@ target_link_libraries(core_cluster PUBLIC assent_headers PkgConfig::RAFT PkgConf
 
 # Certificates, made as assentctl makes them.
 add_library(certs STATIC lib/certs.c ${CMAKE_SOURCE_DIR}/client/ctl/certificate.c)
-target_include_directories(certs PUBLIC lib PRIVATE ${CMAKE_SOURCE_DIR}/client/ctl)
+target_include_directories(certs PUBLIC lib)
 target_link_libraries(certs PUBLIC assent_tls PkgConfig::GNUTLS)
 
-foreach(folder tls raftlog statemachine node client cluster console interface fuzz sim bench jepsen docs deploy packages
+foreach(folder statemachine common raftlog node client cluster console interface fuzz sim bench jepsen docs deploy packages
         released seata)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
         add_subdirectory(${folder})

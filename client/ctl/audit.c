@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/chain.h"
+#include "common/codec/bytes.h"
+#include "common/codec/chain.h"
 
 #define PAGE_ROWS 1000
 

@@ -8,7 +8,7 @@
 
 #include "client/ctl/ctl.h"
 #include "client/ctl/help.h"
-#include "statemachine/codec/text.h"
+#include "common/codec/text.h"
 
 #define BASE "/api/v1"
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "client/ctl/ctl.h"
-#include "statemachine/codec/command.h"
+#include "common/codec/command.h"
 
 #define KEY_BYTES   64
 #define FILE_MAX    (64 * 1024)

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "client/ctl/ctl.h"
-#include "client/ctl/process.h"
+#include "client/ctl/local/process.h"
 
 #define BASE "/api/v1"
 /* In front of the image; the checksum is of what follows (docs/api.md). */

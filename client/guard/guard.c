@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 
 /* ---- the call ---- */
 

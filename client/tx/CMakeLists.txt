@@ -9,7 +9,6 @@ target_link_options(assent_tx PRIVATE -Wl,--version-script=${CMAKE_CURRENT_SOURC
 target_link_libraries(assent_tx PUBLIC assent_xa assent PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 target_link_libraries(assent_tx_static PUBLIC assent_xa_static assent_static Threads::Threads ${CMAKE_DL_LIBS})
 foreach(one assent_tx assent_tx_static)
-    target_include_directories(${one} PRIVATE ${CMAKE_SOURCE_DIR}/client/xa ${CMAKE_SOURCE_DIR}/statemachine/codec)
     target_compile_definitions(${one} PRIVATE ASSENT_SOVERSION="${PROJECT_VERSION_MAJOR}")
 endforeach()
 

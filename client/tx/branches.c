@@ -13,7 +13,7 @@
 
 #include "assent/xopen/tx.h"
 #include "client/xa/switch.h"
-#include "statemachine/codec/prepared.h"
+#include "common/codec/prepared.h"
 
 /* After the decision: how often, and with what pause, a resource manager is tried. */
 #define TRIES    50

@@ -10,7 +10,7 @@
 
 #include "client/tx/branches.h"
 #include "client/xa/switch.h"
-#include "statemachine/codec/prepared.h"
+#include "common/codec/prepared.h"
 
 #define PAUSE_S   1
 #define ROWS_MAX  1024

@@ -8,11 +8,10 @@ function(assent_xa_library name about)
     add_library(${target} SHARED ${arg_UNPARSED_ARGUMENTS})
     add_library(${target}_static STATIC ${arg_UNPARSED_ARGUMENTS})
     set_target_properties(${target} PROPERTIES OUTPUT_NAME ${name} VERSION ${PROJECT_VERSION}
-        SOVERSION ${PROJECT_VERSION_MAJOR} LINK_DEPENDS ${CMAKE_SOURCE_DIR}/client/assent.map)
+        SOVERSION ${PROJECT_VERSION_MAJOR} LINK_DEPENDS ${CMAKE_SOURCE_DIR}/client/lib/assent.map)
     set_target_properties(${target}_static PROPERTIES OUTPUT_NAME ${name})
-    target_link_options(${target} PRIVATE -Wl,--version-script=${CMAKE_SOURCE_DIR}/client/assent.map)
+    target_link_options(${target} PRIVATE -Wl,--version-script=${CMAKE_SOURCE_DIR}/client/lib/assent.map)
     foreach(one ${target} ${target}_static)
-        target_include_directories(${one} PRIVATE ${CMAKE_SOURCE_DIR}/statemachine/codec)
         # Names of the codec that the archive brings along; a program may have functions of these names.
         target_compile_definitions(${one} PRIVATE prepared_write=assent_xa_prepared_write
             prepared_read=assent_xa_prepared_read)
@@ -37,7 +36,7 @@ function(assent_xa_library name about)
 endfunction()
 
 assent_xa_library(assent-xa "Transactions of assent over several databases: the logic"
-    xa.c coordinator.c switch.c ${CMAKE_SOURCE_DIR}/statemachine/codec/prepared.c
+    xa.c coordinator.c switch.c ${CMAKE_SOURCE_DIR}/common/codec/prepared.c
     LIBS assent assent_guard REQUIRES "assent assent-guard")
 if(TARGET assent_guard_pq)
     assent_xa_library(assent-xa-pq "Transactions of assent over several databases: PostgreSQL"

@@ -14,7 +14,7 @@
 #include <stdbool.h>
 
 #include "assent/guard.h"
-#include "statemachine/codec/prepared.h"
+#include "common/codec/prepared.h"
 
 enum xa_vote {
     XA_WROTE,

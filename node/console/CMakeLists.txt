@@ -22,5 +22,4 @@ add_custom_command(OUTPUT ${written} VERBATIM
 add_custom_target(console_files DEPENDS ${written})
 add_dependencies(generated console_files)
 add_library(assent_console STATIC console.c ${written})
-target_include_directories(assent_console PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(assent_console PUBLIC assent_headers PRIVATE PkgConfig::ZLIB)

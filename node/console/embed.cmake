@@ -28,5 +28,5 @@ foreach(path ${FILES})
     math(EXPR i "${i} + 1")
 endforeach()
 file(REMOVE ${scratch})
-file(WRITE ${OUT} "/* Written by embed.cmake. */\n#include \"console.h\"\n\n${arrays}\n"
+file(WRITE ${OUT} "/* Written by embed.cmake. */\n#include \"node/console/console.h\"\n\n${arrays}\n"
      "const struct console_file console_files[] = {\n${rows}};\nconst size_t console_files_n = ${i};\n")

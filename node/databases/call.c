@@ -7,9 +7,9 @@
 #include <strings.h>
 
 #include "assent/guard.h"
+#include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
 #include "node/databases/payload.h"
-#include "statemachine/codec/bytes.h"
 
 /* "xa://bank-a" -> "bank-a".  False: not of a resource. */
 static bool url_split(struct assent_bytes url, bool *at, struct assent_bytes *resource)

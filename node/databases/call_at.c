@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
-#include "statemachine/codec/bytes.h"
 
 #define MISSING "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
-#include "statemachine/codec/bytes.h"
 
 #define TOGETHER_MAX 64 /* branches in one statement */
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 #define CONNECT_MS 5000
 #define IDLE_MS    60000

@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/codec/prepared.h"
 #include "node/databases/conn.h"
 #include "node/databases/script.h"
-#include "statemachine/codec/prepared.h"
 
 enum dialect_kind { DIALECT_POSTGRESQL, DIALECT_MARIADB, DIALECT_MYSQL, DIALECT_NR };
 

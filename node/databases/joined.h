@@ -2,8 +2,8 @@
 #ifndef NODE_JOINED_H
 #define NODE_JOINED_H
 
+#include "node/base/json.h"
 #include "node/databases/conn.h"
-#include "node/json.h"
 
 /* Write the text.  It has at least two results; the first one comes before anything takes long.  False: the
  * statements have to go one by one. */

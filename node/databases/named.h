@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "node/json.h"
+#include "node/base/json.h"
 
 #define NAMED_MAX 256 /* parameters of one statement */
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/json.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
+#include "node/base/json.h"
 
 /* Zeros that an exponent may stand for. */
 #define EXPONENT_MAX 400

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 /* Longest time that a session usually takes to be reset. */
 #define CLEANING_MS 20

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 static void rows_answer(struct databases_request *r, struct rows *rows)
 {

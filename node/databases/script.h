@@ -4,9 +4,9 @@
 
 #include <stddef.h>
 
+#include "common/codec/command.h"
+#include "node/base/json.h"
 #include "node/databases/conn.h"
-#include "node/json.h"
-#include "statemachine/codec/command.h"
 
 /* A branch's own, with what goes before and after them. */
 #define SCRIPT_MAX (STATEMENTS_MAX + 8)

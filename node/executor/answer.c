@@ -7,7 +7,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 #define LOAD_FLAGS   (JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL)
 #define CODE_FAILURE (-32901)

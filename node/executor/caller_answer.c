@@ -4,9 +4,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/codec/bytes.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/caller_private.h"
-#include "node/grpc/grpc_wire.h"
-#include "statemachine/codec/bytes.h"
 
 static const char *const words[CALLER_WORD_NR] = {
     [CALLER_WORD_ONGOING] = "ONGOING",

@@ -21,8 +21,8 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "node/executor/executor_private.h"
 
 #define PASS_STEPS        512u           /* index steps per loop turn */

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/codec/bytes.h"
+#include "common/mark.h"
+#include "common/planted.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/answer.h"
 #include "node/executor/executor_private.h"
-#include "node/grpc/grpc_wire.h"
 #include "node/seal/seal.h"
-#include "statemachine/codec/bytes.h"
 
 static int64_t monotonic_us(void)
 {

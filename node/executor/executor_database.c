@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "node/executor/executor_private.h"
 
 bool database_url(struct assent_bytes url)

@@ -10,12 +10,12 @@
 #include <strings.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "common/codec/trace.h"
 #include "node/executor/answer.h"
 #include "node/executor/executor_private.h"
 #include "node/executor/jsonrpc.h"
 #include "node/seal/seal.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/trace.h"
 
 #define DTM_TIMEOUT_MS 3000u /* DTM's own default */
 

@@ -18,9 +18,9 @@
 #include <strings.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/executor_private.h"
-#include "node/grpc/grpc_wire.h"
-#include "statemachine/codec/bytes.h"
 
 /* Field 1 of workflow.WorkflowData, of wire type 2. */
 #define WORKFLOW_DATA_TAG 0x0a

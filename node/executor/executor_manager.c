@@ -14,9 +14,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/codec/level.h"
+#include "common/codec/seata_url.h"
 #include "node/executor/executor_private.h"
-#include "statemachine/codec/level.h"
-#include "statemachine/codec/seata_url.h"
 
 enum {
     PHASE_ONE_FAILED = 3,

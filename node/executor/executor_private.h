@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/codec/command.h"
 #include "node/databases/databases.h"
 #include "node/executor/caller.h"
 #include "node/executor/executor.h"
@@ -25,7 +26,6 @@
 #include "node/executor/signature.h"
 #include "node/executor/simulate.h"
 #include "node/executor/span_ids.h"
-#include "statemachine/codec/command.h"
 
 #define TABLE_SIZE      16384u
 #define HOST_TABLE_SIZE 4096u

@@ -19,9 +19,9 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "include/mark.h"
+#include "common/codec/bytes.h"
+#include "common/mark.h"
 #include "node/executor/executor_private.h"
-#include "statemachine/codec/bytes.h"
 
 /* Of so many calls under way another one ends soon. */
 #define CROWD 8

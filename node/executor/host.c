@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "include/mark.h"
+#include "common/mark.h"
 #include "node/executor/executor_private.h"
 
 #define HOSTS_IDLE_MAX  1024u /* hosts only remembered for their failures */

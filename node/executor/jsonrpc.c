@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 bool jsonrpc_wanted(struct assent_bytes url)
 {

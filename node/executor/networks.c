@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/executor/range.h"
+#include "node/base/range.h"
 
 #define TEXT_MAX (INET6_ADDRSTRLEN + 4) /* with "/128" */
 

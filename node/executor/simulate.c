@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/executor/signature.h" /* url_below() */
-#include "statemachine/codec/bytes.h"
 
 struct rule {
     char *url; /* NULL: any */

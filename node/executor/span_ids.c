@@ -7,7 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "statemachine/codec/trace.h"
+#include "common/codec/trace.h"
 
 /* No id is all zeros: that means none. */
 static void id_of(uint64_t hash, uint8_t out[8])

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/access/access.h"
+#include "common/codec/command.h"
 #include "node/leader/leader_call.h"
 #include "node/node.h"
-#include "statemachine/codec/command.h"
+#include "node/security/access/access.h"
 
 #define MESSAGE_VERSION   1
 #define RECORD_HEAD_BYTES 13u /* size, kind, id */

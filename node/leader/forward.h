@@ -15,10 +15,10 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "node/access/principal.h"
-#include "node/json.h"
+#include "common/codec/command.h"
+#include "node/base/json.h"
+#include "node/security/access/principal.h"
 #include "raftlog/raftlog.h"
-#include "statemachine/codec/command.h"
 
 struct node;
 struct forward_wait;

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "assent/clock.h"
-#include "node/address.h"
+#include "common/codec/bytes.h"
+#include "common/codec/command.h"
+#include "node/base/address.h"
 #include "node/executor/executor.h"
 #include "node/leader/manager_call.h"
+#include "node/leader/orphans.h"
 #include "node/node.h"
-#include "node/orphans.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/command.h"
 
 /* ---- answers as encoded results ---- */
 

@@ -8,11 +8,11 @@
 #ifndef NODE_LEADER_CALL_H
 #define NODE_LEADER_CALL_H
 
+#include "common/codec/role.h"
 #include "node/leader/read_gate.h"
 #include "node/leader/resource_call.h"
 #include "node/leader/tso_service.h"
 #include "raftlog/raftlog.h"
-#include "statemachine/codec/role.h"
 
 struct node;
 struct leader_call;

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
+#include "common/codec/seata_url.h"
 #include "node/leader/forward.h"
 #include "node/leader/leader_call.h"
 #include "node/node.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/seata_url.h"
 
 /* What an answer of another node may take longer than one of this node. */
 #define WAY_MS 1000u

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "node/seata/managers.h"
+#include "node/api/seata/managers.h"
 #include "statemachine/statemachine.h"
 
 struct codec_node;

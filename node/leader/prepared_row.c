@@ -3,8 +3,8 @@
 
 #include <string.h>
 
+#include "common/codec/command.h"
 #include "node/node.h"
-#include "statemachine/codec/command.h"
 
 /* Columns of databases_scan(). */
 enum { COLUMN_NAME, COLUMN_AGE_MS, COLUMN_OWNER, COLUMN_DATABASE, COLUMN_NR };

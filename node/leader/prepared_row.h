@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/codec/prepared.h"
 #include "node/databases/databases.h"
-#include "statemachine/codec/prepared.h"
 #include "statemachine/statemachine.h"
 
 struct node;

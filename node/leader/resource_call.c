@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
 #include "node/leader/prepared_row.h"
 #include "node/node.h"
-#include "statemachine/codec/bytes.h"
 
 /* Below what an HTTP request may take. */
 #define TIMEOUT_MS 5000u

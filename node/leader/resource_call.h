@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/prepared.h"
+#include "common/codec/command.h"
+#include "common/codec/prepared.h"
 
 struct at_sql;
 struct databases_request;

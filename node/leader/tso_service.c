@@ -11,8 +11,8 @@
 
 #include <assert.h>
 
+#include "common/codec/command.h"
 #include "node/node.h"
-#include "statemachine/codec/command.h"
 
 /* How long a confirmed request waits for a window. */
 #define GRANT_WAIT_MS 2000

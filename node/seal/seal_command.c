@@ -9,8 +9,8 @@
 #include <sys/random.h>
 
 #include "assent/error.h"
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/text.h"
+#include "common/codec/command.h"
+#include "common/codec/text.h"
 
 static const struct assent_bytes none = {NULL, 0};
 

@@ -6,8 +6,8 @@
 #ifndef NODE_SEAL_COMMAND_H
 #define NODE_SEAL_COMMAND_H
 
+#include "common/codec/codec.h"
 #include "node/seal/seal.h"
-#include "statemachine/codec/codec.h"
 
 /* Seal the secrets of an encoded command that a door has checked.  `*memory` is for free(): NULL when
  * nothing was sealed, else `*bytes` lies in it.  `seal` NULL: there are no keys.

@@ -4,7 +4,7 @@
 #define STATEMACHINE_COUNTERS_H
 
 #include "assent/clock.h"
-#include "statemachine/codec/codec.h"
+#include "common/codec/codec.h"
 
 /* A vector with its own room. */
 struct counters {

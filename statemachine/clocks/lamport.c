@@ -1,6 +1,6 @@
 /* Named Lamport clocks (Lamport 1978): one counter each, moved by ticks and by
  * received stamps. */
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 

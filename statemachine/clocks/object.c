@@ -1,7 +1,7 @@
 /* Versioned objects: state, siblings, history; the ideas are in object.h. */
 #include "statemachine/clocks/object.h"
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/store/row.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {

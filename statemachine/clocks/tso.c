@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 

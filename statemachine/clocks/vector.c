@@ -4,7 +4,7 @@
  * event that received a stamp; `observe` takes a stamp's knowledge without an event.  Members
  * may also tick on their own: a counter first shown by somebody else's stamp is accepted and
  * never handed out again.  Membership, epochs and retirement: domain.h. */
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/domain.h"
 #include "statemachine/store/row.h"

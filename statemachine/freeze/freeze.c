@@ -20,7 +20,7 @@
 
 #include <stdio.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/audit.h"
 #include "statemachine/timer.h"
 

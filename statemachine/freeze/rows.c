@@ -4,7 +4,7 @@
 #include <nettle/sha2.h>
 #include <stdio.h>
 
-#include "statemachine/codec/chain.h"
+#include "common/codec/chain.h"
 #include "statemachine/freeze/freeze.h"
 
 /* ---- the text */

@@ -17,8 +17,8 @@
 #ifndef STATEMACHINE_ROWS_H
 #define STATEMACHINE_ROWS_H
 
+#include "common/codec/seata_url.h"
 #include "statemachine/apply.h"
-#include "statemachine/codec/seata_url.h"
 
 /* Rows that one transaction may lock: its decision lets all of them go at once. */
 #define ROWS_PER_TXN_MAX 4096

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/text.h"
 #include "statemachine/audit.h"
-#include "statemachine/codec/text.h"
 #include "statemachine/store/row.h"
 
 enum { IDENTITY_FORMAT = 1 };

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/prepared.h"
 #include "statemachine/apply.h"
 #include "statemachine/audit.h"
-#include "statemachine/codec/prepared.h"
 #include "statemachine/store/row.h"
 #include "statemachine/transactions/database.h"
 

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 /* Largest counter of any clock: what a field of a command can carry back. */
 #define COUNTER_MAX ((uint64_t)INT64_MAX)

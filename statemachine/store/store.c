@@ -12,7 +12,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/store/store_private.h"
 
 #define PLACE_FORMAT 2 /* as IMAGE_FORMAT: what another format kept is built anew */

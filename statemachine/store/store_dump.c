@@ -20,7 +20,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/store/store_private.h"
 
 /* 2: transactions have options, and indexes by the time of their begin. */

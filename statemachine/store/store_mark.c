@@ -16,7 +16,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/store/store_private.h"
 
 #define READ_BYTES (1024u * 1024)

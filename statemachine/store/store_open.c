@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "assent/error.h"
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/store/store_private.h"
 
 #define READERS_MAX 256

@@ -14,8 +14,8 @@
  * acknowledges afterwards. */
 #include <stdio.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/suspend.h"

@@ -12,8 +12,8 @@
  * without effect. */
 #include <stdio.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/phase_two.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "statemachine/codec/text.h"
+#include "common/codec/text.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/seata.h"
 

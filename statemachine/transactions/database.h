@@ -10,7 +10,7 @@
 #ifndef STATEMACHINE_DATABASE_H
 #define STATEMACHINE_DATABASE_H
 
-#include "statemachine/codec/prepared.h"
+#include "common/codec/prepared.h"
 #include "statemachine/transactions/branch.h"
 
 /* The resource that a URL names; empty: it is no URL of a database. */

@@ -22,8 +22,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/topic.h"
 #include "statemachine/transactions/txn_begin.h"

@@ -6,7 +6,7 @@
  * changes nothing. */
 #include <stdlib.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/two_phase.h"

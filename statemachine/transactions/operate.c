@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"

@@ -12,7 +12,7 @@
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
  * (branch_progress_load()), save those whose turn came later. */
-#include "include/mark.h"
+#include "common/mark.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/work.h"

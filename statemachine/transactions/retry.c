@@ -1,7 +1,7 @@
 /* The retry policy: taken from commands, kept in rows, compared, applied. */
 #include "statemachine/transactions/retry.h"
 
-#include "include/planted.h"
+#include "common/planted.h"
 
 const struct retry_policy retry_default = {.base_ms = 100, .cap_ms = 30000, .factor = 200};
 

@@ -25,8 +25,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga.h"

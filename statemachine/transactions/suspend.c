@@ -16,7 +16,7 @@
  *
  * A decision keeps its token: participants see the same one before and after.  What was not
  * decided gets a new one, larger than that of any call made before. */
-#include "include/mark.h"
+#include "common/mark.h"
 #include "statemachine/audit.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"

@@ -24,8 +24,8 @@
  * left alone. */
 #include <stdio.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/work.h"

@@ -22,8 +22,8 @@
  * and Percolator for deciding in a log. */
 #include <stdio.h>
 
-#include "include/mark.h"
-#include "include/planted.h"
+#include "common/mark.h"
+#include "common/planted.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"

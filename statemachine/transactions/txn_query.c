@@ -1,6 +1,6 @@
 /* One transaction with its branches, as GET /transaction/{xid} shows it. */
+#include "common/codec/text.h"
 #include "statemachine/audit.h"
-#include "statemachine/codec/text.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/workflow.h"

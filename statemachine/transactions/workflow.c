@@ -13,7 +13,7 @@
  * twice.  Source: DTM's workflow mode; replay as in durable execution. */
 #include <stdio.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/workflow.h"

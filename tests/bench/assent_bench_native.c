@@ -1,4 +1,4 @@
-/* Native load: commands pipelined on few connections, frames of statemachine/codec/frame.h.  A frame
+/* Native load: commands pipelined on few connections, frames of common/codec/frame.h.  A frame
  * is made once and its id patched; of an answer it reads kind, id and code. */
 #include "assent_bench.h"
 
@@ -11,8 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/frame.h"
+#include "common/codec/command.h"
+#include "common/codec/frame.h"
 
 /* Ids start here, so that each takes nine bytes in msgpack and can be patched in place. */
 #define ID_BASE         (1ull << 63)

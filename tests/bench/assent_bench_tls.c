@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "certs.h"
-#include "tls/tls_identity.h"
+#include "common/tls/tls_identity.h"
 
 #define FDS_MAX 16384
 

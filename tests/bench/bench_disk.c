@@ -16,7 +16,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "raftlog/disk.h"
+#include "raftlog/storage/disk.h"
 
 #define ENTRY_BYTES 200
 #define SAMPLES_MAX 1000000

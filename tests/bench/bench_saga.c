@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/level.h"
+#include "common/codec/command.h"
+#include "common/codec/level.h"
 #include "statemachine/statemachine.h"
 
 #define SAGAS_MAX 1000

@@ -13,8 +13,8 @@
 
 #include "assent/error.h"
 #include "bench_folder.h"
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/level.h"
+#include "common/codec/command.h"
+#include "common/codec/level.h"
 #include "statemachine/statemachine.h"
 
 #define BATCH      1000

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "statemachine/codec/command.h"
+#include "common/codec/command.h"
 #include "statemachine/statemachine.h"
 
 #define CLIENTS   64

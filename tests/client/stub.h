@@ -5,8 +5,8 @@
 
 #include <uv.h>
 
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/frame.h"
+#include "common/codec/command.h"
+#include "common/codec/frame.h"
 
 #define STUB_SEQUENCES 8192
 

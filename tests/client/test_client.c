@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/internal.h"
+#include "client/lib/internal.h"
 #include "stub.h"
 
 /* One loop, two nodes with one state, a client; answers are collected. */

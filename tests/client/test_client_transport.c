@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "client/transport.h"
+#include "client/lib/transport.h"
 
 #define ADDRESSES 3
 

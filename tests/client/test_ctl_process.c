@@ -8,7 +8,7 @@
 /* after the headers it needs */
 #include <cmocka.h>
 
-#include "client/ctl/process.h"
+#include "client/ctl/local/process.h"
 
 /* Even when exec has to read the program from disk. */
 static void a_program_is_recognised_as_soon_as_it_is_started(void **state)

@@ -3,8 +3,6 @@ set(tx ${CMAKE_SOURCE_DIR}/client/tx)
 function(assent_tx_test name)
     assent_test(${name} ${name}.c tx_fake.c ${tx}/tx.c ${tx}/branches.c ${tx}/recover.c ${tx}/manager.c ${tx}/config.c
         ${ARGN})
-    target_include_directories(${name} PRIVATE
-        ${tx} ${CMAKE_SOURCE_DIR}/client/xa ${CMAKE_SOURCE_DIR}/statemachine/codec)
     target_compile_definitions(${name} PRIVATE ASSENT_SOVERSION="${PROJECT_VERSION_MAJOR}")
 endfunction()
 

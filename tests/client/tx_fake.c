@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "client/tx/decision.h"
-#include "statemachine/codec/prepared.h"
+#include "common/codec/prepared.h"
 
 struct tx_fake fakes[TX_FAKES];
 struct tx_fake_cluster tx_cluster;

@@ -1,6 +1,5 @@
 # libassent-tx and libassent-xa at a real node: LABEL cluster.
 assent_test(test_tx_decisions test_tx_decisions.c LIBS test_cluster assent_tx assent TIMEOUT 300 LABEL cluster)
-target_include_directories(test_tx_decisions PRIVATE ${CMAKE_SOURCE_DIR}/client/tx)
 add_dependencies(test_tx_decisions assentd)
 
 # With databases that the test starts itself; 77: a server is not installed, skipped.  The files of the libraries
@@ -10,8 +9,6 @@ if(TARGET assent_xa_pq AND TARGET assent_xa_mariadb)
     assent_test(test_xa_programs test_xa_programs.c money.c
         ${xa}/xa.c ${xa}/coordinator.c ${CMAKE_SOURCE_DIR}/client/tx/decision.c
         LIBS test_cluster guard_server assent_tx assent_xa_pq assent_xa_mariadb assent assent_codec TIMEOUT 300 LABEL cluster)
-    target_include_directories(test_xa_programs PRIVATE
-        ${xa} ${CMAKE_SOURCE_DIR}/client/tx)
     target_link_options(test_xa_programs PRIVATE
         -Wl,--wrap=assent_call -Wl,--wrap=assent_xa_coordinator_commit -Wl,--wrap=assent_workflow_prepare)
     set_target_properties(test_xa_programs PROPERTIES ENABLE_EXPORTS ON) # its functions replace those of the libraries

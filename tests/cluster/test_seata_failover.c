@@ -15,9 +15,9 @@
 #include <cmocka.h>
 
 #include "cluster_case.h"
-#include "node/seata/seata_body.h"
-#include "node/seata/seata_frame.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
+#include "node/api/seata/seata_body.h"
+#include "node/api/seata/seata_frame.h"
 
 #define CLIENTS    6
 #define DEATHS     3

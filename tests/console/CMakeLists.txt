@@ -1,4 +1,4 @@
-# The console in a real browser, where one is installed; tests/node/http/test_console.c needs none.
+# The console in a real browser, where one is installed; tests/node/api/http/test_console.c needs none.
 # Debian's own Python: the driver of the browser is a package of it.
 find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(SYSTEM_PYTHON3)

@@ -8,7 +8,7 @@ FOLDER holds the sources.  Checked are
 - in pages (*.md): links to files and headings, and names of files in `code`;
 - in comments of sources, scripts and makefiles, and in manuals: names of pages, sources and scripts.
 
-A name may leave out the folders in front: `http/routes.c` is node/http/routes.c.  Lines about something that is
+A name may leave out the folders in front: `http/routes.c` is node/api/http/routes.c.  Lines about something that is
 missing go to standard output.  Exit: 0 everything exists, 1 something does not, 2 wrong arguments.
 """
 import os

@@ -1,4 +1,3 @@
 # What assentctl shows of a node's answer.
 assent_fuzzer(fuzz_reply fuzz_reply.c ${CMAKE_SOURCE_DIR}/client/ctl/show.c ${CMAKE_SOURCE_DIR}/client/ctl/piece.c
     LIBS assent_codec PkgConfig::JANSSON PkgConfig::LIBCURL)
-target_include_directories(fuzz_reply PRIVATE ${CMAKE_SOURCE_DIR}/client/ctl)

@@ -1,5 +1,5 @@
 /* Fuzzer of batch_decode(): what it accepts must encode back to the same bytes. */
-#include "raftlog/batch.h"
+#include "raftlog/format/batch.h"
 
 #include <assert.h>
 #include <stdlib.h>

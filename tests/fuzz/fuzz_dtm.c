@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/dtm/dtm_commands.h"
-#include "node/dtm/dtm_routes.h"
+#include "node/api/dtm/dtm_commands.h"
+#include "node/api/dtm/dtm_routes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

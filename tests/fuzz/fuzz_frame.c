@@ -1,8 +1,8 @@
 /* Frames of the native protocol, from either side, and the results and commands inside. */
 #include <stdlib.h>
 
-#include "statemachine/codec/command.h"
-#include "statemachine/codec/frame.h"
+#include "common/codec/command.h"
+#include "common/codec/frame.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -11,7 +11,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "node/http/framing.h"
+#include "node/api/http/framing.h"
 
 /* What the door's handlers keep; a run takes one request. */
 struct seen {

@@ -5,8 +5,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "node/dtm/dtm_private.h"
-#include "node/grpc/grpc_wire.h"
+#include "node/api/dtm/dtm_private.h"
+#include "node/base/grpc_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

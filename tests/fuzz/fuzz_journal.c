@@ -1,6 +1,6 @@
 /* Fuzzer of journal_read(): a file of one record, whose head is put right first, else nothing would get
  * past it.  Input: the operations of the record. */
-#include "raftlog/journal.h"
+#include "raftlog/storage/journal.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "raftlog/writer.h"
+#include "raftlog/storage/writer.h"
 
 #define HEAD       32
 #define GENERATION 5

@@ -1,10 +1,10 @@
 /* Fuzzer of logdb_decode(): the value of an entry in the log.  Input: index u64 | value. */
-#include "raftlog/logdb.h"
+#include "raftlog/storage/logdb.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "raftlog/batch.h"
+#include "raftlog/format/batch.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

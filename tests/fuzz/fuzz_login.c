@@ -11,10 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "node/access/principal.h"
-#include "node/access/signed.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/command.h"
+#include "common/codec/bytes.h"
+#include "common/codec/command.h"
+#include "node/security/access/principal.h"
+#include "node/security/access/signed.h"
 #include "text_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

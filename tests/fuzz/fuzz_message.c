@@ -3,7 +3,7 @@
  *
  * The frame's checksum is made right, so that mutations reach the decoders; an input of type 0
  * is taken as the 16 bytes of a frame header. */
-#include "raftlog/message.h"
+#include "raftlog/format/message.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
-#include "statemachine/codec/text.h"
+#include "common/codec/text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

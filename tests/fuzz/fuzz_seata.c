@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/seata/seata_body.h"
-#include "node/seata/seata_frame.h"
-#include "node/seata/seata_pack.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
+#include "node/api/seata/seata_body.h"
+#include "node/api/seata/seata_frame.h"
+#include "node/api/seata/seata_pack.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

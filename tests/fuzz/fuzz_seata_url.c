@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "statemachine/codec/seata_url.h"
+#include "common/codec/seata_url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

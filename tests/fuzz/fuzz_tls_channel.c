@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "certs.h"
-#include "tls/tls_channel.h"
-#include "tls/tls_identity.h"
+#include "common/tls/tls_channel.h"
+#include "common/tls/tls_identity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,4 +1,4 @@
-# The museum: assentd with one bug planted (include/planted.h), chosen by the environment variable
+# The museum: assentd with one bug planted (common/planted.h), chosen by the environment variable
 # ASSENT_PLANTED.  Never installed.
 add_executable(assentd-museum ${CMAKE_SOURCE_DIR}/node/main.c)
 target_link_libraries(assentd-museum PRIVATE planted planted_node planted_executor planted_raftlog planted_statemachine

@@ -327,11 +327,11 @@ static void logs_that_tell_of_a_crash_are_known(void **state)
 {
     (void)state;
     static const char *const crashes[] = {
-        "assentd: raftlog/core.c:12: core_apply: Assertion `index == 7' failed.",
+        "assentd: raftlog/consensus/core.c:12: core_apply: Assertion `index == 7' failed.",
         "==812==ERROR: AddressSanitizer: heap-use-after-free on address 0x60200000eff0",
         "==812==ERROR: LeakSanitizer: detected memory leaks",
         "WARNING: ThreadSanitizer: data race (pid=812)",
-        "node/http.c:9:3: runtime error: load of null pointer of type 'char'",
+        "node/api/http.c:9:3: runtime error: load of null pointer of type 'char'",
         "free(): invalid pointer",
         "malloc(): corrupted top size",
         "double free or corruption (out)",

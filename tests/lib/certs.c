@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "client/ctl/certificate.h"
-#include "tls/tls_identity.h"
+#include "common/tls/tls_identity.h"
 
 static char err[512];
 

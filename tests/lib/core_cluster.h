@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raftlog/core.h"
+#include "raftlog/consensus/core.h"
 
 #define CLUSTER_NODES_MAX 9
 

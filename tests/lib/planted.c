@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 
 #define PLANTED_EXIT 64 /* sysexits: EX_USAGE */
 

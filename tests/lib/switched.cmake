@@ -1,5 +1,5 @@
-# Programs from the product's sources with something switched on: planted bugs (include/planted.h),
-# marks (include/mark.h), guards that can be switched off (raftlog/guard.h).  Only the few files
+# Programs from the product's sources with something switched on: planted bugs (common/planted.h),
+# marks (common/mark.h), guards that can be switched off (raftlog/consensus/guard.h).  Only the few files
 # that look at a switch are compiled again.  They are linked as objects; the rest comes from the
 # product's archives, of which the linker takes no file whose names are defined already.
 
@@ -7,10 +7,7 @@
 # TARGET whose text matches, without those named after EXCEPT.
 function(assent_switched name target pattern)
     cmake_parse_arguments(PARSE_ARGV 3 arg "" "" "EXCEPT")
-    get_target_property(sources ${target} ASSENT_FILES) # of a library that is made of wings
-    if(NOT sources)
-        get_target_property(sources ${target} SOURCES)
-    endif()
+    get_target_property(sources ${target} SOURCES)
     get_target_property(folder ${target} SOURCE_DIR)
     list(REMOVE_ITEM sources ${arg_EXCEPT})
     list(TRANSFORM sources PREPEND ${folder}/)

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 #define FAKES_MAX 5
 

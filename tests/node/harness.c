@@ -17,8 +17,8 @@
 
 #include <cmocka.h>
 
-#include "node/http/http.h"
-#include "node/rpc/rpc.h"
+#include "node/api/http/http.h"
+#include "node/api/rpc/rpc.h"
 
 /* Turns without news after which a test gives up; each waits STEP_MS at most. */
 #define PATIENCE 4000

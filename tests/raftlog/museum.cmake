@@ -1,6 +1,6 @@
 # Planted bugs that a directed schedule finds: its test must fail, and by the named claim.
-assent_switched(core_planted assent_raftlog "planted\\.h" ASSENT_MUSEUM EXCEPT writer.c logdb_open.c)
-add_executable(test_figure8_planted test_figure8.c)
+assent_switched(core_planted assent_raftlog "planted\\.h" ASSENT_MUSEUM EXCEPT storage/writer.c storage/logdb_open.c)
+add_executable(test_figure8_planted consensus/test_figure8.c)
 target_link_libraries(test_figure8_planted PRIVATE planted core_planted core_cluster PkgConfig::CMOCKA)
 add_test(NAME museum_counted_commit COMMAND test_figure8_planted)
 set_tests_properties(museum_counted_commit PROPERTIES ENVIRONMENT ASSENT_PLANTED=counted-commit LABELS raftlog TIMEOUT 120

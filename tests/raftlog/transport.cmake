@@ -1,8 +1,8 @@
 # Codec, transport and the glue of raftlog.
-assent_test(test_message test_message.c LIBS assent_raftlog)
+assent_test(test_message format/test_message.c LIBS assent_raftlog)
 target_compile_definitions(test_message PRIVATE GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden/message")
-assent_test(test_transport test_transport.c transport_nodes.c LIBS assent_raftlog certs)
-assent_test(test_transport_tls test_transport_tls.c transport_nodes.c LIBS assent_raftlog certs)
+assent_test(test_transport transport/test_transport.c transport/transport_nodes.c LIBS assent_raftlog certs)
+assent_test(test_transport_tls transport/test_transport_tls.c transport/transport_nodes.c LIBS assent_raftlog certs)
 add_test(NAME test_transport_as_tls COMMAND test_transport tls)
 set_tests_properties(test_transport_as_tls PROPERTIES TIMEOUT 120 LABELS unit)
 foreach(part test_raftlog test_raftlog_loss test_raftlog_recall test_raftlog_snapshot)

@@ -4,7 +4,7 @@ include(clients.cmake)
 add_library(sim_world OBJECT world.c faults.c script.c marks.c knobs.c sim_node.c sim_uv.c sim_caller.c ${sim_clients})
 target_compile_definitions(sim_world PUBLIC ASSENT_MARKS)
 target_include_directories(sim_world PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib
-    $<TARGET_PROPERTY:assent_statemachine_inside,INTERFACE_INCLUDE_DIRECTORIES>
+    $<TARGET_PROPERTY:assent_statemachine,INTERFACE_INCLUDE_DIRECTORIES>
     $<TARGET_PROPERTY:PkgConfig::LIBUV,INTERFACE_INCLUDE_DIRECTORIES>)
 assent_archives(sim_world executor grpc_wire seal statemachine codec chain)
 target_link_libraries(sim_world PUBLIC core_cluster assent_headers PkgConfig::MSGPACK PkgConfig::NETTLE PkgConfig::LIBXXHASH
@@ -26,7 +26,7 @@ foreach(part raftlog statemachine executor)
     # With guards that can be switched off, and bugs that can be switched on (ASSENT_PLANTED).  The
     # simulator has no disk and a store of its own.
     assent_switched(sim_planted_${part} assent_${part} "(mark|planted)\\.h|guard_on" ASSENT_MARKS ASSENT_TEST_GUARDS ASSENT_MUSEUM
-        EXCEPT writer.c logdb_open.c store/store.c store/store_dump.c store/store_mark.c
+        EXCEPT storage/writer.c storage/logdb_open.c store/store.c store/store_dump.c store/store_mark.c
         store/store_open.c)
 endforeach()
 add_executable(assent-sim sim_store.c)

@@ -8,8 +8,8 @@
 
 #include "assent/error.h"
 #include "clients.h"
+#include "common/codec/level.h"
 #include "oracle.h"
-#include "statemachine/codec/level.h"
 
 #define ROWS     5
 #define PATIENCE 6 /* times that held rows are asked for */

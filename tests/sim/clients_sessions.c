@@ -3,12 +3,12 @@
  * Each request takes the next number of a sequence of the session's own, so a request that is
  * executed twice or not at all shows at once.  What is not acknowledged is answered again as
  * before; what is acknowledged is refused and never executed again.  Numbers are kept by the
- * client library's client/session.c. */
+ * client library's client/lib/session.c. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "assent/error.h"
-#include "client/internal.h"
+#include "client/lib/internal.h"
 #include "clients.h"
 
 enum { STEP_OPEN, STEP_REQUEST, STEP_REPEAT, STEP_FORGOTTEN };

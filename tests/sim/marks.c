@@ -1,10 +1,10 @@
-/* Hits of the marks in the product's code; see include/mark.h. */
+/* Hits of the marks in the product's code; see common/mark.h. */
 #include "marks.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "include/mark.h"
+#include "common/mark.h"
 
 uint64_t assent_marks[MARK_NR];
 

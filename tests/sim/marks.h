@@ -1,4 +1,4 @@
-/* What runs have hit of include/mark.h. */
+/* What runs have hit of common/mark.h. */
 #ifndef TESTS_SIM_MARKS_H
 #define TESTS_SIM_MARKS_H
 

@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "include/planted.h"
+#include "common/planted.h"
 #include "world.h"
 
 enum planted assent_planted;

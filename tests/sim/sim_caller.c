@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "assent/error.h"
+#include "common/codec/seata_url.h"
 #include "node/databases/databases.h"
-#include "statemachine/codec/seata_url.h"
 #include "world.h"
 
 struct caller {

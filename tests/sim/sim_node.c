@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "assent/error.h"
+#include "common/mark.h"
 #include "faults.h"
-#include "include/mark.h"
-#include "raftlog/batch.h"
+#include "raftlog/format/batch.h"
 #include "sim_store.h"
 #include "world.h"
 

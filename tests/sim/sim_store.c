@@ -14,7 +14,7 @@
 #include <xxhash.h>
 
 #include "assent/error.h"
-#include "include/planted.h"
+#include "common/planted.h"
 #include "statemachine/statemachine.h"
 #include "statemachine/store/store.h"
 

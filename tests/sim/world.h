@@ -10,12 +10,12 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "common/codec/codec.h"
+#include "common/codec/command.h"
 #include "core_cluster.h"
 #include "node/executor/executor.h"
 #include "raftlog/stamp.h"
 #include "script.h"
-#include "statemachine/codec/codec.h"
-#include "statemachine/codec/command.h"
 #include "statemachine/statemachine.h"
 
 #define WORLD_NODES_MAX        CLUSTER_NODES_MAX

@@ -1,27 +1,18 @@
 # A state machine for tests; its header shows the use: LIBS sm_harness.
 add_library(sm_harness STATIC ${CMAKE_SOURCE_DIR}/tests/lib/sm_harness.c)
 target_include_directories(sm_harness PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib)
-target_link_libraries(sm_harness PUBLIC assent_statemachine_inside PRIVATE PkgConfig::JANSSON)
+target_link_libraries(sm_harness PUBLIC assent_statemachine PRIVATE PkgConfig::JANSSON)
 
 assent_test(test_wall test_wall.c LIBS sm_harness)
 assent_test(test_statemachine test_statemachine.c LIBS sm_harness)
 assent_test(test_session test_session.c LIBS sm_harness)
-assent_test(test_chain test_chain.c LIBS sm_harness)
 assent_test(test_inventory test_inventory.c LIBS sm_harness)
 assent_test(test_timer test_timer.c LIBS sm_harness)
 assent_test(test_registry clocks/test_registry.c LIBS sm_harness)
-assent_test(test_codec codec/test_codec.c LIBS assent_codec)
-assent_test(test_command codec/test_command.c LIBS sm_harness)
-assent_test(test_frame codec/test_frame.c LIBS assent_codec)
-assent_test(test_prepared codec/test_prepared.c LIBS assent_codec)
-assent_test(test_seata_url codec/test_seata_url.c LIBS assent_codec)
 foreach(part store store_cursor store_dump store_held store_key store_open store_recent store_whole)
     assent_test(test_${part} store/test_${part}.c store/store_case.c LIBS sm_harness)
 endforeach()
 target_link_options(test_store_held PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc)
-
-assent_test(test_golden codec/test_golden.c LIBS sm_harness)
-target_compile_definitions(test_golden PRIVATE GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
 
 add_library(impure STATIC impure.c) # what test_purity must find
 assent_test(test_purity test_purity.c LIBS assent_statemachine)

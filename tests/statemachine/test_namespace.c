@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 
 #define ok(h, type, args) assert_int_equal(sm_run(h, type, args), ASSENT_OK)
 

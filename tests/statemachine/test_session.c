@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 #include "statemachine/session.h"
 #include "statemachine/sm.h"
 #include "statemachine/store/row.h"

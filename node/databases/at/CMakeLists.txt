@@ -6,5 +6,5 @@ add_custom_command(OUTPUT ${install} VERBATIM
 add_custom_target(at_install DEPENDS ${install})
 add_dependencies(generated at_install)
 add_library(assent_at STATIC at.c ${install})
-target_include_directories(assent_at PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_include_directories(assent_at PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(assent_at PUBLIC assent_headers)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "assent/error.h"
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 #include "statemachine/store/row.h"
 
 struct sm_resource world_resource;

@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "client/servers/guard_server.h"
+#include "common/codec/prepared.h"
 #include "node/databases/databases.h"
-#include "statemachine/codec/prepared.h"
 
 #define WORLD_TAG 0x1f3a9c04b2d7
 

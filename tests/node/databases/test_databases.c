@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 static struct branch branch_of(const char *xid)
 {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 #include "world_at.h"
 
 #define TAKE "update account set balance = balance - :amount where id = 'anna' and balance >= :amount"

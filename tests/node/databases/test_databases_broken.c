@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/codec/bytes.h"
 #include "databases_world.h"
-#include "statemachine/codec/bytes.h"
 #include "wire.h"
 #include "world_at.h"
 

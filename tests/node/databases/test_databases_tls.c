@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/codec/bytes.h"
 #include "free_port.h"
-#include "statemachine/codec/bytes.h"
 
 static const char key[] = "-----BEGIN PRIVATE KEY-----\n"
                           "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQggPRcvBOcqJPDq9gD\n"

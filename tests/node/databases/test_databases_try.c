@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 
 #define TAKE "update account set balance = balance - :amount where id = :from and balance >= :amount"
 

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/databases/named.h"
 #include "node/databases/payload.h"
-#include "statemachine/codec/bytes.h"
 
 /* The statement with placeholders, then the names: "a = $1|x". */
 static const char *parsed(const char *sql, struct named_rules rules)

@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
-#include "statemachine/codec/bytes.h"
 
 /* ---- connections that answer when they are told to ---- */
 

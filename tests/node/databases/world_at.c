@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
+#include "common/codec/bytes.h"
 #include "databases_world.h"
 #include "node/databases/at/at.h"
-#include "statemachine/codec/bytes.h"
 
 /* The statements that enrol a table. */
 static struct {

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "node/executor/answer.h"
-#include "statemachine/codec/bytes.h"
 
 static void a_word_counts_where_it_is_the_answer(void **state)
 {

@@ -11,10 +11,10 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/executor/caller.h"
 #include "node/executor/networks.h"
-#include "statemachine/codec/bytes.h"
 
 /* ---- the resolver ---- */
 

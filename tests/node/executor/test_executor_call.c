@@ -8,10 +8,10 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/executor/networks.h"
 #include "node/executor/signature.h"
-#include "statemachine/codec/bytes.h"
 #include "text_file.h"
 
 /* A transaction of one branch in the given style, decided; the op is confirm. */

@@ -9,10 +9,10 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "node/executor/executor_private.h"
 #include "node/executor/jsonrpc.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 #include "text_file.h"
 
 static int64_t now_us(void *data)

@@ -8,12 +8,12 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "grpc_participant.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/networks.h"
 #include "node/executor/signature.h"
-#include "node/grpc/grpc_wire.h"
-#include "statemachine/codec/bytes.h"
 #include "text_file.h"
 
 static struct grpc_participant p;

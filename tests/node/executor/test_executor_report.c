@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "executor_world.h"
-#include "statemachine/codec/bytes.h"
 
 #define FOREVER_MS 3600000u /* no report becomes due by time */
 

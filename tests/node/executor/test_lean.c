@@ -11,9 +11,9 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/executor/caller.h"
-#include "statemachine/codec/bytes.h"
 
 /* ---- the server ---- */
 

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/executor/simulate.h"
-#include "statemachine/codec/bytes.h"
 
 static struct simulate *open_rules(uint64_t seed, const char *first, const char *second)
 {

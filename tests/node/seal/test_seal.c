@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "common/codec/command.h"
 #include "node/seal/seal_command.h"
-#include "statemachine/codec/bytes.h"
-#include "statemachine/codec/command.h"
 
 #define HEX_64  "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 #define KEY_ONE HEX_64 HEX_64

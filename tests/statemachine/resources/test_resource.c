@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 
 #define SERVER(name) "'resource':'" name "','kind':'postgresql','address':'db1','database':'d','user':'u'"
 

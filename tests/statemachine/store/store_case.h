@@ -4,7 +4,7 @@
 #ifndef TESTS_STORE_CASE_H
 #define TESTS_STORE_CASE_H
 
-#include "statemachine/codec/bytes.h"
+#include "common/codec/bytes.h"
 #include "statemachine/store/store.h"
 
 #define MAP_BYTES (UINT64_C(1) << 30) /* of these stores */

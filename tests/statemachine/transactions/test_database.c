@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 
 #define ok(h, type, args)   assert_int_equal(sm_run(h, type, args), ASSENT_OK)
 #define ask(h, query, args) assert_int_equal(sm_ask(h, query, args), ASSENT_OK)

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/codec/bytes.h"
 
 #define NEW_DRAW 0x1122334455667788
 

@@ -1,0 +1,384 @@
+/* A cluster on this machine for trying and developing: `assentctl local VERB`.
+ *
+ * DIR (default .local) holds a data directory and a log per node and nodes.json, which says who
+ * runs where.  `up` starts what is missing, so that it can be repeated; a lock file keeps two of
+ * them apart.  A first start that fails leaves nothing but its logs, so that the next one may
+ * choose other ports. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/ctl/local/local.h"
+#include "client/ctl/local/process.h"
+
+/* ---- removing ---- */
+
+/* Remove a node's data, and its log if `log`. */
+static enum exit_code remove_node(const struct local *l, const struct node *n, bool log)
+{
+    char *const argv[] = {(char[]){"/bin/rm"},
+                          (char[]){"-rf"},
+                          (char[]){"--"},
+                          (char *)(uintptr_t)n->data,
+                          log ? (char *)(uintptr_t)n->log : NULL,
+                          NULL};
+    char err[256];
+    pid_t pid = process_start(argv, "/dev/null", err, sizeof err);
+    if (pid < 0) {
+        (void)fprintf(stderr, "assentctl: %s\n", err);
+        return EXIT_REFUSED;
+    }
+    (void)process_wait(pid, "rm", n->data, l->ctl->timeout_ms);
+    if (access(n->data, F_OK) == 0) {
+        errno = ENOTEMPTY;
+        return local_fail("cannot remove", n->data);
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_code wipe(const struct local *l)
+{
+    for (int i = 0; i < l->nodes_n; i++) {
+        enum exit_code code = remove_node(l, &l->nodes[i], true);
+        if (code != EXIT_DONE)
+            return code;
+    }
+    char path[PATH_MAX];
+    local_state_path(l, path);
+    return unlink(path) == 0 ? EXIT_DONE : local_fail("cannot remove", path);
+}
+
+/* Take back a first start that failed, but not the logs: they tell why. */
+static void forget(struct local *l)
+{
+    char path[PATH_MAX];
+    for (int i = 0; i < l->nodes_n; i++) {
+        struct node *n = &l->nodes[i];
+        if (n->starts > 0 && process_signal(n->pid, DAEMON, n->data, SIGKILL) &&
+            !process_wait(n->pid, DAEMON, n->data, l->ctl->timeout_ms))
+            return; /* nodes.json still knows it */
+        if (n->made)
+            (void)remove_node(l, n, false);
+    }
+    local_state_path(l, path);
+    (void)unlink(path);
+}
+
+/* ---- up ---- */
+
+static enum exit_code local_status(struct local *l);
+
+/* Settle who the nodes are: those of an earlier start, or new ones in new directories. */
+static enum exit_code prepare(struct local *l)
+{
+    int wanted = l->nodes_n;
+    l->known = local_load(l);
+    if (!l->known)
+        local_plan(l);
+    if (l->known && l->nodes_given && wanted != l->nodes_n) {
+        (void)fprintf(stderr,
+                      "assentctl: %s holds a cluster of %d nodes; 'assentctl local down --wipe' removes it\n",
+                      l->dir, l->nodes_n);
+        return EXIT_REFUSED;
+    }
+    enum exit_code code = l->known ? local_move(l) : EXIT_DONE;
+    code = code == EXIT_DONE ? local_secure(l) : code;
+    code = code == EXIT_DONE ? local_check_ports(l) : code;
+    for (int i = 0; i < l->nodes_n && !l->known && code == EXIT_DONE; i++) {
+        l->nodes[i].made = mkdir(l->nodes[i].data, 0755) == 0;
+        if (!l->nodes[i].made && errno != EEXIST)
+            code = local_fail("cannot make", l->nodes[i].data);
+    }
+    return code;
+}
+
+static enum exit_code start_missing(struct local *l)
+{
+    if (!process_find_daemon(l->program)) {
+        (void)fprintf(stderr, "assentctl: there is no " DAEMON
+                              " beside this program; build it or name it in $ASSENTD\n");
+        return EXIT_REFUSED;
+    }
+    int kept = 0;
+    enum exit_code code = EXIT_DONE;
+    for (int i = 0; i < l->nodes_n && code == EXIT_DONE; i++) {
+        kept += local_alive(&l->nodes[i]);
+        code = local_alive(&l->nodes[i]) ? EXIT_DONE : local_start(l, &l->nodes[i]);
+    }
+    enum exit_code saved = local_save(l); /* also after a failure: what was started is ours */
+    code = code != EXIT_DONE ? code : saved;
+    if (code == EXIT_DONE && !l->ctl->json)
+        (void)printf("%d of %d nodes run already, %d started\n", kept, l->nodes_n, l->nodes_n - kept);
+    return code == EXIT_DONE ? local_await_ready(l) : code;
+}
+
+static enum exit_code local_up(struct local *l)
+{
+    local_take_turn(l);
+    enum exit_code code = prepare(l);
+    code = code == EXIT_DONE ? start_missing(l) : code;
+    local_give_turn(l);
+    if (code == EXIT_REFUSED && !l->known)
+        forget(l);
+    if (code == EXIT_DONE && l->tls && !l->ctl->json)
+        (void)printf(
+            "TLS on all links; to reach it: export ASSENT_CA_FILE='%s' ASSENT_ENDPOINTS=$(assentctl local "
+            "endpoints --dir '%s')\n",
+            l->ca_file, l->dir);
+    if (code == EXIT_DONE && l->secure && !l->ctl->json)
+        (void)printf("Who calls needs a token; yours: export ASSENT_TOKEN=$(cat '%s')\n", l->token_file);
+    return code == EXIT_DONE ? local_status(l) : code;
+}
+
+/* ---- stopping ---- */
+
+static enum exit_code local_down(struct local *l)
+{
+    if (!local_load(l)) {
+        (void)printf("nothing runs: there is no %s/nodes.json\n", l->dir);
+        return EXIT_DONE;
+    }
+    int stopped = 0, killed = 0;
+    for (int i = 0; i < l->nodes_n; i++)
+        stopped += process_signal(l->nodes[i].pid, DAEMON, l->nodes[i].data, SIGTERM);
+    for (int i = 0; i < l->nodes_n; i++) {
+        struct node *n = &l->nodes[i];
+        if (!process_wait(n->pid, DAEMON, n->data, l->ctl->timeout_ms)) {
+            (void)fprintf(stderr, "assentctl: %s does not stop; killing it\n", n->name);
+            killed += process_signal(n->pid, DAEMON, n->data, SIGKILL);
+            if (!process_wait(n->pid, DAEMON, n->data, l->ctl->timeout_ms)) {
+                (void)fprintf(stderr, "assentctl: %s (pid %ld) cannot be ended\n", n->name, (long)n->pid);
+                return EXIT_REFUSED;
+            }
+        }
+        n->pid = 0;
+    }
+    enum exit_code code = local_save(l);
+    if (code == EXIT_DONE && l->wipe)
+        code = wipe(l);
+    if (code == EXIT_DONE) {
+        (void)printf("%d nodes stopped%s; %s\n", stopped, killed > 0 ? ", not all of them willingly" : "",
+                     l->wipe ? "their data is removed" : "their data stays");
+    }
+    return code;
+}
+
+static enum exit_code local_kill(struct local *l)
+{
+    if (!local_load(l)) {
+        (void)fprintf(stderr, "assentctl: there is no %s/nodes.json: nothing was started here\n", l->dir);
+        return EXIT_REFUSED;
+    }
+    int id = l->kill_id;
+    for (int i = 0; i < l->nodes_n && id == 0; i++)
+        id = local_alive(&l->nodes[i]) ? local_ask(l, &l->nodes[i], NULL, 0) : 0;
+    if (id == 0) {
+        (void)fprintf(stderr, "assentctl: no leader is known; name a node\n");
+        return EXIT_UNREACHABLE;
+    }
+    for (int i = 0; i < l->nodes_n; i++) {
+        struct node *n = &l->nodes[i];
+        if (n->id != id)
+            continue;
+        if (!process_signal(n->pid, DAEMON, n->data, l->sig)) {
+            (void)fprintf(stderr, "assentctl: %s does not run\n", n->name);
+            return EXIT_REFUSED;
+        }
+        if (l->sig == SIGKILL && !process_wait(n->pid, DAEMON, n->data, l->ctl->timeout_ms)) {
+            (void)fprintf(stderr, "assentctl: %s (pid %ld) cannot be ended\n", n->name, (long)n->pid);
+            return EXIT_REFUSED;
+        }
+        if (l->ctl->json) {
+            json_t *v = json_pack("{s:i s:s s:I s:s}", "id", n->id, "name", n->name, "pid",
+                                  (json_int_t)n->pid, "signal", sigabbrev_np(l->sig));
+            show_json(v);
+            json_decref(v);
+        } else {
+            (void)printf("SIG%s sent to %s (pid %ld)\n", sigabbrev_np(l->sig), n->name, (long)n->pid);
+        }
+        return EXIT_DONE;
+    }
+    return usage_error("there is no node %d in %s", id, l->dir);
+}
+
+/* ---- looking ---- */
+
+/* The columns of a table of all nodes. */
+static void columns(const struct local *l, char *out, size_t size)
+{
+    size_t at = (size_t)snprintf(out, size, "id name state role pid http rpc");
+    for (size_t d = 0; d < DOORS; d++)
+        for (int i = 0; i < l->nodes_n; i++)
+            if (l->nodes[i].door[d][0] != '\0') {
+                at += (size_t)snprintf(out + at, size - at, " %s", local_doors[d].key);
+                break;
+            }
+    (void)snprintf(out + at, size - at, " raft log");
+}
+
+static enum exit_code local_status(struct local *l)
+{
+    if (!local_load(l)) {
+        (void)fprintf(stderr, "assentctl: there is no %s/nodes.json: nothing was started here\n", l->dir);
+        return EXIT_REFUSED;
+    }
+    json_t *root = local_describe(l);
+    int running = 0;
+    char shown[128];
+    columns(l, shown, sizeof shown);
+    for (int i = 0; i < l->nodes_n; i++) {
+        char role[16] = "-";
+        bool up = local_alive(&l->nodes[i]);
+        running += up;
+        if (up)
+            (void)local_ask(l, &l->nodes[i], role, sizeof role);
+        json_t *row = json_array_get(json_object_get(root, "nodes"), (size_t)i);
+        (void)json_object_set_new(row, "state", json_string(up ? "RUNNING" : "DEAD"));
+        (void)json_object_set_new(row, "role", json_string(role));
+    }
+    if (l->ctl->json)
+        show_json(root);
+    else
+        show_value(json_object_get(root, "nodes"), shown);
+    json_decref(root);
+    return running > 0 ? EXIT_DONE : EXIT_UNREACHABLE;
+}
+
+/* What --endpoints and ASSENT_ENDPOINTS take. */
+static enum exit_code local_endpoints(struct local *l)
+{
+    if (!local_load(l)) {
+        (void)fprintf(stderr, "assentctl: there is no %s/nodes.json: nothing was started here\n", l->dir);
+        return EXIT_REFUSED;
+    }
+    for (int i = 0; i < l->nodes_n; i++)
+        (void)printf("%s%s%s", i == 0 ? "" : ",", l->tls ? "https://" : "", l->nodes[i].http);
+    (void)printf("\n");
+    return EXIT_DONE;
+}
+
+/* ---- command line ---- */
+
+static bool number(const char *text, int least, int most, int *out)
+{
+    char *end;
+    long value = strtol(text, &end, 10);
+    if (end == text || *end != '\0' || value < least || value > most)
+        return false;
+    *out = (int)value;
+    return true;
+}
+
+/* Options with a value; the number of arguments taken, 0: not one of them, -1: its value makes
+ * no sense. */
+static int take_option(struct local *l, int argc, char **argv, const char **dir)
+{
+    const struct {
+        const char *name;
+        int least, most, *value;
+    } numbers[] = {{"--nodes", 1, NODES_MAX, &l->nodes_n},
+                   {"--port", 1, PORT_MAX, &l->port},
+                   {"--http-port", 1, PORT_MAX, &l->http_port},
+                   {"--rpc-port", 1, PORT_MAX, &l->rpc_port},
+                   {"--raft-port", 1, PORT_MAX, &l->raft_port}};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        if (strcmp(argv[0], numbers[i].name) == 0) {
+            l->nodes_given |= i == 0;
+            return argc > 1 && number(argv[1], numbers[i].least, numbers[i].most, numbers[i].value) ? 2 : -1;
+        }
+    }
+    for (size_t d = 0; d < DOORS; d++)
+        if (strcmp(argv[0], local_doors[d].option) == 0)
+            return argc > 1 && number(argv[1], 1, PORT_MAX, &l->door_port[d]) ? 2 : -1;
+    if (strcmp(argv[0], "--dir") == 0) {
+        *dir = argc > 1 ? argv[1] : NULL;
+        return argc > 1 ? 2 : -1;
+    }
+    if (strcmp(argv[0], "--signal") == 0) {
+        l->sig = argc > 1 ? process_signal_number(argv[1]) : 0;
+        return l->sig != 0 ? 2 : -1;
+    }
+    return 0;
+}
+
+static enum exit_code parse(struct local *l, const char *verb, int argc, char **argv, const char **dir)
+{
+    while (argc > 0) {
+        int taken = take_option(l, argc, argv, dir);
+        if (taken < 0)
+            return usage_error("local: %s needs a value that makes sense", argv[0]);
+        if (taken > 0) {
+            argc -= taken;
+            argv += taken;
+            continue;
+        }
+        if (strcmp(argv[0], "--wipe") == 0) {
+            l->wipe = true;
+        } else if (strcmp(argv[0], "--tls") == 0) {
+            l->tls_wanted = true;
+        } else if (strcmp(argv[0], "--secure") == 0) {
+            l->tls_wanted = l->secure_wanted = true;
+        } else if (strcmp(argv[0], "--leader") == 0) {
+            l->leader = true;
+        } else if (strcmp(argv[0], "--") == 0 && argc - 1 <= EXTRA_ARGS_MAX) {
+            l->extra = argv + 1;
+            l->extra_n = argc - 1;
+            return EXIT_DONE;
+        } else if (strcmp(verb, "kill") != 0 || !number(argv[0], 1, INT_MAX, &l->kill_id)) {
+            return usage_error("local %s: what is '%s'?", verb, argv[0]);
+        }
+        argc--;
+        argv++;
+    }
+    return l->leader && l->kill_id != 0 ? usage_error("local kill: the leader or a node, not both")
+                                        : EXIT_DONE;
+}
+
+/* Make the directory, take its absolute path and its lock. */
+static enum exit_code settle(struct local *l, const char *dir)
+{
+    char path[PATH_MAX];
+    if (mkdir(dir, 0755) != 0 && errno != EEXIST)
+        return local_fail("cannot make", dir);
+    if (realpath(dir, path) == NULL || strlen(path) >= sizeof l->dir)
+        return local_fail("cannot use", dir);
+    memcpy(l->dir, path, strlen(path) + 1);
+    (void)snprintf(path, sizeof path, "%s/lock", l->dir);
+    l->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    if (l->lock < 0 || flock(l->lock, LOCK_EX) != 0)
+        return local_fail("cannot lock", path);
+    return EXIT_DONE;
+}
+
+enum exit_code local_main(const struct ctl *ctl, int argc, char **argv)
+{
+    static const struct {
+        const char *verb;
+        enum exit_code (*run)(struct local *l);
+    } verbs[] = {{"up", local_up},
+                 {"down", local_down},
+                 {"status", local_status},
+                 {"endpoints", local_endpoints},
+                 {"kill", local_kill}};
+    struct local l = {.own = *ctl, .nodes_n = 3, .sig = SIGKILL, .lock = -1, .turn = -1};
+    l.ctl = &l.own;
+    const char *dir = ".local";
+    for (size_t i = 0; argc > 0 && i < sizeof verbs / sizeof *verbs; i++) {
+        if (strcmp(verbs[i].verb, argv[0]) != 0)
+            continue;
+        enum exit_code code = parse(&l, argv[0], argc - 1, argv + 1, &dir);
+        code = code == EXIT_DONE ? settle(&l, dir) : code;
+        code = code == EXIT_DONE ? verbs[i].run(&l) : code;
+        if (l.lock >= 0)
+            (void)close(l.lock);
+        return code;
+    }
+    return argc > 0 ? usage_error("local has no command '%s'", argv[0])
+                    : usage_error("local needs a command");
+}

@@ -1,0 +1,32 @@
+# What libassent and assentd share.
+
+# The error table and the clock algebra: libc only.
+add_library(assent_pure STATIC error.c clock.c)
+target_link_libraries(assent_pure PUBLIC assent_headers)
+
+# Commands, results and frames as bytes.
+add_library(assent_codec STATIC
+    codec/codec.c
+    codec/command.c
+    codec/command_respell.c
+    codec/frame.c
+    codec/prepared.c
+    codec/role.c
+    codec/schema.c
+    codec/seata_url.c
+    codec/text.c
+    codec/trace.c
+    codec/unpack.c)
+target_link_libraries(assent_codec PUBLIC assent_pure PRIVATE PkgConfig::MSGPACK)
+
+# The hash chain of the audit log; separate, so that the installed client library does not need nettle.
+add_library(assent_chain STATIC codec/chain.c)
+target_link_libraries(assent_chain PUBLIC assent_pure PRIVATE PkgConfig::NETTLE)
+
+# The state machine spends much of its time in these two.
+target_compile_options(assent_codec PRIVATE ${ASSENT_WHOLE_COMPILE})
+target_compile_options(assent_chain PRIVATE ${ASSENT_WHOLE_COMPILE})
+
+# TLS without sockets or an event loop.
+add_library(assent_tls STATIC tls/tls_channel.c tls/tls_identity.c)
+target_link_libraries(assent_tls PUBLIC assent_headers PRIVATE PkgConfig::GNUTLS)

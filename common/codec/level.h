@@ -1,0 +1,48 @@
+/* The feature level of a cluster: what all its nodes understand, so that two versions can work
+ * side by side.
+ *
+ * A node supports the levels LEVEL_OLDEST to LEVEL_NEWEST.  The cluster works at one level,
+ * which is part of the replicated state (META, "feature_level"; absent: 1).  A new cluster
+ * begins at the newest one.  Otherwise the leader raises it by a command once every member,
+ * voter or not, is connected and supports the next.  It never falls, and nodes that do not
+ * support it are refused.
+ *
+ * What holds now:
+ *   in a command's or timer's function    apply->level
+ *   outside the state machine             sm_level()
+ *   before something is proposed          upgrade_check() and upgrade_level() of node/replica/upgrade.h
+ *   in raftlog                            raftlog_level()
+ *
+ * To add a command, put `.since = 4` into its row of schema.c; to add a field at the end of a
+ * command, put SINCE(4) among its flags.  A request that needs more than the cluster's level is
+ * refused at its door with UPGRADE_PENDING and never reaches the log.  Whatever else older
+ * nodes would not understand or would compute differently (a larger limit, a new word, another
+ * result) asks `apply->level` first: replicas of both versions must come to the same state. */
+#ifndef STATEMACHINE_LEVEL_H
+#define STATEMACHINE_LEVEL_H
+
+enum {
+    LEVEL_OLDEST = 1, /* all that the first release understands */
+    /* 2: names that never come back; a second time in each entry; all of a begin counts; CONFLICT
+     *    for what is not decided; no Idempotency-Key is forgotten early
+     * 3: registered databases (resources), and branches that are transactions of theirs; removals
+     *    wait for what must be on time
+     * 4: the record of acts is a chain of hashes; transactions have a tracestate; identities;
+     *    a registered database that is in use stays; applications may commit prepared branches themselves;
+     *    leaders open sealed texts (node/seal/)
+     * 5: row locks, and branches at resource managers of Seata's clients; branches that are called by gRPC
+     * 6: engines of Seata's sagas choose the way after the decision; a branch whose name is its place has a
+     *    row less, and a saga's head is written once for a report
+     * 7: the record of acts names tokens and certificates that identities get and lose;
+     *    the leader may try the next database before the log knows that the one before it has done its try */
+    LEVEL_SEALED = 4,
+    LEVEL_SEATA = 5,
+    LEVEL_GRPC = 5,
+    LEVEL_SAGA_TURNS = 6,
+    LEVEL_FEWER_ROWS = 6,
+    LEVEL_PROOFS_RECORDED = 7,
+    LEVEL_TRIES_AHEAD = 7,
+    LEVEL_NEWEST = 7
+};
+
+#endif /* STATEMACHINE_LEVEL_H */

@@ -1,0 +1,171 @@
+/* What the HTTP door refuses by itself: heads that proxies read otherwise, requests without a login, and
+ * what there is no room for, in all or for one client. */
+#include <gnutls/gnutls.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/api/http/framing.h"
+#include "node/api/http/http_private.h"
+#include "node/node.h"
+#include "node/security/access/access.h"
+
+/* ---- the bodies of all requests together ---- */
+
+/* What a body of `size` bytes counts: small ones stay in the exchange's own buffer. */
+static uint64_t counted(uint64_t size)
+{
+    return size > HTTP_KEPT_BYTES_MAX ? size : 0;
+}
+
+/* Is there room for `size` bytes as the body of `ex`, beside all others?  A single one always fits. */
+bool http_fits(const struct exchange *ex, uint64_t size)
+{
+    const struct http *http = ex->http;
+    const uint64_t others = http->bodies_held - ex->body_held;
+    return counted(size) == 0 || others == 0 ||
+           others + size <= http->node->config->http_body_mb * 1024 * 1024;
+}
+
+/* May its client hold `size` bytes as the body of `ex`, beside all others?  Else `quota` is set. */
+bool http_grants(struct exchange *ex, uint64_t size)
+{
+    struct clients *clients = ex->http->node->clients;
+    if (!clients_fit(clients, ex->client, ex->body_held, counted(size)))
+        ex->quota = "the requests of this client address take client-body-mb already";
+    else if (!clients_fit(clients, ex->identity, ex->body_held, counted(size)))
+        ex->quota = "the requests of this identity take identity-body-mb already";
+    return ex->quota == NULL;
+}
+
+/* The body of `ex` takes `size` bytes from now on. */
+void http_hold(struct exchange *ex, uint64_t size)
+{
+    struct node *node = ex->http->node;
+    clients_hold(node->clients, ex->client, ex->body_held, counted(size), uv_now(node->loop));
+    clients_hold(node->clients, ex->identity, ex->body_held, counted(size), uv_now(node->loop));
+    ex->http->bodies_held += counted(size) - ex->body_held;
+    ex->body_held = counted(size);
+}
+
+/* Keep the next piece of a body, or drop it and what came before. */
+void http_take_piece(struct exchange *ex, const char *data, size_t size)
+{
+    const bool dropping = ex->crowded_out || ex->quota != NULL;
+    if (!dropping && !ex->body.overflow) {
+        const uint64_t whole = ex->body.size + size;
+        ex->crowded_out = !http_fits(ex, whole);
+        http_hold(ex, !ex->crowded_out && http_grants(ex, whole) ? whole : 0);
+    }
+    const bool drop = ex->crowded_out || ex->quota != NULL;
+    if (drop)
+        text_close(&ex->body);
+    else
+        text_put(&ex->body, data, size);
+    ex->dropped += drop || ex->body.overflow ? size : 0;
+}
+
+/* ---- heads ---- */
+
+/* What orchestrators and monitoring ask. */
+static bool is_health_check(const struct exchange *ex)
+{
+    static const char *const paths[] = {"/livez", "/readyz", "/metrics"};
+    const size_t size = strcspn(ex->path, "?");
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        if (strlen(paths[i]) == size && memcmp(paths[i], ex->path, size) == 0)
+            return true;
+    return false;
+}
+
+/* Whom the certificate of the connection proves, read once. */
+static void login_by_connection(struct exchange *ex, struct principal *p)
+{
+    struct connection *c = ex->connection;
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(ex->mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    unsigned n = 0;
+    const gnutls_datum_t *chain = info != NULL ? gnutls_certificate_get_peers(info->tls_session, &n) : NULL;
+    struct access_proof proof = {.from = c->peer};
+    if (chain != NULL && n > 0)
+        proof.certificate = (struct assent_bytes){chain[0].data, chain[0].size};
+    access_login(ex->http->node->access, &proof, p);
+    if (!p->known)
+        return;
+    c->shown = malloc(sizeof *c->shown);
+    if (c->shown == NULL)
+        abort();
+    *c->shown = *p;
+}
+
+/* Who makes this request?  Whoever has not logged in sends no body: nothing that takes one is
+ * open to everybody. */
+static int judge_login(struct exchange *ex, bool body)
+{
+    const struct access_proof proof = {
+        .authorization = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Authorization"),
+        .from = ex->connection != NULL ? ex->connection->peer : NULL};
+    struct principal *p = &ex->request.principal;
+    if (proof.authorization != NULL || ex->connection == NULL || ex->connection->tls == NULL ||
+        ex->http->node->config->insecure) {
+        access_login(ex->http->node->access, &proof, p);
+    } else if (ex->connection->shown == NULL) {
+        login_by_connection(ex, p);
+    } else {
+        *p = *ex->connection->shown;
+        access_renew(ex->http->node->access, p);
+    }
+    return p->anonymous || p->known || !body ? ASSENT_OK : ASSENT_UNAUTHENTICATED;
+}
+
+/* Is it a request that everybody reads alike?  NULL: yes. */
+static const char *judge_framing(struct exchange *ex, const struct framing_line *line)
+{
+    const char *why = framing_refusal(ex->mhd, line);
+    if (why == NULL && !framing_target(ex->uri, &ex->path, &ex->host))
+        why = "the target of the request is no path";
+    ex->http->metrics.malformed += why != NULL;
+    return why;
+}
+
+/* Size of the body, as far as it is known; 0: it is not. */
+uint64_t http_announced(const struct exchange *ex)
+{
+    const char *size = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Content-Length");
+    return size != NULL ? strtoull(size, NULL, 10) : 0;
+}
+
+static int judge_head(struct exchange *ex)
+{
+    const uint64_t size = http_announced(ex);
+    const bool chunked = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Transfer-Encoding") != NULL,
+               health = is_health_check(ex);
+    /* answered when the body has come, so that the connection goes on, unless that would take long */
+    if (!health && !clients_ask(ex->http->node->clients, ex->client, uv_now(ex->http->node->loop)))
+        ex->quota = "this client address makes more requests a second than client-requests-per-s";
+    const int denied = ex->quota == NULL ? judge_login(ex, size > 0 || chunked) : ASSENT_OK;
+    if (denied != ASSENT_OK)
+        return denied;
+    if (ex->quota == NULL && ex->request.principal.known && !health)
+        ex->quota = clients_begin(ex->http->node->clients, ex->request.principal.name,
+                                  uv_now(ex->http->node->loop), &ex->identity);
+    if (ex->uri_size > ROUTES_URI_MAX || size > ASSENT_BODY_BYTES_MAX)
+        return ASSENT_TOO_LARGE;
+    if ((ex->connection != NULL && ex->connection->reserved && !health) || !http_fits(ex, size)) {
+        ex->http->metrics.crowded_out++;
+        return ASSENT_BUSY;
+    }
+    if (ex->quota == NULL)
+        (void)http_grants(ex, size);
+    return ASSENT_OK;
+}
+
+int http_judge(struct exchange *ex, const struct framing_line *line, const char **why)
+{
+    *why = judge_framing(ex, line);
+    if (*why != NULL)
+        return ASSENT_MALFORMED;
+    const int code = judge_head(ex);
+    if (code == ASSENT_UNAUTHENTICATED)
+        *why = ex->request.principal.refusal != NULL ? ex->request.principal.refusal : PRINCIPAL_LOG_IN;
+    return code;
+}

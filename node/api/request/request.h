@@ -1,0 +1,252 @@
+/* One HTTP request from its bytes to its answer: decode, find who does it, wait, try again,
+ * give up in time. */
+#ifndef NODE_REQUEST_H
+#define NODE_REQUEST_H
+
+#include <assert.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "node/api/http/arguments.h"
+#include "node/api/http/routes.h"
+#include "node/base/worker.h"
+#include "node/leader/forward.h"
+#include "node/leader/leader_call.h"
+#include "node/leader/read_gate.h"
+#include "node/replica/backup.h"
+#include "node/security/access/principal.h"
+
+struct event_watch;
+struct node;
+struct request;
+struct request_door;
+
+/* What a client sent, taken from HTTP.  The structure is borrowed until request_start() returns,
+ * what it points to until `done`: a large body is read later, on another thread. */
+struct request_input {
+    const char *method;
+    struct assent_bytes uri; /* path and query as written */
+    struct assent_bytes body;
+    const char *key;        /* Idempotency-Key; NULL: none */
+    const char *ns;         /* X-Assent-Namespace; NULL: the default one */
+    const char *last_event; /* Last-Event-ID; NULL: none */
+    bool never_forward;     /* X-Assent-Forward: never */
+    const char *foreign;    /* why it may change nothing (origin.h); NULL: it may */
+    bool doors_only;        /* it came to an address that does not serve the native paths */
+    uint8_t serves;         /* what that address serves (serves.h); 0: everything */
+    /* Value of a header of the request, NULL: none; `headers` is its first argument.  May
+     * be NULL. */
+    const char *(*header)(const void *headers, const char *name);
+    const void *headers;
+    const struct request_door *const
+        *doors; /* of a protocol that has its own; NULL: those of requests_init() */
+};
+
+/* A back-up to stream: its cover, then the open file, which may lose its name meanwhile. */
+struct response_file {
+    int fd;
+    struct raftlog_snapshot snapshot;
+    uint8_t cover[BACKUP_COVER_BYTES];
+};
+
+/* What it gets.  `body` is filled by request.c and owned by the door. */
+struct response {
+    int http_status;
+    const char *content_type;
+    bool placed; /* index and term are known */
+    uint64_t index, term;
+    bool aged; /* a stale read */
+    uint64_t age_ms;
+    bool plain;                 /* set up by who asks: errors are their sentence alone */
+    bool retry_later;           /* Retry-After: 1 */
+    char allow[64];             /* of 405 */
+    char *location;             /* of 307; from malloc, the door's to free; NULL: none */
+    struct stream *stream;      /* of events, the door's to send and close; NULL: none */
+    struct response_file *file; /* from malloc, the door's to stream and free; NULL: `body` is all */
+    struct text body;
+};
+
+/* How the answers of another door than the native one look (dtm.c).  NULL in a request: the
+ * native one. */
+enum request_next {
+    REQUEST_ANSWERED, /* r->response is complete */
+    REQUEST_AGAIN,    /* request_step() has named a further command or query */
+    REQUEST_WATCH,    /* wait for request_resume(), or until r->watch_until_ms of the loop's time */
+    REQUEST_RENDER    /* render() writes the answer, from the same `data` */
+};
+struct request_face {
+    /* A step ended: a result (`data` may be NULL), a refusal, or an operating error, which must
+     * be answered.  After WATCH: OK without data.  All borrowed until return. */
+    enum request_next (*ended)(struct request *r, int code, const struct codec_node *data,
+                               struct assent_bytes detail);
+    /* Once, when the response is complete: free what r->door points to. */
+    void (*closed)(struct request *r);
+    /* After RENDER: complete r->response.  Runs on the worker when there is much to write, so it
+     * may use nothing but the request and what never changes.  NULL: RENDER is never said. */
+    void (*render)(struct request *r, const struct codec_node *data);
+    /* Once, on the loop, before the first step; NULL: there is nothing to do. */
+    void (*begun)(struct request *r);
+    bool repeatable; /* a command whose outcome is unknown may be sent again: it carries a name of its own */
+};
+
+/* Paths of another door than the native one, whose rows are in routes.c. */
+struct request_door {
+    bool (*owns)(struct assent_bytes path);    /* without the query; also what it does not serve */
+    bool (*changes)(struct assent_bytes path); /* does a GET of it change something? */
+    /* May it be asked without a login?  All else takes any role, and each step asks for its own. */
+    bool (*open)(struct assent_bytes path);
+    /* r->response is complete (ANSWERED), or the first step is named (AGAIN). */
+    enum request_next (*read)(struct request *r, const struct request_input *input, struct assent_bytes path,
+                              struct assent_bytes query);
+    /* Does read() look at the body?  A large one is then read on another thread, where read() may
+     * use nothing but the request with its tools, the input, and what never changes. */
+    bool (*takes_body)(const char *method, struct assent_bytes path);
+};
+
+/*   START --> CALLING ----> DONE        START chooses: this node leads (CALLING), another node does
+ *     |  \--> FORWARDED --> DONE        (FORWARDED), a query (READING), nobody known (HELD).
+ *     |  \--> READING ----> DONE        The answer "not the leader" leads to HELD, and a wake-up, a new
+ *     |  \--> HELD -------> DONE        leader or a timer, back to START, until the hold time is over.
+ *     \------------------->-DONE        DONE is final; an abandoned call may still be under way below.
+ *
+ * A door with a face may make another step after each (back to START), or wait (WATCHING). */
+enum request_state {
+    REQUEST_START,
+    REQUEST_CALLING,
+    REQUEST_FORWARDED,
+    REQUEST_READING,
+    REQUEST_HELD,
+    REQUEST_WATCHING,
+    REQUEST_DONE,
+    REQUEST_STATE_NR
+};
+
+/* The response is complete.  Fires once, maybe inside request_start(). */
+typedef void (*request_done_cb)(struct request *r);
+/* Nothing refers to the request any more: it may be reused.  Fires once, after `done`. */
+typedef void (*request_idle_cb)(struct request *r);
+
+#define REQUEST_SMALL_BYTES 256
+
+/* A larger body is decoded by the worker (request_large.c): on the loop that would take more than
+ * a few milliseconds, and several may come in one turn. */
+#define REQUEST_LARGE_BYTES (16u * 1024)
+/* Bodies for the worker together; what comes on top is asked to come again.  About two seconds of
+ * work. */
+#define REQUEST_WAITING_BYTES_MAX (32u * 1024 * 1024)
+static_assert(REQUEST_WAITING_BYTES_MAX >= 2 * ASSENT_BODY_BYTES_MAX, "one waits while another is decoded");
+
+/* Results above this are rendered by the worker too. */
+#define REQUEST_RESULT_BYTES_LARGE (128u * 1024)
+
+/* What decoding needs; the loop's own, or a worker's job's.  All borrowed. */
+struct request_tools {
+    struct arguments *arguments;
+    struct codec_writer *writer;
+    struct codec_arena *arena;
+};
+
+/* Embed it, and set `response` and `principal` up before. */
+struct request {
+    void *data;
+    struct response response;
+    struct principal principal;
+    const struct route *route;       /* NULL: no such path */
+    uint64_t started_us;             /* loop time, for latency */
+    const struct request_face *face; /* set while the input is read */
+    void *door;                      /* the face's own */
+    bool uncertain;                  /* an earlier try of this step may have been committed */
+    bool sealed, resealed;           /* the command's secrets are (seal_command.h); with the key before */
+    bool large;                      /* the worker has decoded it */
+    struct request_tools tools;      /* for encoding steps */
+    uint64_t watch_until_ms;         /* of WATCH */
+    struct node *node;
+    uint64_t index, term; /* place of the last step in the log; 0: none */
+    uint64_t started_ms;  /* loop time */
+    /* private */
+    enum route_kind kind; /* of the step: COMMAND, QUERY or LEADER */
+    uint32_t special;     /* of LEADER */
+    uint64_t member;      /* of LEADER: which member does it instead; 0: the leader */
+    uint64_t captured;    /* number in the path of a local route */
+    enum request_state state;
+    bool answered; /* the door has, while it read the input */
+    request_done_cb done;
+    request_idle_cb idle;
+    struct request *next, *prev;                       /* all unanswered, oldest first */
+    bool listed, keyed, stale, never_forward, pending; /* pending: a callback will fire */
+    bool here;                                         /* the step is one of request_step_here() */
+    int status;                                        /* of the last step */
+    uint8_t small[REQUEST_SMALL_BYTES];
+    uint8_t *bytes; /* command, query or arguments; `small` or from malloc */
+    size_t bytes_size;
+    struct assent_bytes result; /* valid inside the tick only */
+    struct assent_bytes detail;
+    struct assent_bytes uri; /* borrowed from the door */
+    union {
+        struct leader_call call;
+        struct forward_wait forward;
+        struct read_wait read;
+    } wait;
+};
+
+/* What all requests of a node share. */
+struct requests {
+    struct node *node;
+    const struct request_door *const *doors;
+    struct arguments arguments;
+    struct codec_writer writer;
+    struct codec_arena arena;
+    struct request *first, *last; /* unanswered, oldest first */
+    uint32_t active, held, watching;
+    uv_timer_t timer;
+    struct worker worker;
+};
+
+/* `doors` end with NULL and are static. */
+void requests_init(struct requests *rs, struct node *node, const struct request_door *const *doors);
+void requests_close(struct requests *rs);
+
+/* A leader may be known now: try the held ones again. */
+void requests_wake(struct requests *rs);
+/* Answer every request that waits for a leader or for an answer: the node stops. */
+void requests_shutdown(struct requests *rs);
+
+/* Take a request; `done` fires when response is complete, then `idle`. */
+void request_start(struct request *r, struct node *node, const struct request_input *input,
+                   request_done_cb done, request_idle_cb idle);
+
+/* ---- for doors that speak no HTTP ---- */
+
+/* Make it ready for `face`, which is static.  Name the first step with request_step(), and begin. */
+void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
+                     request_done_cb done, request_idle_cb idle);
+void request_begin(struct request *r);
+
+/* ---- for faces ---- */
+
+/* Name the next step: a ROUTE_COMMAND or ROUTE_QUERY as encoded bytes (copied).  A command's secrets are
+ * sealed when the node has keys.  ASSENT_NOMEM, and what seal_command() says, with a sentence in the
+ * arguments' `why`. */
+int request_step(struct request *r, enum route_kind kind, struct assent_bytes bytes);
+/* The same for a query that this node answers from what it has applied, asking no other one: the face knows
+ * that what it looks for is there, because an event of this node said so. */
+int request_step_here(struct request *r, struct assent_bytes bytes);
+/* What a request WATCHes for has come; safe when it does not watch. */
+void request_resume(struct request *r);
+/* For event_watch_start(), with the request as the watch's data: it resumes when something was
+ * seen, and looks by itself soon when events were lost. */
+void request_seen(struct event_watch *w, bool lost);
+
+/* Free what decoding left behind, `data`, by `free_it`: for a large request on the worker, since
+ * a tree of a million values takes long to free. */
+void request_discard(struct request *r, void *data, void (*free_it)(void *data));
+
+/* The answer in the native envelope: fills the response, which is TOO_LARGE when the data do
+ * not fit. */
+void request_answer(struct request *r, const struct codec_node *data);
+
+/* The error body, for doors that refuse by themselves. */
+void response_error(struct response *response, int code, struct assent_bytes detail);
+
+#endif /* NODE_REQUEST_H */

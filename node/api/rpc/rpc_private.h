@@ -1,0 +1,67 @@
+/* What the files of the native door share: rpc.c moves bytes, rpc_frame.c gives them
+ * their meaning. */
+#ifndef NODE_RPC_PRIVATE_H
+#define NODE_RPC_PRIVATE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/codec/command.h"
+#include "common/codec/frame.h"
+#include "node/api/rpc/rpc.h"
+#include "node/api/tcp/tcp_door.h"
+#include "node/leader/leader_call.h"
+#include "node/leader/read_gate.h"
+#include "node/leader/tso_service.h"
+#include "node/node.h"
+#include "node/security/access/access.h"
+#include "node/security/clients.h"
+
+/* A sentence on what is wrong with a command. */
+#define WHY_BYTES_MAX 256
+
+#define QUERY_SMALL_BYTES 192
+
+struct rpc_connection {
+    struct tcp_connection link;
+    struct rpc *rpc;
+    struct codec_writer out[2]; /* one gathers, the other is on its way */
+    unsigned gathering;
+    uint64_t frame_ms; /* since then a part of a frame is here; 0: there is none */
+    struct principal principal;
+    uint64_t session; /* the last one that was found to be theirs */
+    bool greeted;
+};
+
+/* One frame that waits for its answer. */
+struct rpc_call {
+    struct rpc_connection *connection;
+    struct rpc_call *next;
+    uint64_t id;
+    union {
+        struct raftlog_propose propose;
+        struct read_wait read;
+        struct tso_wait tso;
+    } wait;
+    uint8_t *query; /* `small` or from malloc */
+    size_t query_size;
+    uint8_t small[QUERY_SMALL_BYTES];
+};
+
+struct rpc {
+    struct tcp_door door;
+    struct node *node;
+    struct rpc_call *spare;
+    struct codec_arena frame_arena, command_arena;
+    struct rpc_metrics metrics; /* without what the door counts */
+};
+
+/* ---- rpc_frame.c ---- */
+
+/* A decoded frame of a client. */
+void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, const struct codec_node *list);
+/* Log, answer ASSENT_PROTOCOL, and end the connection when that is sent. */
+void rpc_refuse(struct rpc_connection *c, uint64_t id, const char *why);
+
+#endif /* NODE_RPC_PRIVATE_H */

@@ -1,0 +1,380 @@
+/* Seata's resource managers that are connected to this node: asking one of them to end its branch.
+ *
+ * Resources are found by their name in a table, so that a call looks at those alone who serve it.  An answer
+ * is found by the id of its request, whatever connection it comes over, and at whichever node: clients answer
+ * over any connection that they have. */
+#include "node/api/seata/managers.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/codec/bytes.h"
+#include "node/api/seata/seata_private.h"
+#include "node/leader/manager_call.h"
+
+#define BUCKETS       1024u
+#define RESOURCES_MAX 1024u  /* of one connection */
+#define SERVED_MAX    65536u /* of all */
+#define DEADLINE_MS   100    /* how often deadlines are looked at */
+#define ID_BITS       27     /* below them, the number of the node */
+/* Old undo rows are cleared as Seata's own server has it done. */
+#define CLEAN_FIRST_MS (3ull * 60 * 1000)
+#define CLEAN_EVERY_MS (24ull * 3600 * 1000)
+#define CLEAN_DAYS     7
+
+/* A name that at least one connection has registered. */
+struct resource {
+    struct resource *next; /* of its bucket */
+    struct manager_resource *served;
+    size_t size;
+    uint8_t name[];
+};
+
+/* One connection serves it. */
+struct manager_resource {
+    struct resource *resource;
+    struct seata_connection *connection;
+    struct manager_resource *next, *prev; /* of the resource */
+    struct manager_resource *next_here;   /* of the connection */
+};
+
+struct managers_call {
+    struct managers *managers;
+    struct managers_call *next;
+    struct seata_connection *connection;
+    int32_t id;
+    uint64_t until_ms;
+    managers_cb cb;
+    void *data;
+};
+
+struct managers {
+    struct seata *seata;
+    uv_timer_t deadlines;
+    struct managers_call *spare;         /* calls that ended, to be used again */
+    struct managers_call *calls;         /* as many as the executors of the cluster make at a time */
+    struct resource *resources[BUCKETS]; /* by name */
+    uint32_t n_calls, n_served;
+    uint32_t last_id;
+    uint64_t clean_ms; /* loop time at which old undo rows are to be cleared next */
+};
+
+/* ---- who serves what ---- */
+
+static uint32_t bucket_of(struct assent_bytes name)
+{
+    uint32_t hash = 2166136261u; /* FNV-1a */
+    for (size_t i = 0; i < name.size; i++)
+        hash = (hash ^ name.base[i]) * 16777619u;
+    return (hash ^ hash >> 16) % BUCKETS;
+}
+
+static struct resource *find_resource(const struct managers *ms, struct assent_bytes name)
+{
+    struct resource *r = ms->resources[bucket_of(name)];
+    while (r != NULL && !bytes_equal((struct assent_bytes){r->name, r->size}, name))
+        r = r->next;
+    return r;
+}
+
+static struct resource *make_resource(struct managers *ms, struct assent_bytes name)
+{
+    struct resource *r = malloc(sizeof *r + name.size), **bucket = &ms->resources[bucket_of(name)];
+    if (r == NULL)
+        abort();
+    *r = (struct resource){.next = *bucket, .size = name.size};
+    memcpy(r->name, name.base, name.size);
+    *bucket = r;
+    return r;
+}
+
+static void free_resource(struct managers *ms, struct resource *r)
+{
+    struct resource **at = &ms->resources[bucket_of((struct assent_bytes){r->name, r->size})];
+    while (*at != r)
+        at = &(*at)->next;
+    *at = r->next;
+    free(r);
+}
+
+static bool add_one(struct seata_connection *c, struct assent_bytes name)
+{
+    struct managers *ms = c->seata->managers;
+    struct resource *r = find_resource(ms, name);
+    uint32_t n = 0;
+    for (const struct manager_resource *s = c->resources; s != NULL; s = s->next_here, n++)
+        if (s->resource == r)
+            return true;
+    if (n >= RESOURCES_MAX || ms->n_served >= SERVED_MAX)
+        return false;
+    if (r == NULL)
+        r = make_resource(ms, name);
+    struct manager_resource *s = malloc(sizeof *s);
+    if (s == NULL)
+        abort();
+    *s = (struct manager_resource){r, c, r->served, NULL, c->resources};
+    if (r->served != NULL)
+        r->served->prev = s;
+    r->served = c->resources = s;
+    ms->n_served++;
+    return true;
+}
+
+static void remove_one(struct managers *ms, struct manager_resource *s)
+{
+    struct resource *r = s->resource;
+    *(s->prev ? &s->prev->next : &r->served) = s->next;
+    if (s->next != NULL)
+        s->next->prev = s->prev;
+    if (r->served == NULL)
+        free_resource(ms, r);
+    free(s);
+    ms->n_served--;
+}
+
+bool managers_add(struct seata_connection *c, struct assent_bytes resources)
+{
+    while (resources.size > 0) {
+        const uint8_t *comma = memchr(resources.base, ',', resources.size);
+        const size_t size = comma != NULL ? (size_t)(comma - resources.base) : resources.size;
+        if (size > 0 && !add_one(c, (struct assent_bytes){resources.base, size}))
+            return false;
+        const size_t gone = comma != NULL ? size + 1 : size;
+        resources = (struct assent_bytes){resources.base + gone, resources.size - gone};
+    }
+    return true;
+}
+
+/* ---- calls ---- */
+
+/* It waits no more; its memory is used again. */
+static void let_go(struct managers_call *call)
+{
+    struct managers *ms = call->managers;
+    struct managers_call **at = &ms->calls;
+    while (*at != call)
+        at = &(*at)->next;
+    *at = call->next;
+    call->next = ms->spare;
+    ms->spare = call;
+    if (--call->connection->asked == 0 && ms->seata->door.quiet)
+        tcp_connection_mark(&call->connection->link);
+    if (--ms->n_calls == 0)
+        uv_timer_stop(&ms->deadlines);
+}
+
+static void end(struct managers_call *call, int status, uint8_t branch_status, const char *error)
+{
+    const managers_cb cb = call->cb;
+    void *data = call->data;
+    call->managers->seata->metrics.asked_failed += status != ASSENT_OK;
+    let_go(call);
+    cb(data, status, branch_status, error);
+}
+
+void managers_drop(struct managers_call *call)
+{
+    let_go(call);
+}
+
+/* End all that wait for `c` (NULL: for anybody) or whose time is over.  A callback may begin and drop calls,
+ * so each search starts anew. */
+static void end_all(struct managers *ms, const struct seata_connection *c, uint64_t now_ms, int status,
+                    const char *error)
+{
+    struct managers_call *call = ms->calls;
+    while (call != NULL) {
+        const bool over = c != NULL ? call->connection == c : now_ms >= call->until_ms;
+        if (over)
+            end(call, status, SEATA_BRANCH_UNKNOWN, error);
+        call = over ? ms->calls : call->next;
+    }
+}
+
+static void on_deadlines(uv_timer_t *timer)
+{
+    struct managers *ms = timer->data;
+    end_all(ms, NULL, uv_now(ms->seata->node->loop), ASSENT_TIMEOUT,
+            "the resource manager did not answer in time");
+}
+
+/* "10.0.0.7:4123": up to the port. */
+static size_t host_size(struct assent_bytes client)
+{
+    while (client.size > 0 && client.base[client.size - 1] != ':')
+        client.size--;
+    return client.size;
+}
+
+/* How well a connection suits a branch: the order of managers.h, the best last. */
+enum { FIT_NOT, FIT_ANY_OF_AT, FIT_APPLICATION, FIT_SAME_MACHINE, FIT_SAME_CONNECTION };
+
+static int fitness(const struct seata_connection *c, const struct manager_branch *b)
+{
+    const struct assent_bytes peer = bytes_of(c->link.peer);
+    const size_t host = host_size(peer);
+    if (c->link.ending || c->link.closing || c->link.door->closing)
+        return FIT_NOT;
+    if (!bytes_equal(bytes_of(c->application), b->application))
+        return b->type == SEATA_AT ? FIT_ANY_OF_AT : FIT_NOT;
+    if (bytes_equal(peer, b->client))
+        return FIT_SAME_CONNECTION;
+    return host == host_size(b->client) && host > 0 && memcmp(peer.base, b->client.base, host) == 0
+               ? FIT_SAME_MACHINE
+               : FIT_APPLICATION;
+}
+
+/* Of those who fit alike, the one with the least to do. */
+static struct seata_connection *find(const struct managers *ms, const struct manager_branch *b)
+{
+    struct seata_connection *best = NULL;
+    const struct resource *r = find_resource(ms, b->resource);
+    int best_fitness = b->near ? FIT_APPLICATION : FIT_NOT;
+    for (const struct manager_resource *s = r != NULL ? r->served : NULL; s != NULL; s = s->next) {
+        const int fits = fitness(s->connection, b);
+        if (fits > best_fitness ||
+            (fits == best_fitness && best != NULL && s->connection->asked < best->asked)) {
+            best = s->connection;
+            best_fitness = fits;
+        }
+    }
+    return best;
+}
+
+uint32_t managers_number(uint64_t node_id)
+{
+    return (uint32_t)(node_id % (1u << (31 - ID_BITS)));
+}
+
+/* Positive, and of no other node's calls, as long as their numbers differ by less than 16. */
+static int32_t next_id(struct managers *ms)
+{
+    const uint32_t node = managers_number(ms->seata->node->config->id);
+    ms->last_id = ms->last_id % ((1u << ID_BITS) - 1) + 1;
+    return (int32_t)(node << ID_BITS | ms->last_id);
+}
+
+struct managers_call *managers_call(struct node *node, const struct manager_branch *b, managers_cb cb,
+                                    void *data)
+{
+    struct managers *ms = node->seata != NULL ? node->seata->managers : NULL;
+    struct seata_connection *c = ms != NULL ? find(ms, b) : NULL;
+    if (c == NULL)
+        return NULL;
+    struct managers_call *call = ms->spare;
+    if (call != NULL)
+        ms->spare = call->next;
+    else if ((call = malloc(sizeof *call)) == NULL)
+        abort();
+    const int32_t id = next_id(ms);
+    *call = (struct managers_call){ms, ms->calls, c, id, uv_now(node->loop) + b->timeout_ms, cb, data};
+    ms->calls = call;
+    c->asked++;
+    ms->seata->metrics.asked++;
+    if (ms->n_calls++ == 0)
+        uv_timer_start(&ms->deadlines, on_deadlines, DEADLINE_MS, DEADLINE_MS);
+    const struct seata_message m = {.type = b->commit ? SEATA_BRANCH_COMMIT : SEATA_BRANCH_ROLLBACK,
+                                    .xid = b->xid,
+                                    .branch_id = b->branch,
+                                    .branch_type = b->type,
+                                    .resource = b->resource,
+                                    .application_data = b->data};
+    seata_send(c, SEATA_REQUEST, id, &m);
+    return call;
+}
+
+bool managers_take(struct node *node, int32_t id, uint8_t branch_status, const char *error)
+{
+    const struct managers *ms = node->seata != NULL ? node->seata->managers : NULL;
+    struct managers_call *call = ms != NULL ? ms->calls : NULL;
+    while (call != NULL && call->id != id)
+        call = call->next;
+    if (call != NULL)
+        end(call, ASSENT_OK, branch_status, error);
+    return call != NULL;
+}
+
+void managers_answered(struct seata *s, int32_t id, const struct seata_message *m)
+{
+    char error[SEATA_WHY_BYTES];
+    const size_t size = m->message.size < sizeof error ? m->message.size : sizeof error - 1;
+    if (size > 0)
+        memcpy(error, m->message.base, size);
+    error[size] = 0;
+    const uint8_t branch_status = (uint8_t)m->branch_status;
+    const uint32_t asked = (uint32_t)id >> ID_BITS;
+    if (managers_take(s->node, id, branch_status, error[0] != 0 ? error : NULL))
+        return;
+    if (id > 0 && asked != managers_number(s->node->config->id))
+        manager_call_pass_on(s->node, asked, id, branch_status, error);
+    else /* it came too late */
+        s->metrics.ignored++;
+}
+
+/* ---- undo rows that nobody needs any more ---- */
+
+void managers_clean(struct seata *s, uint64_t now_ms)
+{
+    struct managers *ms = s->managers;
+    if (now_ms < ms->clean_ms)
+        return;
+    ms->clean_ms = now_ms + CLEAN_EVERY_MS;
+    for (uint32_t i = 0; i < BUCKETS; i++)
+        for (const struct resource *r = ms->resources[i]; r != NULL; r = r->next)
+            seata_send(r->served->connection, SEATA_ONE_WAY, next_id(ms),
+                       &(struct seata_message){.type = SEATA_UNDO_LOG_DELETE,
+                                               .branch_type = SEATA_AT,
+                                               .resource = {r->name, r->size},
+                                               .save_days = CLEAN_DAYS});
+}
+
+/* ---- lifetimes ---- */
+
+void managers_remove(struct seata_connection *c)
+{
+    struct managers *ms = c->seata->managers;
+    c->seata->metrics.managers -= c->manager;
+    c->manager = false;
+    while (c->resources != NULL) {
+        struct manager_resource *gone = c->resources;
+        c->resources = gone->next_here;
+        remove_one(ms, gone);
+    }
+    if (c->asked > 0)
+        end_all(ms, c, 0, ASSENT_UNREACHABLE, "the resource manager has gone");
+}
+
+void managers_open(struct seata *s)
+{
+    struct managers *ms = calloc(1, sizeof *ms);
+    if (ms == NULL)
+        abort();
+    ms->seata = s;
+    uv_timer_init(s->node->loop, &ms->deadlines);
+    ms->deadlines.data = ms;
+    ms->clean_ms = uv_now(s->node->loop) + CLEAN_FIRST_MS;
+    s->managers = ms;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct managers *ms = handle->data;
+    struct seata *s = ms->seata;
+    assert(ms->n_calls == 0);
+    while (ms->spare != NULL) {
+        struct managers_call *call = ms->spare;
+        ms->spare = call->next;
+        free(call);
+    }
+    free(ms);
+    s->managers = NULL;
+    tcp_door_let_go(&s->door);
+}
+
+void managers_close(struct seata *s)
+{
+    end_all(s->managers, NULL, UINT64_MAX, ASSENT_SHUTDOWN, "the node is shutting down");
+    tcp_door_hold(&s->door);
+    uv_close((uv_handle_t *)&s->managers->deadlines, on_closed);
+}

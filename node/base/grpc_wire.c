@@ -1,0 +1,154 @@
+/* The words of gRPC on HTTP/2, for both ends. */
+#include "node/base/grpc_wire.h"
+
+#include <stdio.h>
+
+static const char *const names[GRPC_STATUS_NR] = {
+    [GRPC_OK] = "OK",
+    [GRPC_CANCELLED] = "CANCELLED",
+    [GRPC_UNKNOWN] = "UNKNOWN",
+    [GRPC_INVALID_ARGUMENT] = "INVALID_ARGUMENT",
+    [GRPC_DEADLINE_EXCEEDED] = "DEADLINE_EXCEEDED",
+    [GRPC_NOT_FOUND] = "NOT_FOUND",
+    [GRPC_ALREADY_EXISTS] = "ALREADY_EXISTS",
+    [GRPC_PERMISSION_DENIED] = "PERMISSION_DENIED",
+    [GRPC_RESOURCE_EXHAUSTED] = "RESOURCE_EXHAUSTED",
+    [GRPC_FAILED_PRECONDITION] = "FAILED_PRECONDITION",
+    [GRPC_ABORTED] = "ABORTED",
+    [GRPC_OUT_OF_RANGE] = "OUT_OF_RANGE",
+    [GRPC_UNIMPLEMENTED] = "UNIMPLEMENTED",
+    [GRPC_INTERNAL] = "INTERNAL",
+    [GRPC_UNAVAILABLE] = "UNAVAILABLE",
+    [GRPC_DATA_LOSS] = "DATA_LOSS",
+    [GRPC_UNAUTHENTICATED] = "UNAUTHENTICATED",
+};
+
+const char *grpc_status_name(int status)
+{
+    return status >= 0 && status < GRPC_STATUS_NR ? names[status] : "?";
+}
+
+/* Up to `digits` of them; false: none, more, or something else. */
+static bool number_read(const uint8_t *at, size_t size, size_t digits, uint64_t *out)
+{
+    *out = 0;
+    for (size_t i = 0; i < size; i++) {
+        if (at[i] < '0' || at[i] > '9')
+            return false;
+        *out = *out * 10 + (uint64_t)(at[i] - '0');
+        if (i >= digits)
+            return false;
+    }
+    return size > 0;
+}
+
+bool grpc_status_read(struct assent_bytes text, int *out)
+{
+    uint64_t v;
+    if (!number_read(text.base, text.size, 4, &v))
+        return false;
+    *out = (int)v;
+    return true;
+}
+
+/* ---- messages ---- */
+
+void grpc_frame_write(uint8_t out[GRPC_FRAME_BYTES], uint32_t size)
+{
+    out[0] = 0;
+    for (int i = 0; i < 4; i++)
+        out[1 + i] = (uint8_t)(size >> (24 - 8 * i));
+}
+
+enum grpc_frame grpc_frame_read(struct assent_bytes bytes, struct assent_bytes *message)
+{
+    *message = (struct assent_bytes){NULL, 0};
+    if (bytes.size > 0 && bytes.base[0] > 1)
+        return GRPC_FRAME_BAD;
+    if (bytes.size < GRPC_FRAME_BYTES)
+        return GRPC_FRAME_PART;
+    for (int i = 0; i < 4; i++)
+        message->size = message->size << 8 | bytes.base[1 + i];
+    if (bytes.base[0] == 1)
+        return GRPC_FRAME_COMPRESSED;
+    if (bytes.size - GRPC_FRAME_BYTES < message->size)
+        return GRPC_FRAME_PART;
+    message->base = bytes.base + GRPC_FRAME_BYTES;
+    return GRPC_FRAME_WHOLE;
+}
+
+/* ---- headers ---- */
+
+bool grpc_timeout_read(struct assent_bytes text, uint64_t *ms)
+{
+    static const struct {
+        uint8_t unit;
+        uint64_t ns;
+    } units[] = {{'H', 3600000000000ull}, {'M', 60000000000ull}, {'S', 1000000000ull},
+                 {'m', 1000000ull},       {'u', 1000ull},        {'n', 1ull}};
+    uint64_t n;
+    if (text.size < 2 || !number_read(text.base, text.size - 1, 8, &n))
+        return false;
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+        if (text.base[text.size - 1] != units[i].unit)
+            continue;
+        *ms = units[i].ns >= 1000000 ? n * (units[i].ns / 1000000)
+                                     : (n + 1000000 / units[i].ns - 1) / (1000000 / units[i].ns);
+        return true;
+    }
+    return false;
+}
+
+void grpc_timeout_write(uint64_t ms, char out[GRPC_TIMEOUT_BYTES])
+{
+    const bool fits = ms < 100000000;
+    const uint64_t s = ms / 1000 < 99999999 ? ms / 1000 : 99999999;
+    (void)snprintf(out, GRPC_TIMEOUT_BYTES, "%llu%c", (unsigned long long)(fits ? ms : s), fits ? 'm' : 'S');
+}
+
+size_t grpc_message_write(struct assent_bytes text, char *out, size_t size)
+{
+    static const char digits[] = "0123456789ABCDEF";
+    size_t n = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        const uint8_t b = text.base[i];
+        const bool plain = b >= ' ' && b <= '~' && b != '%';
+        if (n + (plain ? 1 : 3) >= size)
+            break;
+        if (plain) {
+            out[n++] = (char)b;
+            continue;
+        }
+        out[n++] = '%';
+        out[n++] = digits[b >> 4];
+        out[n++] = digits[b & 15];
+    }
+    out[n] = 0;
+    return n;
+}
+
+static int hex_digit(uint8_t b)
+{
+    return b >= '0' && b <= '9'   ? b - '0'
+           : b >= 'a' && b <= 'f' ? b - 'a' + 10
+           : b >= 'A' && b <= 'F' ? b - 'A' + 10
+                                  : -1;
+}
+
+size_t grpc_message_read(struct assent_bytes value, char *out, size_t size)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < value.size && n + 1 < size; i++) {
+        uint8_t b = value.base[i];
+        if (b == '%' && i + 2 < value.size) {
+            const int high = hex_digit(value.base[i + 1]), low = hex_digit(value.base[i + 2]);
+            if (high >= 0 && low >= 0) {
+                b = (uint8_t)(high << 4 | low);
+                i += 2;
+            }
+        }
+        out[n++] = (char)b;
+    }
+    out[n] = 0;
+    return n;
+}

@@ -1,0 +1,47 @@
+/* The table of options, and what the files that read it share.  Private to config.c, config_check.c and
+ * config_options.c. */
+#ifndef NODE_CONFIG_PRIVATE_H
+#define NODE_CONFIG_PRIVATE_H
+
+#include <stddef.h>
+
+#include "node/config/config.h"
+
+/* LISTENERS and LIST may be given several times; in the environment their values are separated
+ * by commas, those of RULES, which hold commas, by semicolons. */
+enum option_kind { OPTION_TEXT, OPTION_UINT, OPTION_BOOL, OPTION_LISTENERS, OPTION_LIST, OPTION_RULES };
+
+struct option_def {
+    const char *name;
+    enum option_kind kind;
+    size_t offset;
+    const char *absent; /* the default as it would be written; NULL: none */
+    uint64_t min, max;  /* of OPTION_UINT */
+    const char *unit;
+    const char *sentence;
+};
+
+extern const struct option_def config_options[];
+extern const uint32_t config_options_n;
+#define CONFIG_OPTIONS_MAX 128
+
+/* NULL: there is none. */
+const struct option_def *config_option(const char *name);
+
+/* What the addresses of an option may be told to serve. */
+#define HTTP_SERVES (SERVES_PUBLIC | SERVES_OPERATOR | SERVES_METRICS | SERVES_DTM)
+#define RPC_SERVES  (SERVES_PUBLIC | SERVES_OPERATOR)
+
+/* The bit of the word that `text` begins with, up to a comma or the end; 0: there is none. */
+uint8_t config_serves_bit(const char *text);
+
+/* Digits only; false: it is no such number. */
+bool config_number(const char *text, uint64_t *out);
+/* Never NULL; free() frees it. */
+char *config_copy(const char *text);
+
+/* What the values mean together: fills in the defaults that depend on others, and takes --cluster and the
+ * listeners apart.  False: `err` says what does not fit. */
+bool config_check(struct config *config, char *err, size_t err_size);
+
+#endif /* NODE_CONFIG_PRIVATE_H */

@@ -1,0 +1,180 @@
+/* Who supports what, and the command that raises the level. */
+#include "node/replica/upgrade.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "node/node.h"
+
+#define LOOK_MS 1000
+/* The newest level at which names are made of positions. */
+#define LEVEL_WITHOUT_NAMES 1
+
+void upgrade_init(struct upgrade *u, struct node *node)
+{
+    *u = (struct upgrade){.node = node, .holds = LEVEL_OLDEST};
+    codec_arena_init(&u->arena);
+    uv_timer_init(node->loop, &u->timer);
+    u->timer.data = u;
+}
+
+void upgrade_close(struct upgrade *u)
+{
+    codec_arena_close(&u->arena);
+    uv_close((uv_handle_t *)&u->timer, NULL);
+}
+
+uint32_t upgrade_level(const struct upgrade *u)
+{
+    /* What is proposed behind the raise is committed behind it or not at all. */
+    return u->proposed > u->holds ? u->proposed : u->holds;
+}
+
+int upgrade_check(struct upgrade *u, struct assent_bytes bytes)
+{
+    struct command command;
+    char why[128];
+    uint32_t level = upgrade_level(u);
+    if (level >= LEVEL_NEWEST)
+        return ASSENT_OK; /* nobody here can ask for more */
+    int status = command_decode(&u->arena, bytes, false, false, &command, why, sizeof why);
+    return status != ASSENT_OK || command.level <= level ? status : ASSENT_UPGRADE_PENDING;
+}
+
+/* ---- raising ---- */
+
+/* Nothing was ever applied: members that were not heard yet are taken to be as new as this one. */
+static bool is_new_cluster(const struct node *node)
+{
+    return sm_time_us(node->sm) == 0;
+}
+
+/* The member that keeps the cluster from `level`; false: none does. */
+static bool hindrance(const struct upgrade *u, uint32_t level, struct raftlog_peer *out)
+{
+    const bool begins = is_new_cluster(u->node);
+    for (uint32_t i = 0; raftlog_member_at(u->node->log, i, out); i++) {
+        const bool heard = out->level_newest != 0;
+        if (out->self || (heard && out->connected && out->level_newest >= level) || (begins && !heard))
+            continue;
+        return true;
+    }
+    return false;
+}
+
+static void look(struct upgrade *u);
+
+static void on_raised(struct raftlog_propose *req, int status, struct assent_bytes result)
+{
+    struct upgrade *u = req->data;
+    (void)result;
+    u->pending = false;
+    if (status != ASSENT_OK)
+        u->proposed = 0;
+    const uint32_t before = u->holds;
+    upgrade_applied(u);
+    if (u->holds > before)
+        look(u); /* the next one, if all know it already */
+}
+
+/* A random number that is not 0, of 63 bits. */
+static uint64_t draw(void)
+{
+    uint64_t n = 0;
+    while ((n & INT64_MAX) == 0)
+        if (getrandom(&n, sizeof n, 0) != (ssize_t)sizeof n)
+            abort();
+    return n & INT64_MAX;
+}
+
+static bool is_named(const struct node *node)
+{
+    struct raftlog_status s;
+    raftlog_status(node->log, &s);
+    return sm_named(node->sm, s.cluster_id, s.incarnation);
+}
+
+static void propose(struct upgrade *u, uint32_t level)
+{
+    static const struct command_session none = {.kind = SESSION_NONE};
+    struct codec_writer w;
+    struct raftlog_status s;
+    raftlog_status(u->node->log, &s);
+    codec_writer_init(&w);
+    command_begin(&w, COMMAND_FEATURE_LEVEL, &none, 5);
+    codec_uint(&w, level);
+    codec_uint(&w, draw());
+    codec_uint(&w, s.cluster_id & INT64_MAX);
+    codec_uint(&w, s.incarnation);
+    codec_uint(&w, (uint64_t)node_now_us());
+    memset(&u->propose, 0, sizeof u->propose);
+    u->propose.data = u;
+    u->pending = raftlog_propose(u->node->log, &u->propose, codec_written(&w), on_raised) == ASSENT_OK;
+    codec_writer_close(&w);
+    if (u->pending)
+        u->proposed = level;
+    raftlog_set_level(u->node->log, upgrade_level(u)); /* who does not support it stays out from now on */
+}
+
+static void look(struct upgrade *u)
+{
+    struct node *node = u->node;
+    struct raftlog_peer peer;
+    if (u->pending || node->role != RAFTLOG_LEADER || !node->ready)
+        return;
+    const uint32_t level = upgrade_level(u) + 1;
+    if (level - 1 > LEVEL_WITHOUT_NAMES && !is_named(node)) {
+        propose(u, level - 1); /* restored or recovered: its names must differ from those given before */
+        return;
+    }
+    if (level > LEVEL_NEWEST) {
+        uv_timer_stop(&u->timer);
+        return;
+    }
+    if (!hindrance(u, level, &peer)) {
+        propose(u, is_new_cluster(node) ? LEVEL_NEWEST : level);
+    } else if (u->waiting != peer.id) {
+        u->waiting = peer.id;
+        log_write(&node->logger, LOG_INFO, "feature_level_waits",
+                  "feature_level=%u next=%u node=%llu reason=\"%s\"", level - 1, level,
+                  (unsigned long long)peer.id,
+                  peer.connected ? "it runs an older version" : "it is not connected");
+    }
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    look(timer->data);
+}
+
+void upgrade_role(struct upgrade *u)
+{
+    const struct node *node = u->node;
+    if (node->role == RAFTLOG_LEADER && node->ready) {
+        uv_timer_start(&u->timer, on_timer, LOOK_MS, LOOK_MS);
+        if (is_new_cluster(node) || (u->holds > LEVEL_WITHOUT_NAMES && !is_named(node)))
+            look(u);
+        return;
+    }
+    uv_timer_stop(&u->timer);
+    u->waiting = 0;
+    if (node->role != RAFTLOG_LEADER)
+        u->proposed = 0;
+    upgrade_applied(u);
+}
+
+void upgrade_applied(struct upgrade *u)
+{
+    struct node *node = u->node;
+    const uint32_t level = sm_level(node->sm);
+    if (node->log == NULL)
+        return; /* still opening */
+    const bool changed = level != u->holds;
+    u->holds = level;
+    raftlog_set_level(node->log, node->applied_index == 0 ? 0 : upgrade_level(u));
+    if (changed)
+        log_write(&node->logger, LOG_INFO, "feature_level", "feature_level=%u newest=%d", level,
+                  LEVEL_NEWEST);
+}

@@ -1,0 +1,44 @@
+/* The feature level of the cluster as this node's doors see it, and the leader's part in
+ * raising it; level.h of the state machine explains levels.
+ *
+ * The leader of a new cluster proposes the newest level as the very first command, before any
+ * request, unless it knows of an older member.  That command also gives the cluster what its
+ * names are made of (names.h of the state machine), and so does the first one after a restore
+ * or a recovery.  Otherwise it looks once a second whether all members are connected and
+ * support the next level. */
+#ifndef NODE_UPGRADE_H
+#define NODE_UPGRADE_H
+
+#include <uv.h>
+
+#include "common/codec/command.h"
+#include "raftlog/raftlog.h"
+
+struct node;
+
+struct upgrade {
+    struct node *node;
+    /* private */
+    uv_timer_t timer;
+    struct raftlog_propose propose;
+    bool pending;      /* `propose` is under way */
+    uint32_t proposed; /* by this leadership; 0: nothing */
+    uint32_t holds;    /* sm_level(), which may not be asked while a snapshot is restored */
+    uint64_t waiting;  /* the member that was named as the one that keeps the level down; 0: none */
+    struct codec_arena arena;
+};
+
+void upgrade_init(struct upgrade *u, struct node *node);
+/* Role, term or readiness changed: within raftlog's callback, before anything else is proposed. */
+void upgrade_role(struct upgrade *u);
+/* The state moved on or was replaced. */
+void upgrade_applied(struct upgrade *u);
+void upgrade_close(struct upgrade *u);
+
+/* The level that holds for what is proposed now. */
+uint32_t upgrade_level(const struct upgrade *u);
+/* May `command` (valid bytes) be proposed, or sent to the leader for that?  UPGRADE_PENDING: a
+ * node of the cluster might not understand it. */
+int upgrade_check(struct upgrade *u, struct assent_bytes command);
+
+#endif /* NODE_UPGRADE_H */

@@ -1,0 +1,382 @@
+/* From what a caller brings to a principal. */
+#include "node/security/access/access.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <gnutls/x509.h>
+#include <nettle/base64.h>
+#include <nettle/memops.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "common/codec/bytes.h"
+#include "node/base/address.h"
+#include "node/node.h"
+#include "node/security/access/identities.h"
+#include "node/security/access/signed.h"
+
+/* What nobody guesses: 80 bits and more, however they are written. */
+#define TOKEN_BYTES_MIN 20
+
+/* Signed tokens that were checked lately, each in a place that its hash names: checking one takes as
+ * long as a hundred requests. */
+#define SEEN_MAX 1024
+
+/* Refusals are told together: whoever tries tokens must not fill the log. */
+#define TELL_REFUSED_MS 10000
+
+struct refusals {
+    uint64_t count, told, told_ms; /* since the start; those in the log, and when it was written */
+};
+
+struct access {
+    struct node *node;
+    struct identities *identities;
+    struct signed_keys *keys; /* NULL: none */
+    struct principal *seen[SEEN_MAX];
+    const char *exposed; /* an address in the configuration; NULL: none */
+    struct refusals logins, forbidden;
+    bool has_first; /* --admin-token-file */
+    uint8_t first[PRINCIPAL_PROOF_BYTES];
+};
+
+/* ---- files ---- */
+
+/* The token in a file, without the line's end. */
+static bool read_first(struct access *a, const char *path, char *err, size_t err_size)
+{
+    char text[SIGNED_BYTES_MAX + 1];
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof text);
+    if (n < 0)
+        snprintf(err, err_size, "--admin-token-file %.200s: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    if (n < 0)
+        return false;
+    struct assent_bytes token = bytes_trimmed((struct assent_bytes){(const uint8_t *)text, (size_t)n});
+    bool good = token.size >= TOKEN_BYTES_MIN && token.size <= SIGNED_BYTES_MAX;
+    if (good)
+        identities_proof_of_token(token, a->first);
+    else
+        snprintf(err, err_size,
+                 "--admin-token-file %.200s: a token has %d to %d bytes; 'openssl rand -hex 32' makes one",
+                 path, TOKEN_BYTES_MIN, SIGNED_BYTES_MAX);
+    explicit_bzero(text, sizeof text);
+    a->has_first = a->has_first || good;
+    return good;
+}
+
+/* What cannot be used leaves what was there. */
+static bool read_files(struct access *a, char *err, size_t err_size)
+{
+    const struct config *config = a->node->config;
+    if (config->admin_token_file != NULL && !read_first(a, config->admin_token_file, err, err_size))
+        return false;
+    struct signed_keys *keys = signed_keys_open(config, err, err_size);
+    if (keys == NULL && err[0] != 0)
+        return false;
+    signed_keys_close(a->keys);
+    a->keys = keys;
+    for (int i = 0; i < SEEN_MAX; i++) { /* what another key has signed counts no more */
+        free(a->seen[i]);
+        a->seen[i] = NULL;
+    }
+    return true;
+}
+
+/* The first address of a list that is not this machine's alone; NULL: there is none. */
+static const char *public_address(const struct config_list *list)
+{
+    struct sockaddr_storage address;
+    char why[256];
+    for (uint32_t i = 0; i < list->n; i++)
+        if (address_resolve(list->item[i], &address, why, sizeof why) && !address_is_loopback(&address))
+            return list->item[i];
+    return NULL;
+}
+
+static void look_for_exposure(struct access *a)
+{
+    const struct config *config = a->node->config;
+    const struct config_list *const lists[] = {&config->http, &config->rpc, &config->dtm_http,
+                                               &config->dtm_grpc, &config->seata};
+    for (int i = 0; i < 5 && config->insecure && a->exposed == NULL; i++)
+        a->exposed = public_address(lists[i]);
+    if (a->exposed != NULL)
+        log_write(&a->node->logger, LOG_WARNING, "everybody_let_in", "address=%s reason=%s", a->exposed,
+                  "--insecure on an address that other machines reach");
+}
+
+const char *access_exposed(const struct access *a)
+{
+    return a->exposed;
+}
+
+int access_open(struct access **out, struct node *node, char *err, size_t err_size)
+{
+    struct access *a = calloc(1, sizeof *a);
+    if (a == NULL)
+        abort();
+    a->node = node;
+    a->identities = identities_open(node);
+    *out = a;
+    look_for_exposure(a);
+    if (read_files(a, err, err_size))
+        return ASSENT_OK;
+    access_close(a);
+    *out = NULL;
+    return ASSENT_INVALID;
+}
+
+void access_close(struct access *a)
+{
+    if (a == NULL)
+        return;
+    for (int i = 0; i < SEEN_MAX; i++)
+        free(a->seen[i]);
+    signed_keys_close(a->keys);
+    identities_close(a->identities);
+    free(a);
+}
+
+void access_reload(struct access *a)
+{
+    char err[512] = "";
+    const bool good = read_files(a, err, sizeof err);
+    log_write(&a->node->logger, good ? LOG_INFO : LOG_WARNING,
+              good ? "login_keys_read" : "login_keys_refused", "?reason=%s", err);
+}
+
+/* ---- proofs ---- */
+
+static int64_t now_s(void)
+{
+    return node_now_us() / 1000000;
+}
+
+/* `p` has proved to be that identity, until `until_s`. */
+static void become(struct principal *p, const struct principal *known, int64_t until_s)
+{
+    uint8_t proof[PRINCIPAL_PROOF_BYTES];
+    char from[ADDRESS_TEXT_MAX];
+    memcpy(proof, p->proof, sizeof proof);
+    memcpy(from, p->from, sizeof from);
+    *p = *known;
+    p->until_s = until_s;
+    memcpy(p->proof, proof, sizeof proof);
+    memcpy(p->from, from, sizeof from);
+}
+
+/* A token that somebody else has signed. */
+static void login_by_signature(struct access *a, struct assent_bytes token, struct principal *out)
+{
+    struct principal **seen = &a->seen[(out->proof[0] << 8 | out->proof[1]) % SEEN_MAX];
+    if (*seen != NULL && memeql_sec((*seen)->proof, out->proof, sizeof out->proof)) {
+        *out = **seen;
+        access_renew(a, out);
+        return;
+    }
+    signed_login(a->keys, a->node->config, token, now_s(), out);
+    if (!out->known)
+        return;
+    if (*seen == NULL && (*seen = malloc(sizeof **seen)) == NULL)
+        abort();
+    **seen = *out;
+}
+
+static void login_by_token(struct access *a, struct assent_bytes token, struct principal *out)
+{
+    out->refusal = "the token is not known here";
+    if (token.size > SIGNED_BYTES_MAX || memchr(token.base, 0, token.size) != NULL)
+        return;
+    identities_proof_of_token(token, out->proof);
+    identities_look(a->identities);
+    const struct principal *known = identities_find(a->identities, out->proof);
+    if (known != NULL) {
+        become(out, known, INT64_MAX);
+    } else if (a->has_first && memeql_sec(out->proof, a->first, sizeof a->first)) {
+        out->known = true;
+        out->refusal = NULL;
+        snprintf(out->name, sizeof out->name, "admin-token-file");
+        principal_grant(out, ROLE_ADMIN, true, (struct assent_bytes){NULL, 0});
+    } else if (a->keys != NULL && signed_is(token)) {
+        login_by_signature(a, token, out);
+    }
+}
+
+/* The subject as people write it (RFC 4514), and when the certificate expires. */
+static bool read_certificate(struct assent_bytes der, gnutls_datum_t *subject, int64_t *until_s)
+{
+    gnutls_x509_crt_t certificate;
+    const gnutls_datum_t datum = {(unsigned char *)(uintptr_t)der.base, (unsigned)der.size};
+    if (gnutls_x509_crt_init(&certificate) != 0)
+        return false;
+    bool good = gnutls_x509_crt_import(certificate, &datum, GNUTLS_X509_FMT_DER) == 0 &&
+                gnutls_x509_crt_get_dn3(certificate, subject, 0) == 0;
+    *until_s = good ? gnutls_x509_crt_get_expiration_time(certificate) : 0;
+    gnutls_x509_crt_deinit(certificate);
+    return good;
+}
+
+static void login_by_certificate(struct access *a, struct assent_bytes der, struct principal *out)
+{
+    gnutls_datum_t subject;
+    int64_t until_s;
+    out->refusal = "no identity has the subject of the client's certificate";
+    if (!read_certificate(der, &subject, &until_s))
+        return;
+    identities_proof_of_subject((struct assent_bytes){subject.data, subject.size}, out->proof);
+    gnutls_free(subject.data);
+    identities_look(a->identities);
+    const struct principal *known = identities_find(a->identities, out->proof);
+    if (known != NULL)
+        become(out, known, until_s);
+}
+
+/* "Basic" holds "name:token" in base64: what clients send whose address is https://name:token@host. */
+static void login_by_password(struct access *a, const char *text, struct principal *out)
+{
+    struct base64_decode_ctx ctx;
+    uint8_t plain[BASE64_DECODE_LENGTH(SIGNED_BYTES_MAX) + 1];
+    size_t size = sizeof plain;
+    const char *end = text + strlen(text);
+    out->refusal = "the header Authorization cannot be read";
+    base64_decode_init(&ctx);
+    if ((size_t)(end - text) > SIGNED_BYTES_MAX ||
+        !base64_decode_update(&ctx, &size, plain, (size_t)(end - text), text) || !base64_decode_final(&ctx))
+        return;
+    const uint8_t *colon = memchr(plain, ':', size);
+    if (colon != NULL && colon + 1 < plain + size)
+        login_by_token(a, (struct assent_bytes){colon + 1, (size_t)(plain + size - colon - 1)}, out);
+    explicit_bzero(plain, sizeof plain);
+}
+
+/* Behind the word that names the scheme; NULL: it is another one. */
+static const char *scheme(const char *header, const char *word)
+{
+    const size_t size = strlen(word);
+    if (strncasecmp(header, word, size) != 0 || header[size] != ' ')
+        return NULL;
+    return header + size + strspn(header + size, " ");
+}
+
+static void login_by_header(struct access *a, const char *header, struct principal *out)
+{
+    const char *bearer = scheme(header, "Bearer"), *basic = scheme(header, "Basic");
+    if (bearer != NULL)
+        login_by_token(a, bytes_trimmed(bytes_of(bearer)), out);
+    else if (basic != NULL)
+        login_by_password(a, basic, out);
+    else
+        out->refusal = "the header Authorization takes 'Bearer TOKEN'";
+}
+
+/* One more; how many the log is to tell of now, 0: none. */
+static uint64_t refusals_add(struct refusals *r, uint64_t now_ms)
+{
+    r->count++;
+    if (r->told > 0 && now_ms - r->told_ms < TELL_REFUSED_MS)
+        return 0;
+    const uint64_t news = r->count - r->told;
+    r->told = r->count;
+    r->told_ms = now_ms;
+    return news;
+}
+
+static void count_refused(struct access *a, const char *from, const char *why)
+{
+    const uint64_t news = refusals_add(&a->logins, uv_now(a->node->loop));
+    if (news > 0)
+        log_write(&a->node->logger, LOG_WARNING, "logins_refused", "count=%llu ?peer=%s last=%s",
+                  (unsigned long long)news, from != NULL ? from : "", why);
+}
+
+void access_forbidden(struct access *a, const struct principal *who, struct assent_bytes why)
+{
+    const uint64_t news = refusals_add(&a->forbidden, uv_now(a->node->loop));
+    if (news > 0)
+        log_write(&a->node->logger, LOG_WARNING, "requests_forbidden", "count=%llu ?peer=%s by=%s last=%.*s",
+                  (unsigned long long)news, who->from, who->known ? who->name : "-", (int)why.size,
+                  why.size > 0 ? (const char *)why.base : "");
+}
+
+uint64_t access_refused(const struct access *a)
+{
+    return a->logins.count;
+}
+
+uint64_t access_forbidden_count(const struct access *a)
+{
+    return a->forbidden.count;
+}
+
+static void login(struct access *a, const struct access_proof *proof, struct principal *out)
+{
+    out->anonymous = a->node->config->insecure;
+    out->known = out->stored = false;
+    out->grants = 0;
+    out->refusal = NULL;
+    out->until_s = INT64_MAX;
+    out->name[0] = 0;
+    if (out->anonymous)
+        return;
+    if (proof->authorization != NULL)
+        login_by_header(a, proof->authorization, out);
+    else if (proof->token.size > 0)
+        login_by_token(a, proof->token, out);
+    else if (proof->certificate.size > 0)
+        login_by_certificate(a, proof->certificate, out);
+    if (!out->known && !a->has_first && a->keys == NULL && identities_empty(a->identities))
+        out->refusal = "nobody can log in yet: start the node with --admin-token-file";
+    else if (!out->known && (proof->authorization != NULL || proof->token.size > 0))
+        count_refused(a, proof->from, out->refusal != NULL ? out->refusal : "the token is empty");
+}
+
+void access_login(struct access *a, const struct access_proof *proof, struct principal *out)
+{
+    login(a, proof, out);
+    const size_t size = proof->from != NULL ? strnlen(proof->from, sizeof out->from - 1) : 0;
+    if (size > 0)
+        memcpy(out->from, proof->from, size);
+    out->from[size] = 0;
+}
+
+/* ---- logins that last ---- */
+
+static void log_out(struct principal *p, const char *why)
+{
+    p->known = false;
+    p->refusal = why;
+}
+
+/* Take what the state says of it now. */
+static void look_up(struct access *a, struct principal *p)
+{
+    const struct principal *known = identities_find(a->identities, p->proof);
+    if (known != NULL)
+        become(p, known, p->until_s);
+    else
+        log_out(p, "the identity, or its token, was removed");
+}
+
+void access_renew(struct access *a, struct principal *p)
+{
+    if (!p->known)
+        return;
+    if (p->until_s != INT64_MAX && p->until_s <= now_s())
+        log_out(p, "the token, or the certificate, has expired");
+    else if (p->stored && identities_look(a->identities) != p->version)
+        look_up(a, p);
+}
+
+void access_forwarded(struct access *a, struct principal *p, uint64_t applied)
+{
+    if (!p->known || !p->stored || a->node->applied_index < applied)
+        return;
+    identities_look(a->identities);
+    look_up(a, p);
+}
