@@ -1,112 +1,175 @@
 #!/bin/sh
-# Installs what assent builds and tests with by apt.  Changes nothing when all is there.
-# usage: setup.sh [GROUP...]    of deploy/packages.txt: build guard test package check; default: all
+# Installs the missing packages of deploy/packages.txt with apt, through sudo unless run by root.
+# It prints the changes first.  It starts and enables no server, creates no database cluster,
+# and stops if apt would remove a package or upgrade an installed server.
+#
+# usage: setup.sh [GROUP...]    build guard databases test package check; default: all
+# ASSENT_SETUP=no in the environment makes it do nothing.
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-list=$here/packages.txt
-say() { printf 'setup: %s\n' "$*"; }
-die() { printf 'setup: %s\n' "$*" >&2; exit 1; }
+list=$(dirname "$0")/packages.txt
+tools=/opt/assent-test # MySQL and helm; cmake/test_environment.cmake passes them to the tests
+services='postgresql pgbouncer prometheus rabbitmq-server epmd'
+servers='postgresql(-[0-9]+|-common)?|(mariadb|mysql|redis|rabbitmq)-server[^ ]*|pgbouncer|prometheus'
+export LC_ALL=C
 
+say() { printf '%s\n' "$*" | fold -s -w 72 | sed 's/ *$//; 1s/^/setup: /; 2,$s/^/       /'; }
+die() {
+    say "$@" >&2
+    exit 1
+}
+
+as_root() {
+    if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env=http_proxy,https_proxy,no_proxy "$@"; fi
+}
+
+require_root() {
+    [ "$(id -u)" = 0 ] && return
+    command -v sudo >/dev/null || die "sudo is not installed: run 'deploy/setup.sh $groups' as root, then try again"
+    say "sudo is used for this installation only"
+}
+
+# shellcheck disable=SC2086 # a pattern
+has_program() {
+    case $1 in
+    /*) ls $1 >/dev/null 2>&1 ;;
+    *) command -v "$1" >/dev/null ;;
+    esac
+}
+
+find_installed_version() {
+    dpkg-query -W -f '${db:Status-Status} ${Version}\n' "$1" 2>/dev/null | sed -n 's/^installed //p'
+}
+
+find_offered_version() { apt-cache policy "$1" 2>/dev/null | sed -n '/(none)/d; s/^ *Candidate: //p'; }
+
+# shellcheck disable=SC2016 # a field of apt
+has_package_lists() { [ -n "$(apt-get indextargets --format '$(FILENAME)' 'Identifier: Packages')" ]; }
+
+# Sets `missing`, which apt can install, and `unavailable`, which it does not offer.
+find_missing() {
+    missing='' unavailable=''
+    while read -r name condition; do
+        [ -n "$name" ] || continue
+        case $condition in
+        =*)
+            case $(find_installed_version "$name") in "${condition#=}"-*) continue ;; esac
+            case $(find_offered_version "$name") in "${condition#=}"-*) missing="$missing $name" ;; esac
+            continue
+            ;;
+        ?*) if has_program "$condition"; then continue; fi ;;
+        esac
+        [ -z "$(find_installed_version "$name")" ] || continue
+        if [ -n "$1" ] && [ -z "$(find_offered_version "$name")" ]; then
+            unavailable="$unavailable $name"
+        else
+            missing="$missing $name"
+        fi
+    done <<END
+$(awk -v wanted=" $groups " '
+    /^# --- / { group = $3; sub(":", "", group) }
+    !/^#/ && NF && index(wanted, " " group " ") && !seen[$1]++' "$list")
+END
+}
+
+# The links by which systemd and System V init start the servers at boot.
+list_boot_links() {
+    for service in $services; do
+        ls -d /etc/systemd/system/*.wants/"$service".* /etc/rc2.d/S??"$service" 2>/dev/null || true
+    done
+}
+
+# Disabled after the installation rather than never enabled: the package then keeps it so in upgrades.
+disable_new_services() {
+    for link in $(list_boot_links | grep -vxF "${links_before:-none}"); do
+        case $link in
+        /etc/rc2.d/*) as_root /usr/sbin/update-rc.d "${link#/etc/rc2.d/S??}" disable ;;
+        *) as_root rm -f "$link" ;;
+        esac
+    done
+}
+
+run_apt() {
+    as_root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -y -o Dpkg::Use-Pty=0 \
+        -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300 "$@" </dev/null
+}
+
+# Prints what apt would do, and refuses what would affect installed software.
+review_plan() {
+    plan=$(apt-get --simulate --no-install-recommends install "$@" 2>&1) || die "apt cannot install them: $plan"
+    added=$(echo "$plan" | awk '$1 == "Inst" && $3 !~ /^\[/ { printf " %s", $2 }')
+    upgraded=$(echo "$plan" | awk '$1 == "Inst" && $3 ~ /^\[/ { printf " %s", $2 }')
+    removed=$(echo "$plan" | awk '$1 == "Remv" { printf " %s", $2 }')
+    advice="Nothing was installed. Install what you need yourself, and go on with ASSENT_SETUP=no."
+    [ -z "$removed" ] || die "apt would remove:$removed. $advice"
+    affected=$(echo "$upgraded" | tr ' ' '\n' | grep -xE "$servers" | xargs)
+    [ -z "$affected" ] || die "apt would upgrade an installed server: $affected. $advice"
+    say "apt will install:$added"
+    [ -z "$upgraded" ] || say "apt will upgrade:$upgraded"
+}
+
+# Packages start servers and create clusters through the four commands below.  dpkg gets a PATH in
+# which they do nothing, so no file of the system, such as policy-rc.d, has to be changed and restored.
+install_packages() {
+    stubs=$(mktemp -d)
+    links_before=$(list_boot_links)
+    trap 'rm -rf "$stubs"; disable_new_services' EXIT
+    trap 'exit 1' HUP INT TERM
+    for name in invoke-rc.d deb-systemd-invoke pg_createcluster pg_upgradecluster; do
+        ln -s /bin/true "$stubs/$name"
+    done
+    run_apt -o "DPkg::Path=$stubs:/usr/sbin:/usr/bin:/sbin:/bin" --no-install-recommends --no-remove \
+        install "$@" >"$stubs/log" 2>&1 || {
+        tail -n 30 "$stubs/log" >&2
+        die "apt failed"
+    }
+}
+
+# shellcheck disable=SC2086 # lists of words
+set_up_packages() {
+    find_missing "$(if has_package_lists; then echo known; fi)"
+    if [ -n "$missing" ]; then
+        say "missing:$missing"
+        require_root
+        say "updating the package lists"
+        run_apt update || say "some package lists could not be updated"
+        has_package_lists || die "apt has no package lists: check its sources and the network"
+        find_missing known
+    fi
+    [ -z "$unavailable" ] || say "left out, because apt does not offer them:$unavailable"
+    if [ -z "$missing" ]; then
+        say "nothing to install (groups: $groups)"
+        return
+    fi
+    review_plan $missing
+    (install_packages $missing)
+    say "installed; no server was started or enabled"
+}
+
+# Debian packages neither.  The directory is outside any home: under root, tests run mysqld as nobody.
+set_up_conda_tools() {
+    [ -x $tools/bin/mysqld ] && [ -x $tools/bin/helm ] && return
+    if ! command -v micromamba >/dev/null; then
+        say "micromamba is not installed, so MySQL and helm are not; tests that need them are skipped"
+        return
+    fi
+    say "micromamba will install MySQL 8.4 and helm from conda-forge into $tools"
+    require_root
+    as_root install -d -o "$(id -u)" $tools
+    (umask 022 && micromamba create -q -y --always-copy -p $tools --override-channels -c conda-forge \
+        mysql-server=8.4 kubernetes-helm=3) || die "micromamba failed"
+}
+
+[ "${ASSENT_SETUP:-}" != no ] || exit 0
 for group in "$@"; do
     grep -q "^# --- $group:" "$list" || die "$list has no group '$group'"
 done
-# Rows of the wanted groups: name, or name/suite when the release itself has it too old.
-rows() {
-    awk -v wanted=" $* " '
-        /^# --- / { group = $3; sub(":", "", group) }
-        !/^#/ && NF && (wanted ~ /^ *$/ || index(wanted, " " group " ")) { print $1 }' "$list"
-}
-wanted=$(rows "$@")
-has() { dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null | grep -qx installed; }
+groups=${*:-$(sed -n 's/^# --- \([a-z]*\):.*/\1/p' "$list" | xargs)}
+case " $groups " in *" databases "*) ;; *" test "*) groups="$groups databases" ;; esac
 
-# libraft is the one library whose version decides about safety: exactly 0.22.1 (see
-# cmake/dependencies.cmake).
-raft_wanted=0.22.1
-raft_is_right() { case $(dpkg-query -W -f '${Version}' libraft-dev 2>/dev/null) in "$raft_wanted"-*) true ;; *) false ;; esac; }
-
-command -v dpkg-query >/dev/null ||
-    die "this is not Debian: install the libraries of $list yourself, libraft $raft_wanted exactly"
-
-missing=
-for row in $wanted; do
-    has "${row%%/*}" || missing="$missing $row"
-done
-if has libraft-dev && ! raft_is_right; then
-    missing="$missing $(rows build | grep '^libraft-dev')"
+if command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; then
+    set_up_packages
+else
+    say "this system has no apt: install the equivalents of $list yourself (groups: $groups)"
 fi
-if [ -z "$missing" ]; then
-    say "every package of deploy/packages.txt is installed${*:+ (groups: $*)}"
-    exit 0
-fi
-say "missing:$missing"
-
-. /etc/os-release
-codename=${VERSION_CODENAME:-unknown}
-[ "$(id -u)" = 0 ] || die "run as root: apt has to install the packages above"
-export DEBIAN_FRONTEND=noninteractive
-apt() { apt-get -q -y -o Dpkg::Use-Pty=0 -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300 "$@"; }
-
-# The mirror this machine already uses for its release: deb822 files first, then one-line files.
-mirror() {
-    for file in /etc/apt/sources.list.d/*.sources; do
-        [ -f "$file" ] || continue
-        awk -v suite="$codename" '
-            function flush() { if (uris != "" && suites ~ "(^| )" suite "( |$)") { print uris; found = 1; exit } }
-            /^[[:space:]]*$/ { flush(); uris = suites = ""; next }
-            tolower($1) == "uris:" { uris = $2 }
-            tolower($1) == "suites:" { $1 = ""; suites = $0 }
-            END { if (!found) flush() }' "$file"
-    done
-    cat /etc/apt/sources.list /etc/apt/sources.list.d/*.list 2>/dev/null |
-        sed -e 's/\[[^]]*\]//' | awk -v suite="$codename" '$1 == "deb" && $3 == suite { print $2 }'
-}
-
-if [ "${ID:-}" != debian ]; then
-    say "this is ${PRETTY_NAME:-not Debian}: only Debian 12 is tested; package names may differ"
-fi
-
-apt update
-if [ "$codename" = bookworm ] && ! apt-cache policy | grep -q 'n=bookworm-backports'; then
-    uri=$(mirror | head -n 1)
-    [ -n "$uri" ] || die "no mirror of bookworm in /etc/apt/sources.list.d: add the suite bookworm-backports yourself"
-    source_file=/etc/apt/sources.list.d/assent-backports.sources
-    say "enabling bookworm-backports from $uri in $source_file (for libraft $raft_wanted)"
-    keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-    {
-        printf 'Types: deb\nURIs: %s\nSuites: bookworm-backports\nComponents: main\n' "$uri"
-        if [ -f "$keyring" ]; then printf 'Signed-By: %s\n' "$keyring"; fi
-    } >"$source_file"
-    apt update
-fi
-
-# A suite in packages.txt is asked for only where apt knows it: later releases carry the version
-# themselves.
-stock=
-special=
-for row in $missing; do
-    name=${row%%/*} suite=
-    case $row in */*) suite=${row#*/} ;; esac
-    if [ -n "$suite" ] && apt-cache policy | grep -q "n=$suite"; then
-        special="$special $name/$suite"
-    else
-        stock="$stock $name"
-    fi
-done
-say "installing:$stock$special"
-# The release's own first: what libraft needs besides then stays the release's.
-# shellcheck disable=SC2086 # the lists are words
-if [ -n "$stock" ]; then
-    apt install --no-install-recommends $stock
-fi
-# shellcheck disable=SC2046,SC2086
-if [ -n "$special" ]; then
-    apt install --no-install-recommends -t "${special##*/}" $(printf '%s ' $special | sed 's,/[^ ]*,,g')
-fi
-
-case $wanted in *libraft-dev*)
-    there=$(dpkg-query -W -f '${Version}' libraft-dev 2>/dev/null || echo missing)
-    raft_is_right || die "libraft-dev is $there, assent needs $raft_wanted:" \
-        "Debian 12 has it in bookworm-backports, Debian 13 in main" ;;
-esac
-say "done"
+case " $groups " in *" test "*) set_up_conda_tools ;; esac

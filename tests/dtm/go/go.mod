@@ -1,6 +1,6 @@
 module assent/tests/dtm
 
-go 1.23
+go 1.19
 
 require (
 	github.com/dtm-labs/client v1.18.7
