@@ -34,7 +34,8 @@ enum {
      * 6: engines of Seata's sagas choose the way after the decision; a branch whose name is its place has a
      *    row less, and a saga's head is written once for a report
      * 7: the record of acts names tokens and certificates that identities get and lose;
-     *    the leader may try the next database before the log knows that the one before it has done its try */
+     *    the leader may try the next database before the log knows that the one before it has done its try
+     * 8: see the constants of that value */
     LEVEL_SEALED = 4,
     LEVEL_SEATA = 5,
     LEVEL_GRPC = 5,
@@ -42,7 +43,10 @@ enum {
     LEVEL_FEWER_ROWS = 6,
     LEVEL_PROOFS_RECORDED = 7,
     LEVEL_TRIES_AHEAD = 7,
-    LEVEL_NEWEST = 7
+    LEVEL_OUTCOMES = 8,           /* heuristic and unverified outcomes are stored as such */
+    LEVEL_IN_DOUBT = 8,           /* a restore puts undecided transactions in doubt; resolve and settle */
+    LEVEL_WORKFLOWS_NOT_BACK = 8, /* an operator cannot roll a workflow back */
+    LEVEL_NEWEST = 8
 };
 
 #endif /* STATEMACHINE_LEVEL_H */
