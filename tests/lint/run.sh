@@ -1,53 +1,83 @@
-#!/bin/sh
-# Every check that reads the sources: widths of lines, shellcheck, flake8 and mypy, tsc, clang-tidy and cppcheck.
-# The configuration is .clang-tidy, tests/lint/cppcheck.txt and tests/lint/python.ini.
-# usage: run.sh BUILD_DIR JOBS [quick]       quick: without clang-tidy and cppcheck, which take minutes
-set -eu
-build=$1 jobs=$2 quick=${3:-}
+#!/bin/bash
+# Every check that reads the sources: line widths, clang-format, shellcheck, flake8, mypy, tsc, clang-tidy and cppcheck.
+# The configuration is .clang-format, .clang-tidy, and cppcheck.txt, console.json and python.ini in this folder.
+#
+# usage: run.sh [--new] BUILD_DIR [JOBS [quick]]
+#   --new       only files added after the commit LINT_BASE, without cppcheck; this is what CI runs
+#   BUILD_DIR   a configured build, whose compiler options clang-tidy uses; it is configured if it is missing
+#   quick       without clang-tidy and cppcheck, which take minutes
+set -euo pipefail
+base=${LINT_BASE:-51ad4fd}
+new=
+[ "${1:-}" != --new ] || { new=yes; shift; }
+[ $# -gt 0 ] || { sed -n '5,8s/^# //p' "$0" >&2; exit 2; }
+build=$(realpath -m "$1") jobs=${2:-$(nproc)} quick=${3:-}
 cd "$(dirname "$0")/../.."
 say() { printf 'lint: %s\n' "$*"; }
 failed=
 
-say 'widths: 110 columns in sources, 100 in the prose of pages (tables and links may be longer)'
-git ls-files '*.[ch]' '*.sh' '*.py' '*.cmake' '*CMakeLists.txt' | xargs awk '
-    { gsub(/[\200-\277]/, "") } # what follows the first byte of a character is not a column
-    length($0) > (FILENAME ~ /[.][ch]$/ ? 110 : 130) { printf "%s:%d: %d columns\n", FILENAME, FNR, length($0); bad = 1 }
-    END { exit bad }' || failed="$failed widths"
-git ls-files '*.md' | xargs awk '
-    { gsub(/[\200-\277]/, "") }
-    FNR == 1 { code = 0 } /^```/ { code = !code }
-    !code && !/^(\||    )/ && !/\]\(/ && length($0) > 100 { printf "%s:%d: %d columns\n", FILENAME, FNR, length($0); bad = 1 }
-    END { exit bad }' || failed="$failed widths"
-
-say 'shell scripts'
-git ls-files | while read -r file; do
-    case $(head -c 64 "$file" | head -n 1 | tr -d '\0') in '#!'*sh*) echo "$file" ;; esac
-done | xargs shellcheck --severity=warning || failed="$failed shellcheck"
-
-say 'Python'
-# Released programs stay as they were, so that they show what must go on working.
-python=$(git ls-files '*.py' ':!tests/released/1e1f2d0')
-echo "$python" | xargs flake8 --config tests/lint/python.ini || failed="$failed flake8"
-echo "$python" | xargs -n 1 mypy --config-file tests/lint/python.ini --no-error-summary || failed="$failed mypy"
-
-say 'JavaScript of the console'
-tsc -p tests/lint/console.json || failed="$failed tsc"
-
-if [ -z "$quick" ]; then
-    # clang's own flags: a build directory of its own, of which only the generated headers are built
-    cmake --preset clang -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
-    cmake --build "$build" --target generated >/dev/null
-    # what this machine does not build (the guard of a database whose client is missing) cannot be read either
-    files=$(git ls-files '*.c' | while read -r file; do
-        if grep -q "/$file\"" "$build/compile_commands.json"; then echo "$file"; else echo "lint: $file is not built here" >&2; fi
-    done)
-    say "clang-tidy over what changed of $(printf '%s\n' "$files" | wc -l) files"
-    printf '%s\n' "$files" | tests/lint/tidy.py "$build" "$jobs" || failed="$failed clang-tidy"
-    say 'cppcheck'
-    mkdir -p "$build/cppcheck"
-    cppcheck --project="$build/compile_commands.json" --cppcheck-build-dir="$build/cppcheck" \
-        --enable=warning,performance,portability --inline-suppr --suppressions-list=tests/lint/cppcheck.txt \
-        --library=posix --quiet --error-exitcode=1 -j "$jobs" || failed="$failed cppcheck"
+if [ -n "$new" ]; then
+    files=$(tests/lint/new_files.py $base)
+    say "$(grep -c . <<<"$files") files were added after $base"
+else
+    files=$(git -c core.quotePath=false ls-files)
 fi
-[ -z "$failed" ] || { say "found something:$failed" >&2; exit 1; }
+# Released programs stay as they were, so that they show what must go on working.
+files=$(grep -vE '^tests/released/[0-9a-f]{7}/' <<<"$files" || true)
+matching() { grep -E "$1" <<<"$files" || true; }
+scripts() {
+    local file
+    while read -r file; do
+        [ -f "$file" ] || continue
+        if [[ $file == *.sh || $(head -c 64 "$file" | tr -d '\0' | sed -n 1p) == '#!'*sh* ]]; then echo "$file"; fi
+    done <<<"$files"
+}
+# check NAME FILES COMMAND...: runs COMMAND with the files, one name per line, as its last arguments.
+check() {
+    local name=$1 list=$2
+    shift 2
+    [ -n "$list" ] || return 0
+    say "$name"
+    xargs -d '\n' "$@" <<<"$list" || failed="$failed, $name"
+}
+
+# awk counts bytes in the C locale, whichever awk it is; the bytes that continue a UTF-8 character are not columns.
+# shellcheck disable=SC2016 # awk's own variables
+check 'line widths' "$(matching '\.([ch]|sh|py|cmake|md)$|CMakeLists\.txt$')" env LC_ALL=C awk '
+    { gsub(/[\200-\277]/, "") }
+    FNR == 1 { code = 0; page = FILENAME ~ /[.]md$/; limit = page ? 100 : FILENAME ~ /[.][ch]$/ ? 110 : 130 }
+    page && /^```/ { code = !code }
+    page && (code || /^(\||    )/ || /\]\(/) { next } # code, tables and links may be longer than prose
+    length($0) > limit { printf "%s:%d: %d columns, at most %d\n", FILENAME, FNR, length($0), limit; bad = 1 }
+    END { exit bad }'
+check clang-format "$(matching '\.[ch]$')" clang-format --dry-run -Werror
+check shellcheck "$(scripts)" shellcheck --severity=warning
+check flake8 "$(matching '\.py$')" flake8 --config tests/lint/python.ini
+
+mypy=(mypy --config-file tests/lint/python.ini --cache-dir "$build/mypy" --no-error-summary)
+if [ -n "$new" ]; then
+    # Type checkers read source only, not tests; new source is fully annotated.
+    check mypy "$(matching '\.py$' | grep -vE '(^|/)(tests/|test_[^/]*$)' || true)" -n 1 "${mypy[@]}" \
+        --disallow-untyped-defs --follow-imports=silent
+else
+    check mypy "$(matching '\.py$')" -n 1 "${mypy[@]}"
+fi
+# The console's modules import each other, so tsc reads all of them.
+check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" tsc -p
+
+if [ -z "$quick" ] && [ -n "$(matching '\.[ch]$')" ]; then
+    [ -e "$build/compile_commands.json" ] ||
+        cmake --preset "$([ -n "$new" ] && echo dev || echo clang)" -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
+    cmake --build "$build" --target generated >/dev/null
+    say clang-tidy
+    matching '\.[ch]$' | tests/lint/tidy.py "$build" "$jobs" || failed="$failed, clang-tidy"
+    if [ -z "$new" ]; then
+        say cppcheck
+        mkdir -p "$build/cppcheck"
+        cppcheck --project="$build/compile_commands.json" --cppcheck-build-dir="$build/cppcheck" \
+            --enable=warning,performance,portability --inline-suppr --suppressions-list=tests/lint/cppcheck.txt \
+            --library=posix --quiet --error-exitcode=1 -j "$jobs" || failed="$failed, cppcheck"
+    fi
+fi
+[ -z "$failed" ] || { say "failed: ${failed#, }" >&2; exit 1; }
 say 'clean'

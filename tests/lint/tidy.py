@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
-"""Run clang-tidy over the files that changed since it last found them clean.
+"""Run clang-tidy over the named C files and headers, unless it has found the same text clean before.
 
 What decides is the text that the compiler sees: of the file, of all its headers, with comments, and the configuration.
-The hashes of clean files are kept as empty files in BUILD/tidy.
+The hashes of clean files are kept as empty files in BUILD/tidy.  A header is read through a file that includes it.
+Only findings in the named files count.
 
 usage: tidy.py BUILD JOBS < names of files, one a line      ends with 1 when something was found
 """
 import hashlib
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -16,16 +18,34 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+# With optimisation the C library's headers read differently, and so would the findings of two builds.
+OPTIONS = ['--quiet', '--header-filter=.*', '--extra-arg=-O0', '--extra-arg=-Wno-unknown-warning-option']
+
 
 def seen_text(entry: dict[str, str]) -> bytes:
     """What one compilation reads, comments included."""
     words = shlex.split(entry['command'])
     del words[words.index('-o'):words.index('-o') + 2]
     words[words.index('-c')] = '-E'
-    done = subprocess.run([*words, '-C', '-P'], cwd=entry['directory'], stdout=subprocess.PIPE,
+    done = subprocess.run([*words, '-C'], cwd=entry['directory'], stdout=subprocess.PIPE,
                           stderr=subprocess.DEVNULL, check=False)
     # A file that does not compile has no hash: clang-tidy says what is wrong with it.
     return shlex.join(words).encode() + done.stdout if done.returncode == 0 else os.urandom(16)
+
+
+def find_includer(name: str, compiled: set[str], named: set[str]) -> str | None:
+    """A compiled file that is `name` or includes it, directly if possible.  Named and short files come first."""
+    level, seen = {name}, set()
+    while level and not level & compiled:
+        seen |= level
+        # An include gives the path from the top of the tree, or any ending of it.
+        endings = {'/'.join(path.split('/')[i:]) for path in level for i in range(path.count('/') + 1)}
+        patterns = [word for ending in endings for form in ('"{}"', '<{}>')
+                    for word in ('-e', '#include ' + form.format(ending))]
+        found = subprocess.run(['git', 'grep', '--untracked', '-lF', *patterns, '--', '*.[ch]'], stdout=subprocess.PIPE,
+                               text=True, check=False)
+        level = set(found.stdout.splitlines()) - seen
+    return min(level & compiled, key=lambda path: (path not in named, os.path.getsize(path), path), default=None)
 
 
 def main() -> int:
@@ -36,17 +56,24 @@ def main() -> int:
     for entry in json.loads((build / 'compile_commands.json').read_text()):
         entries[os.path.relpath(entry['file'])].append(entry)
     version = subprocess.run(['clang-tidy', '--version'], stdout=subprocess.PIPE, check=True).stdout
-    rules = version + Path('.clang-tidy').read_bytes()
+    rules = version + Path('.clang-tidy').read_bytes() + Path('tests/.clang-tidy').read_bytes() + ' '.join(OPTIONS).encode()
+    named = set(sys.stdin.read().splitlines())
+    units = set()
+    for name in sorted(named):
+        if unit := find_includer(name, set(entries), named):
+            units.add(unit)
+        else:
+            print(f'lint: {name} is not compiled in this build, so clang-tidy cannot read it', file=sys.stderr)
 
     def check(name: str) -> bool:
-        digest = hashlib.sha256(rules)
-        for entry in entries[name]:
-            digest.update(seen_text(entry))
-        mark = clean / digest.hexdigest()
+        text = b''.join(seen_text(entry) for entry in entries[name])
+        read = {os.path.relpath(os.fsdecode(path)) for path in set(re.findall(rb'^# \d+ "(/.*)"', text, re.MULTILINE))}
+        shown = json.dumps([{'name': path} for path in sorted(read & named) or [name]])
+        mark = clean / hashlib.sha256(rules + shown.encode() + text).hexdigest()
         if mark.exists():
             return True
-        done = subprocess.run(['clang-tidy', '-p', str(build), '--quiet', name], stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, check=False)
+        done = subprocess.run(['clang-tidy', '-p', str(build), *OPTIONS, f'--line-filter={shown}', name],
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
         if done.returncode == 0 and not done.stdout.strip():
             mark.touch()
             return True
@@ -56,7 +83,7 @@ def main() -> int:
         return False
 
     with ThreadPoolExecutor(jobs) as pool:
-        results = list(pool.map(check, sys.stdin.read().split()))
+        results = list(pool.map(check, sorted(units)))
     return 0 if all(results) else 1
 
 
