@@ -87,22 +87,36 @@ demo: programs ## NAME=order: a demonstration on the cluster of `make up`, the l
 down: ## stop the nodes of `make up`; their data stays
 	@if [ -x $(CTL) ]; then $(CTL) local down --dir $(LOCAL); else echo "nothing was built, so nothing runs"; fi
 
-# The closing lines of ctest are the summary; a failure shows its whole output before them.
-test: ## all tests, with address and undefined behaviour sanitizers; then the threaded ones with the thread sanitizer
+# Each run of ctest ends with its own closing lines; the summary then names what failed or was skipped in any of them.
+run_tests = tests/summary/run.sh build/$(1) --progress -j $(TEST_JOBS)
+summarize = tests/summary/summary.py $(1:%=build/%/results.xml)
+.PHONY: check build-dev build-thread lint-new
+
+build-dev:
 	@deploy/setup.sh build guard test
 	$(call say,"building build/dev (address and undefined behaviour sanitizers)")
 	@$(call preset,dev)
 	@$(call progress,dev)
-	$(call say,"running the tests")
-	@ctest --test-dir build/dev --output-on-failure --progress -j $(TEST_JOBS)
-	@$(MAKE) --no-print-directory test-thread
 
-test-thread: ## the tests labelled `threads`, with the thread sanitizer
+build-thread:
 	$(call say,"building build/thread (thread sanitizer)")
 	@$(call preset,thread)
-	@targets=$$(ctest --test-dir build/thread -N -L threads | sed -n 's/.*Test *#[0-9]*: //p'); \
-	  NINJA_STATUS='[%f/%t %es] ' ninja -C build/thread -j $(JOBS) $$targets; \
-	  ctest --test-dir build/thread -L threads --output-on-failure -j $(TEST_JOBS)
+	@$(call progress,thread) threads_tests
+
+check: build-dev ## the unit and state machine tests: under two minutes once they are built
+	$(call say,"running the unit tests")
+	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
+
+test: build-dev ## all tests, with address and undefined behaviour sanitizers; then the threaded ones with the thread sanitizer
+	@$(MAKE) --no-print-directory build-thread
+	$(call say,"running the tests")
+	@status=0; $(call run_tests,dev) || status=1; \
+	  printf '\n== running the tests of threads with the thread sanitizer\n'; \
+	  $(call run_tests,thread) -L threads || status=1; \
+	  $(call summarize,dev thread); exit $$status
+
+test-thread: build-thread ## the tests labelled `threads`, with the thread sanitizer
+	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
 bench: build ## the figures of docs/performance.md (takes minutes; leave the machine alone)
 	@$(RELEASE)/tests/bench/assent-bench all
@@ -150,6 +164,11 @@ sim-asserts: setup ## simulator, chaos, museum and guards with a libraft built w
 
 lint: setup ## widths, shellcheck, flake8, mypy, clang-tidy and cppcheck over all sources (minutes)
 	@tests/lint/run.sh build/lint $(JOBS)
+
+lint-new: ## what CI lints: the files that were added after commit 51ad4fd
+	@deploy/setup.sh build guard test check
+	@$(call preset,dev)
+	@tests/lint/run.sh --new build/dev $(JOBS)
 
 # Real processes count too: assentd ends by SIGTERM in most tests, and writes its counts then; one that is killed does
 # not.  A line with an assertion is not counted: its other branch is what must never be taken.  The judge's figure stands

@@ -2,7 +2,14 @@ if(NOT CMOCKA_FOUND)
     message(FATAL_ERROR "the tests need cmocka: run 'make setup' (it installs deploy/packages.txt)")
 endif()
 
+# Debian's own Python has the modules that are Debian packages: selenium, pika, jsonschema.
+find_program(PYTHON3 python3 REQUIRED)
+find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
+
+add_custom_target(threads_tests) # what `make test-thread` builds
+
 # assent_test(NAME file.c... LIBS target... [TIMEOUT seconds] [LABEL name]): one cmocka program, one ctest entry.
+# The default label, unit, puts it in `make check`: it takes a few seconds and starts no server.
 function(assent_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT;LABEL" "LIBS")
     add_executable(${name} ${arg_UNPARSED_ARGUMENTS})
@@ -15,8 +22,11 @@ function(assent_test name)
     if(NOT arg_LABEL)
         set(arg_LABEL unit)
     endif()
-    set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} LABELS ${arg_LABEL}
+    set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} LABELS ${arg_LABEL} SKIP_RETURN_CODE 77
         ENVIRONMENT "ASSENT_BUILD_DIR=${CMAKE_BINARY_DIR}")
+    if("threads" IN_LIST arg_LABEL)
+        add_dependencies(threads_tests ${name})
+    endif()
 endfunction()
 
 # The museum: the product's files that have bugs planted in them, with these switched on.
@@ -50,3 +60,5 @@ foreach(folder statemachine common raftlog node client cluster console interface
 endforeach()
 include(jepsen/blackbox.cmake)
 include(jepsen/museum.cmake)
+add_subdirectory(lint)
+add_subdirectory(summary)

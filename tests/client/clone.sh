@@ -8,7 +8,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 unset CMAKE_GENERATOR MAKEFLAGS MAKELEVEL
-git -C "$source" rev-parse --git-dir >/dev/null 2>&1 || { echo "$source is no clone: skipped"; exit 77; }
+git -C "$source" rev-parse --git-dir >/dev/null 2>&1 || { echo "SKIPPED: $source is not a git clone"; exit 77; }
 
 git clone -q "file://$source" "$root/elsewhere"
 cd "$root/elsewhere"

@@ -19,6 +19,7 @@
 #include <cmocka.h>
 
 #include "cluster_case.h"
+#include "skip.h"
 
 #define EXIT_BROKEN 70 /* docs/configuration.md */
 #define NEEDLE      "a-clock-whose-name-stands-in-one-entry-only"
@@ -32,9 +33,6 @@ static int group_setup(void **state)
 {
     (void)state;
     mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
-    if (!mounts)
-        fprintf(stderr, "SKIPPED: full disks are not tried: a mount namespace needs root: %s\n",
-                strerror(errno));
     return 0;
 }
 
@@ -118,7 +116,7 @@ static void a_follower_with_a_full_disk_stops_and_comes_back(void **state)
 {
     (void)state;
     if (!mounts)
-        skip();
+        skip_because("needs root, to mount a small file system");
     start_on_small_disks(to_the_end);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
@@ -129,7 +127,7 @@ static void a_leader_with_a_full_disk_gives_way(void **state)
 {
     (void)state;
     if (!mounts)
-        skip();
+        skip_because("needs root, to mount a small file system");
     start_on_small_disks(to_the_end);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
@@ -141,7 +139,7 @@ static void a_leader_short_of_space_hands_over(void **state)
 {
     (void)state;
     if (!mounts)
-        skip();
+        skip_because("needs root, to mount a small file system");
     start_on_small_disks(with_reserve);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
@@ -162,7 +160,7 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
     long long acknowledged = 0;
     (void)state;
     if (!mounts)
-        skip();
+        skip_because("needs root, to mount a small file system");
     start_on_small_disks(with_reserve);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);

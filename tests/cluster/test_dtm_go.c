@@ -1,7 +1,7 @@
 /* DTM's own client for Go by gRPC (tests/dtm/go), against three real nodes: all it offers goes through every
  * node, and goes on while the leader is killed.  Mode XA has its branches in a MariaDB of the test's own.
  *
- * 77: Go, the client's modules or MariaDB are not here. */
+ * 77: Go or the client's modules are not here. */
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -17,13 +17,13 @@
 
 #include "client/servers/guard_server.h"
 #include "cluster.h"
+#include "skip.h"
 
 #define DEATHS 2
 
 static struct cluster c;
 static struct guard_server mariadb;
 static int passed;
-static bool skipped;
 
 struct program {
     pid_t pid;
@@ -95,11 +95,8 @@ static void databases_do_what_was_decided_through_a_follower(void **state)
     struct program client;
     (void)state;
     if (!guard_server_installed(GUARD_SERVER_MARIADB)) {
-        fprintf(stderr, "SKIPPED: mode XA has no MariaDB; to run this: "
-                        "apt-get install mariadb-server-core mariadb-client-core\n");
-        skipped = true;
         passed++;
-        skip();
+        skip_because("MariaDB is not installed (mariadb-server-core, mariadb-client-core)");
     }
     guard_server_start(&mariadb, GUARD_SERVER_MARIADB);
     while (!listens(mariadb.socket))
@@ -160,11 +157,15 @@ int main(void)
         cmocka_unit_test(everything_goes_on_while_leaders_die),
     };
     signal(SIGPIPE, SIG_IGN);
-    if (system("cd " SOURCE " && nice go build -o " CLIENT " .") != 0) {
-        fprintf(stderr,
-                "SKIPPED: the client of DTM for Go cannot be built; go and a module proxy are needed\n");
+    if (system("command -v go >/dev/null") != 0) {
+        fprintf(stderr, "SKIPPED: Go is not installed (golang-go)\n");
         return 77;
     }
-    int failures = cmocka_run_group_tests(tests, up, down);
-    return failures == 0 && skipped ? 77 : failures;
+    if (system("cd " SOURCE " && go mod download") != 0) {
+        fprintf(stderr, "SKIPPED: the modules of DTM's client for Go cannot be downloaded\n");
+        return 77;
+    }
+    if (system("cd " SOURCE " && nice go build -buildvcs=false -o " CLIENT " .") != 0)
+        return 1;
+    return cmocka_run_group_tests(tests, up, down);
 }

@@ -226,8 +226,11 @@ def inside(sources: str, build: str) -> int:
 
 
 def main(sources: str, build: str) -> int:
-    if os.geteuid() != 0 or yaml is None or shutil.which("ip") is None:
-        print("SKIPPED: it needs root, and the packages python3-yaml and iproute2")
+    if os.geteuid() != 0:
+        print("SKIPPED: needs root, to create network and mount namespaces")
+        return 77
+    if yaml is None or shutil.which("ip") is None:
+        print("SKIPPED: needs the packages python3-yaml and iproute2")
         return 77
     if INSIDE in os.environ:
         return inside(sources, build)

@@ -60,7 +60,7 @@ once() { # name of a signal
         if ! lives "$pid:$pid_born"; then
             wait $pid
             if grep -qE 'cannot be made here|need a mount namespace|is missing|cannot be mounted on a loop' "$out/said"; then
-                tail -n 1 "$out/said"
+                echo "SKIPPED: $(tail -n 1 "$out/said")"
                 exit 77
             fi
             cat "$out/said" >&2
@@ -81,7 +81,7 @@ once() { # name of a signal
     fail "$wait_s s after SIG$1 there still is $what"
 }
 
-[ "$(id -u)" = 0 ] || { echo "network namespaces cannot be made here: not root"; exit 77; }
+[ "$(id -u)" = 0 ] || { echo "SKIPPED: needs root, to create network namespaces and loop devices"; exit 77; }
 pid='' pid_born=''
 nodes=() tracers=()
 tidy() { # what a failed test found is not left either

@@ -7,7 +7,7 @@ python=
 for candidate in python3 /usr/bin/python3; do
     [ -n "$python" ] || ! "$candidate" -c 'import z3' 2>/dev/null || python=$candidate
 done
-[ -n "$python" ] || { echo "z3 is not installed (python3-z3): its cross-check is skipped"; exit 77; }
+[ -n "$python" ] || { echo "SKIPPED: z3 is not installed (python3-z3)"; exit 77; }
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 "$engines" --write "$dir" --histories 240 --seed 5000

@@ -12,7 +12,7 @@ run() {
 fail() { echo "$*"; cat "$dir/said"; exit 1; }
 
 run quiet "$assentd" || fail "a quiet run: status $?"
-[ ! -x "$(command -v python3)" ] || python3 "$here/check_pages.py" "$dir"/quiet/*
+python3 "$here/check_pages.py" "$dir"/quiet/*
 grep -q 'workload tso --faults kill --fault-ms 600' "$dir"/quiet/*/index.html || fail "the command is not in index.html"
 "$judge" --judge "$dir"/quiet/* | grep -q 'tso: true .*it was true$' || fail "another verdict a moment later"
 

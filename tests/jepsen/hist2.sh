@@ -44,9 +44,10 @@ expect 0 "$hist2" knossos "$dir/good.jsonl" "$dir/knossos"
 expect 0 "$hist2" porcupine "$dir/good.jsonl" "$dir/porcupine"
 expect 0 "$hist2" csv "$dir/good.jsonl" "$dir/good.csv"
 
-if python3 -c 'import z3' 2>/dev/null; then
-    expect 0 python3 "$cross" "$dir/good.jsonl"
-    expect 1 python3 "$cross" "$dir/bad.jsonl"
-else
-    echo "z3 is not installed: its cross-check is skipped"
-fi
+for python in python3 /usr/bin/python3; do
+    "$python" -c 'import z3' 2>/dev/null || continue
+    expect 0 "$python" "$cross" "$dir/good.jsonl"
+    expect 1 "$python" "$cross" "$dir/bad.jsonl"
+    exit 0
+done
+echo "SKIPPED: z3 is not installed (python3-z3)"

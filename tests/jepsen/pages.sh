@@ -3,7 +3,7 @@
 # under every class of faults at once.
 set -euo pipefail
 judge=$1 histories=$2 here=$(dirname "$0")
-command -v python3 >/dev/null || { echo "python3 is not installed: pages are not looked at"; exit 77; }
+command -v gnuplot >/dev/null || echo "SKIPPED: plots are not checked: gnuplot is not installed (gnuplot-nox)"
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 

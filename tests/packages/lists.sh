@@ -44,7 +44,7 @@ if command -v systemd-analyze >/dev/null; then
     systemd-analyze verify $unit 2>&1 | grep -v -e 'is not executable' -e 'man assentd' >"$out/unit" || true
     [ ! -s "$out/unit" ] || wrong "$(cat "$out/unit")"
 else
-    echo "systemd-analyze is missing (Debian: systemd): nobody checked the unit" >&2
+    echo "SKIPPED: the unit is not checked: systemd-analyze is not installed (systemd)"
 fi
 grep -qx /etc/assent/assent.yaml ../control/assentd/conffiles || wrong 'assent.yaml is no conffile'
 for script in ../control/assentd/p*; do sh -n "$script"; done

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "nodes.h"
+#include "skip.h"
 
 /* ---- claims: losing nodes ---- */
 
@@ -237,7 +238,7 @@ static void a_node_that_replays_its_log_lets_others_lead(void **state)
     for (int tries = 0; !others_lead_meanwhile(); tries++) {
 #ifdef __SANITIZE_THREAD__ /* elections take so long here that it may never be seen */
         if (tries == 4)
-            skip();
+            skip_because("the thread sanitizer slows elections too much for this case");
 #endif
         assert_true(tries < 4);
     }

@@ -273,7 +273,7 @@ def held_for_all(java, cluster, databases):
 
     programs = held.postgresql_programs()
     if programs is None:
-        print("PostgreSQL is not installed, so nobody tried Seata's own client with it.")
+        print("SKIPPED: Seata's client is not tested with PostgreSQL, which is not installed (postgresql)")
     for make in (lambda: held.MariaDb(databases, SCHEMA), lambda: held.PostgreSql(programs))[:2 if programs else 1]:
         db = make()
         try:

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "skip.h"
 
 static struct branch branch_of(const char *xid)
 {
@@ -425,8 +426,7 @@ static void a_transaction_that_still_runs_is_waited_for(void **state)
     (void)state;
     struct got slow = {.done = false};
     char payload[128];
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     const struct assent_bytes sql = bytes_of("begin; insert into work values ('runs'); select pg_sleep(0.5)");
     long next = world_number("select pg_current_xact_id()");
     databases_run(world_db, bytes_of("bank"), &sql, 1, NULL, 0, 1, 20000, on_got, &slow);
@@ -449,8 +449,7 @@ static void a_branch_whose_session_lives_is_called_again(void **state)
     struct got slow = {.done = false};
     struct branch b = branch_of("lives");
     char text[1024];
-    if (world_postgresql || world_mysql)
-        skip();
+    only_for(!world_postgresql && !world_mysql, "MariaDB");
     const char *name = world_name(&b);
     snprintf(
         text, sizeof text,
@@ -524,7 +523,7 @@ static void sessions_end(void)
                                       "order by id = connection_id()"); /* its own comes last */
     for (uint32_t i = 0; i < got.rows; i++) {
         char sql[64];
-        snprintf(sql, sizeof sql, "kill %s", got.cell[i]);
+        snprintf(sql, sizeof sql, "kill %.32s", got.cell[i]);
         world_run(sql);
     }
 }
@@ -548,8 +547,7 @@ static void a_dead_connection_is_replaced(void **state)
 static void without_two_phase_commit_the_error_says_what_to_set(void **state)
 {
     (void)state;
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     world_crash();
     world_restart((const char *const[]){"-c", "max_prepared_transactions=0", NULL});
     const struct got *got = test_server();

@@ -7,6 +7,7 @@
 
 #include "common/codec/bytes.h"
 #include "databases_world.h"
+#include "skip.h"
 #include "wire.h"
 #include "world_at.h"
 
@@ -121,8 +122,7 @@ static void through_crash(enum sm_op op, const struct branch *b, int turns)
 static void mode_at_outlives_a_server_killed_at_any_step(void **state)
 {
     (void)state;
-    if (world_mysql)
-        skip();
+    only_for(!world_mysql, "PostgreSQL and MariaDB");
     for (int turns = 0; turns < STEPS; turns += 2) {
         char xid[2][32];
         for (int i = 0; i < 2; i++)
@@ -160,8 +160,7 @@ static void a_full_server_is_called_again(void **state)
 {
     (void)state;
     struct branch first = debit("full-1", false), second = debit("full-2", false);
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     world_exec("insert into account values ('otto', 100)");
     second.statements = "update account set balance = balance - 1 where id = 'otto'";
     world_crash();

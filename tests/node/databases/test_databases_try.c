@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "skip.h"
 
 #define TAKE "update account set balance = balance - :amount where id = :from and balance >= :amount"
 
@@ -72,8 +73,7 @@ static void statements_are_prepared_once(void **state)
 {
     (void)state;
     char xid[32];
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     account("anna", "10");
     for (int i = 0; i < 6; i++) {
         snprintf(xid, sizeof xid, "once-%d", i);
@@ -157,8 +157,7 @@ static void a_constraint_at_the_end_refuses(void **state)
     (void)state;
     struct branch b = {"deferred", "debit", NULL, "insert into twice values (1);insert into twice values (1)",
                        false};
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     world_exec("create table twice (id int unique deferrable initially deferred)");
     expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE, "23505");
     nothing_is_prepared();
@@ -377,8 +376,7 @@ static void without_two_phase_commit_the_error_says_what_to_set(void **state)
 {
     (void)state;
     struct branch b = debit("off", "{\"from\": \"anna\", \"amount\": 1}");
-    if (!world_postgresql)
-        skip();
+    only_for(world_postgresql, "PostgreSQL");
     world_crash();
     world_restart((const char *const[]){"-c", "max_prepared_transactions=0", NULL});
     expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_ERROR, "max_prepared_transactions");

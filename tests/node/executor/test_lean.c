@@ -14,6 +14,7 @@
 #include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/executor/caller.h"
+#include "skip.h"
 
 /* ---- the server ---- */
 
@@ -564,7 +565,7 @@ static void addresses_of_ipv6(void **state)
     world_turns(w, 3);
     if (!server_open(&w->loop, "::1")) {
         assert_true(server_open(&w->loop, "127.0.0.1"));
-        skip();
+        skip_because("this machine has no IPv6 loopback address");
     }
     play(fine, strlen(fine), sizeof(server.script), false);
     open_callers(w);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "skip.h"
 #include "store_case.h"
 
 /* What a sync of the one file that is written has to write at most. */
@@ -162,10 +163,8 @@ static void a_full_disk_fails_the_dump_only(void **state)
 {
     (void)state;
     uint64_t size, digest;
-    if (access("/dev/full", W_OK) != 0) {
-        print_message("skipped: /dev/full is not there\n");
-        skip();
-    }
+    if (access("/dev/full", W_OK) != 0)
+        skip_because("/dev/full is not writable");
     fill(store, 1, 10, 100);
     snprintf(image, sizeof image, "%s/full", dir);
     assert_int_equal(symlink("/dev/full", image), 0);
