@@ -43,6 +43,7 @@ add_library(assent_statemachine STATIC
     transactions/business.c
     transactions/database.c
     transactions/database_use.c
+    transactions/doubt.c
     transactions/fate.c
     transactions/message.c
     transactions/nest.c

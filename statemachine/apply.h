@@ -61,6 +61,8 @@ int node_register(struct apply *a), node_heartbeat(struct apply *a), node_remove
 int sequence_next(struct apply *a), query_sequence(struct apply *a);
 int tso_window(struct apply *a);
 int feature_level(struct apply *a);
+/* Will this command put transactions in doubt (transactions/doubt.h)?  Then no timer may fire before it. */
+bool feature_level_restores(const struct names *names, const struct command *command);
 /* Of the newest state of `txn`. */
 uint32_t feature_level_load(struct store_txn *txn);
 
@@ -82,7 +84,7 @@ int txn_begin(struct apply *a), txn_branch(struct apply *a), txn_commit(struct a
     saga_submit(struct apply *a), txn_resume(struct apply *a), query_txn_status(struct apply *a),
     query_txn(struct apply *a), query_txn_tree(struct apply *a), query_txn_list(struct apply *a),
     query_txn_counts(struct apply *a), branch_reports(struct apply *a), branch_acknowledge(struct apply *a),
-    txn_act(struct apply *a), branch_change(struct apply *a);
+    txn_act(struct apply *a), branch_change(struct apply *a), txn_resolve(struct apply *a);
 /* Of a TXN_BRANCH, without a write: FROZEN, DEADLOCK, or ASSENT_OK: apply it, and see. */
 int branch_refusal(struct apply *a);
 int message_prepare(struct apply *a), message_submit(struct apply *a), workflow_prepare(struct apply *a),

@@ -2,6 +2,7 @@
 #include <assert.h>
 
 #include "statemachine/apply.h"
+#include "statemachine/transactions/doubt.h"
 
 static const struct assent_bytes key = {(const uint8_t *)"feature_level", sizeof "feature_level" - 1};
 
@@ -16,17 +17,28 @@ uint32_t feature_level_load(struct store_txn *txn)
     return (uint32_t)level;
 }
 
+bool feature_level_restores(const struct names *names, const struct command *command)
+{
+    return command->type == COMMAND_FEATURE_LEVEL &&
+           arg_uint(command, FEATURE_LEVEL_LEVEL, 0) >= LEVEL_IN_DOUBT && names->draw != 0 &&
+           names_renewed(names, command);
+}
+
 /* Raise the level; a lower one, of a leader that did not know better, changes nothing. */
 int feature_level(struct apply *a)
 {
     struct store_key row = {.size = 0};
     uint32_t level = (uint32_t)arg_uint(a->command, FEATURE_LEVEL_LEVEL, 0);
+    const uint32_t before = a->level;
+    const bool restored = feature_level_restores(&a->names, a->command);
     if (level > a->level) {
         key_u64(&row, level);
         store_put(a->txn, STORE_META, key, key_bytes(&row));
         a->level = level;
     }
     names_take(a);
+    if (restored)
+        doubt_after_restore(a, before);
     codec_map(a->out, 1);
     codec_pair_uint(a->out, "level", a->level);
     return ASSENT_OK;

@@ -35,6 +35,21 @@ bool names_lost(struct store_txn *txn)
     return store_get(txn, STORE_META, bytes_of(lost_key), &row);
 }
 
+void names_set_lost(struct store_txn *txn, bool lost)
+{
+    if (lost)
+        store_put(txn, STORE_META, bytes_of(lost_key), bytes_of("1"));
+    else
+        store_del(txn, STORE_META, bytes_of(lost_key));
+}
+
+bool names_renewed(const struct names *n, const struct command *c)
+{
+    return arg_uint(c, FEATURE_LEVEL_DRAW, 0) != 0 &&
+           (n->draw == 0 || n->cluster != arg_uint(c, FEATURE_LEVEL_CLUSTER, 0) ||
+            n->incarnation != arg_uint(c, FEATURE_LEVEL_INCARNATION, 0));
+}
+
 void names_take(struct apply *a)
 {
     const struct command *c = a->command;
@@ -42,14 +57,14 @@ void names_take(struct apply *a)
     const uint64_t draw = arg_uint(c, FEATURE_LEVEL_DRAW, 0), wall_us = arg_uint(c, FEATURE_LEVEL_WALL_US, 0);
     const uint64_t cluster = arg_uint(c, FEATURE_LEVEL_CLUSTER, 0);
     const uint64_t incarnation = arg_uint(c, FEATURE_LEVEL_INCARNATION, 0);
-    if (draw == 0 || (n->draw != 0 && n->cluster == cluster && n->incarnation == incarnation))
+    if (!names_renewed(n, c))
         return;
     /* above what any clock of the cluster said, and above tokens that were positions */
     const uint64_t floor = wall_us > a->position ? wall_us : a->position;
     if (floor > (uint64_t)a->now_us + n->ahead_us)
         n->ahead_us = floor - (uint64_t)a->now_us;
     if (n->draw != 0 && a->level >= 3) /* a cluster with names gets others */
-        store_put(a->txn, STORE_META, bytes_of(lost_key), bytes_of("1"));
+        names_set_lost(a->txn, true);
     n->draw = draw;
     n->cluster = cluster;
     n->incarnation = incarnation;

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 struct apply;
+struct command;
 struct store_txn;
 
 /* One row of META ("names"). */
@@ -26,11 +27,15 @@ struct names {
 };
 
 struct names names_load(struct store_txn *txn);
+/* Does this FEATURE_LEVEL bring a draw that names_take() will take? */
+bool names_renewed(const struct names *n, const struct command *c);
 /* The command brings a new draw, unless the cluster has one already. */
 void names_take(struct apply *a);
 /* Was the cluster ever restored or recovered, since feature level 3?  Then the state may lack what was
  * decided before, and the cluster it is a copy of may still run. */
 bool names_lost(struct store_txn *txn);
+/* An operator clears that once every branch of the lost cluster has ended. */
+void names_set_lost(struct store_txn *txn, bool lost);
 /* A number above those of all earlier commands. */
 uint64_t names_token(const struct names *n, uint64_t position, int64_t now_us);
 

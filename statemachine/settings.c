@@ -35,9 +35,11 @@ static void settings_save(struct store_txn *store, const struct settings *s)
 
 static int answer(struct apply *a, const struct settings *s)
 {
-    codec_map(a->out, 2);
+    codec_map(a->out, a->level >= LEVEL_IN_DOUBT ? 3 : 2);
     codec_pair_uint(a->out, "retentionMs", s->retention_ms);
     codec_pair_uint(a->out, "auditRetentionMs", s->audit_retention_ms);
+    if (a->level >= LEVEL_IN_DOUBT)
+        codec_pair_bool(a->out, "presumeAbort", !names_lost(a->txn));
     return ASSENT_OK;
 }
 
@@ -63,11 +65,17 @@ int settings_put(struct apply *a)
     if (s.audit_retention_ms < AUDIT_RETENTION_MS_MIN)
         return refuse(a, ASSENT_INVALID, "auditRetentionMs: at least a day");
     settings_save(a->txn, &s);
+    const char *presume = "";
+    if (arg_present(c, SETTINGS_PUT_PRESUME_ABORT)) {
+        const bool on = arg_bool(c, SETTINGS_PUT_PRESUME_ABORT, false);
+        names_set_lost(a->txn, !on);
+        presume = on ? ", presumeAbort true" : ", presumeAbort false";
+    }
     char text[AUDIT_REASON_BYTES_MAX + 128];
     why = txn_shortened(why, AUDIT_REASON_BYTES_MAX - 100);
-    snprintf(text, sizeof(text), "retentionMs %llu, auditRetentionMs %llu: %.*s",
-             (unsigned long long)s.retention_ms, (unsigned long long)s.audit_retention_ms, (int)why.size,
-             (const char *)why.base);
+    snprintf(text, sizeof(text), "retentionMs %llu, auditRetentionMs %llu%s: %.*s",
+             (unsigned long long)s.retention_ms, (unsigned long long)s.audit_retention_ms, presume,
+             (int)why.size, (const char *)why.base);
     struct audit entry = {
         .by = arg_bytes(c, SETTINGS_PUT_BY), .act = bytes_of("settings"), .reason = bytes_of(text)};
     audit_put(a, &entry);

@@ -72,6 +72,7 @@ static const apply_fn commands[COMMAND_NR] = {
     [COMMAND_TXN_BRANCH] = txn_branch,
     [COMMAND_TXN_COMMIT] = txn_commit,
     [COMMAND_TXN_FINISHED] = txn_finished,
+    [COMMAND_TXN_RESOLVE] = txn_resolve,
     [COMMAND_TXN_ROLLBACK] = txn_rollback,
     [COMMAND_BRANCH_CHANGE] = branch_change,
     [COMMAND_BRANCH_REPORT] = branch_report,
@@ -486,7 +487,8 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.audits = 0;
     a.catalogue = false;
     sm->place.time_us = time_us;
-    sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK);
+    if (!feature_level_restores(&sm->names, &command))
+        sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK);
     a.detail[0] = '\0';
     a.command = &command;
     a.out = &sm->results;

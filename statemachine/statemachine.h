@@ -141,14 +141,16 @@ bool sm_session_open_to(struct sm *sm, uint64_t client, struct assent_bytes name
 
 /* What is to become of a branch that is found prepared in a database. */
 enum sm_fate {
-    SM_FATE_OPEN,     /* undecided, still called, or stopped by an operator: leave it alone */
+    SM_FATE_OPEN,     /* undecided, or still called: leave it alone */
     SM_FATE_COMMIT,   /* its transaction has ended: finish the branch likewise */
     SM_FATE_ROLLBACK, /* likewise, or the transaction has no such branch */
     SM_FATE_UNKNOWN,  /* no such transaction: nobody has decided to commit it, nor ever will */
     /* No such transaction, but the cluster was restored or recovered: the transaction and its decision may be
      * forgotten, or belong to the cluster that this one is a copy of.  Only people can tell. */
-    SM_FATE_LOST
+    SM_FATE_LOST,
+    SM_FATE_OPERATOR /* its transaction is in doubt, or was stopped */
 };
+const char *sm_fate_name(enum sm_fate fate); /* "WAIT", "COMMIT", "ROLLBACK" or "OPERATOR" */
 /* By the newest state.  `xid` as stored, with its namespace.  `*status`: of the transaction, static; empty:
  * there is none. */
 enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct assent_bytes branch, const char **status);
@@ -187,6 +189,12 @@ enum sm_outcome {
     SM_OUTCOME_FAILURE = 2,
     SM_OUTCOME_ONGOING = 3,
     SM_OUTCOME_ERROR = 4
+};
+/* With SUCCESS of a confirm or cancel: did the branch end as decided?  Numbers are stored. */
+enum sm_certainty {
+    SM_CERTAIN = 0,
+    SM_UNVERIFIED = 1, /* it has ended, and nothing proves how */
+    SM_HEURISTIC = 2   /* it had ended against the decision */
 };
 /* With FAILURE: the engine of one of Seata's sagas refuses, because it goes the other way. */
 enum sm_turn {

@@ -71,7 +71,8 @@ enum command_type {
     COMMAND_IDENTITY_REMOVE = 83,
     COMMAND_TXN_FINISHED = 84,  /* the application has committed its branches at databases itself */
     COMMAND_BRANCH_CHANGE = 85, /* after its registration: another payload, or nothing is to be called */
-    COMMAND_NR = 86
+    COMMAND_TXN_RESOLVE = 86,   /* what is to become of a prepared branch: the recovery rule */
+    COMMAND_NR = 87
 };
 
 enum query_type {
@@ -298,7 +299,15 @@ enum {
 enum { ACKNOWLEDGE_XID, ACKNOWLEDGE_BRANCH, ACKNOWLEDGE_OUTCOME, ACKNOWLEDGE_ERROR };
 #define BRANCH_REPORTS_MAX 256
 enum { BRANCH_REPORTS_REPORTS };
-enum { TXN_ACT_XID, TXN_ACT_ACT, TXN_ACT_BY, TXN_ACT_REASON, TXN_ACT_BRANCH };
+enum {
+    TXN_ACT_XID,
+    TXN_ACT_ACT,
+    TXN_ACT_BY,
+    TXN_ACT_REASON,
+    TXN_ACT_BRANCH,
+    TXN_ACT_DECISION /* of settle */
+};
+enum { TXN_RESOLVE_PREPARED_ID, TXN_RESOLVE_XID, TXN_RESOLVE_BRANCH };
 enum {
     TXN_CORRECT_XID,
     TXN_CORRECT_BY,
@@ -309,7 +318,14 @@ enum {
 };
 /* From number TXN_ACT_MANY_FILTER on as QUERY_TXN_LIST. */
 enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILTER };
-enum { SETTINGS_PUT_BY, SETTINGS_PUT_REASON, SETTINGS_PUT_RETENTION_MS, SETTINGS_PUT_AUDIT_RETENTION_MS };
+#define TXN_ACT_MANY_DECISION 17 /* after the filter: a further filter field goes after it */
+enum {
+    SETTINGS_PUT_BY,
+    SETTINGS_PUT_REASON,
+    SETTINGS_PUT_RETENTION_MS,
+    SETTINGS_PUT_AUDIT_RETENTION_MS,
+    SETTINGS_PUT_PRESUME_ABORT
+};
 enum { TEST_POLLING_ON };
 enum { AUDIT_ACT, AUDIT_SUBJECT, AUDIT_BY, AUDIT_REASON };
 /* With it a cluster gets what its names are made of (names.h): all four, or the level alone. */
@@ -439,7 +455,8 @@ enum {
     BRANCH_REPORT_ERROR,
     BRANCH_REPORT_OUTCOME, /* enum sm_outcome, of a saga's calls; absent: SUCCESS or ERROR by `success` */
     BRANCH_REPORT_RETRY_AFTER_MS, /* what the participant asked for; 0: nothing */
-    BRANCH_REPORT_TURN            /* enum sm_turn */
+    BRANCH_REPORT_TURN,           /* enum sm_turn */
+    BRANCH_REPORT_CERTAINTY       /* enum sm_certainty; a success with an error and without it is heuristic */
 };
 #define RETRY_AFTER_MS_MAX (3600u * 1000) /* a wait that a participant may ask for */
 /* As TXN_BEGIN up to the custom data. */
@@ -512,8 +529,11 @@ enum {
     QUERY_TXN_LIST_OLDER_THAN_MS, /* unfinished, and begun so long ago */
     QUERY_TXN_LIST_FAILING,       /* unfinished, and its last call failed */
     QUERY_TXN_LIST_NEXT_AFTER_MS, /* unfinished, and nothing of it is called sooner than that */
+    QUERY_TXN_LIST_OUTCOME,       /* in doubt, heuristic or unverified */
     QUERY_TXN_LIST_NR
 };
+static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
+              "stored positions never move");
 enum { QUERY_TXN_COUNTS_ALL };
 enum { QUERY_AUDIT_XID, QUERY_AUDIT_AFTER, QUERY_AUDIT_LIMIT };
 /* "table:key", a document, an account: what a freeze names is the application's. */

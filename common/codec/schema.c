@@ -114,7 +114,10 @@
             [(at) + QUERY_TXN_LIST_ERROR_TEXT] = TEXT("errorText", 0, TEXT_BYTES_MAX),                       \
             [(at) + QUERY_TXN_LIST_OLDER_THAN_MS] = UINT("olderThanMs", 0, TIME_MS_MAX),                     \
             [(at) + QUERY_TXN_LIST_FAILING] = BOOL("failing", 0),                                            \
-            [(at) + QUERY_TXN_LIST_NEXT_AFTER_MS] = UINT("nextAfterMs", 0, TIME_MS_MAX)
+            [(at) + QUERY_TXN_LIST_NEXT_AFTER_MS] = UINT("nextAfterMs", 0, TIME_MS_MAX),                     \
+            [(at) + QUERY_TXN_LIST_OUTCOME] =                                                                \
+                WORD("outcome", FIELD_SEVERAL | SINCE(8), "IN_DOUBT HEURISTIC UNVERIFIED")
+#define DECISION WORD("decision", SINCE(8), "commit rollback continue reviewed")
 
 static const struct field no_fields[] = {END};
 
@@ -361,10 +364,17 @@ static const struct field acknowledge_fields[] = {
 };
 static const struct field txn_act_fields[] = {
     [TXN_ACT_XID] = XID("xid", REQ),
-    [TXN_ACT_ACT] = WORD("act", REQ, "retry skip force pause resume back"),
+    [TXN_ACT_ACT] = WORD("act", REQ, "retry skip force pause resume back settle"),
     [TXN_ACT_BY] = NAME("by", REQ),
     [TXN_ACT_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     [TXN_ACT_BRANCH] = NAME("branch", 0),
+    [TXN_ACT_DECISION] = DECISION,
+    END,
+};
+static const struct field txn_resolve_fields[] = {
+    [TXN_RESOLVE_PREPARED_ID] = TEXT("preparedId", FIELD_NAME, 256),
+    [TXN_RESOLVE_XID] = XID("xid", 0),
+    [TXN_RESOLVE_BRANCH] = NAME("branch", 0),
     END,
 };
 static const struct field txn_correct_fields[] = {
@@ -377,10 +387,11 @@ static const struct field txn_correct_fields[] = {
     END,
 };
 static const struct field txn_act_many_fields[] = {
-    [TXN_ACT_MANY_ACT] = WORD("act", REQ, "retry force pause resume back"),
+    [TXN_ACT_MANY_ACT] = WORD("act", REQ, "retry force pause resume back settle"),
     [TXN_ACT_MANY_BY] = NAME("by", REQ),
     [TXN_ACT_MANY_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     FILTER_FIELDS(TXN_ACT_MANY_FILTER, WORD_BYTES_MAX), /* nodes of older versions take no more */
+    [TXN_ACT_MANY_DECISION] = DECISION,
     END,
 };
 static const struct field test_polling_fields[] = {
@@ -392,6 +403,7 @@ static const struct field settings_put_fields[] = {
     [SETTINGS_PUT_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     [SETTINGS_PUT_RETENTION_MS] = UINT("retentionMs", 0, TIME_MS_MAX),
     [SETTINGS_PUT_AUDIT_RETENTION_MS] = UINT("auditRetentionMs", 0, 10 * TIME_MS_MAX),
+    [SETTINGS_PUT_PRESUME_ABORT] = BOOL("presumeAbort", SINCE(8)),
     END,
 };
 static const struct field topic_subscribe_fields[] = {
@@ -556,6 +568,7 @@ static const struct field branch_report_fields[] = {
     [BRANCH_REPORT_OUTCOME] = UINT("outcome", 0, 4),
     [BRANCH_REPORT_RETRY_AFTER_MS] = UINT("retryAfterMs", SINCE(2), RETRY_AFTER_MS_MAX),
     [BRANCH_REPORT_TURN] = UINT("turn", SINCE(6), 2),
+    [BRANCH_REPORT_CERTAINTY] = UINT("certainty", SINCE(8), 2),
     END,
 };
 static const struct field branch_reports_fields[] = {
@@ -619,6 +632,7 @@ static const struct schema commands[COMMAND_NR] = {
     [COMMAND_TXN_COMMIT] = {"txn_commit", .fields = txn_commit_fields, FOR(CLIENT)},
     [COMMAND_TXN_FINISHED] = {"txn_finished", .fields = txn_finished_fields, .since = 4, FOR(CLIENT)},
     [COMMAND_TXN_ROLLBACK] = {"txn_rollback", .fields = txn_rollback_fields, FOR(CLIENT)},
+    [COMMAND_TXN_RESOLVE] = {"txn_resolve", .fields = txn_resolve_fields, .since = 8, FOR(CLIENT)},
     [COMMAND_BRANCH_CHANGE] = {"branch_change", .fields = branch_change_fields, .since = 5, FOR(CLIENT)},
     [COMMAND_BRANCH_REPORT] = {"branch_report", branch_report_fields, .internal = true},
     [COMMAND_SAGA_SUBMIT] = {"saga_submit", .fields = saga_submit_fields, FOR(CLIENT)},

@@ -66,7 +66,8 @@ enum assent_retry {
     X(NODE_UNKNOWN, 64, 404, NEVER, "the node has not been registered")                                      \
     X(CONFLICT, 65, 409, NEVER, "the object is in a state that does not allow this")                         \
     X(FROZEN, 66, 409, LATER, "another transaction has frozen the resource")                                 \
-    X(DEADLOCK, 67, 409, NEVER, "waiting would close a circle of transactions that wait for each other")
+    X(DEADLOCK, 67, 409, NEVER, "waiting would close a circle of transactions that wait for each other")     \
+    X(TXN_IN_DOUBT, 68, 409, NEVER, "the decision may have been lost in a restore; an operator settles it")
 
 enum assent_error {
 #define ASSENT_ERROR_ENUM(name, number, http, retry, sentence) ASSENT_##name = number,

@@ -215,6 +215,7 @@ static bool is_due(const struct orphans *o, const struct orphan *r)
         return r->again && seen_ms(o, r) >= o->node->config->orphan_after_ms;
     case SM_FATE_OPEN:
     case SM_FATE_LOST:
+    case SM_FATE_OPERATOR:
         break;
     }
     return false;

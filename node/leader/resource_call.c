@@ -92,17 +92,6 @@ static void on_tested(void *data, const struct databases_answer *answer)
     call->cb(call, ASSENT_OK, &w, NULL);
 }
 
-/* What follows; of a transaction that an operator has given up nothing does. */
-static const char *next_name(const struct prepared_row *row)
-{
-    static const char *const names[] = {[SM_FATE_OPEN] = "WAIT",
-                                        [SM_FATE_COMMIT] = "COMMIT",
-                                        [SM_FATE_ROLLBACK] = "ROLLBACK",
-                                        [SM_FATE_UNKNOWN] = "ROLLBACK",
-                                        [SM_FATE_LOST] = "OPERATOR"};
-    return strcmp(row->status, "STOPPED") == 0 ? "OPERATOR" : names[row->fate];
-}
-
 static void put_row(struct codec_writer *w, const struct prepared_row *row)
 {
     codec_map(w, 4 + (row->ours ? 5 : 0));
@@ -120,7 +109,7 @@ static void put_row(struct codec_writer *w, const struct prepared_row *row)
     codec_pair_text(w, "xid", (struct assent_bytes){(const uint8_t *)b->xid, b->xid_size});
     codec_pair_text(w, "branch", prepared_row_branch(row));
     codec_pair_cstr(w, "status", row->status);
-    codec_pair_cstr(w, "next", next_name(row));
+    codec_pair_cstr(w, "next", sm_fate_name(row->fate));
 }
 
 static void on_scanned(void *data, const struct databases_answer *answer)

@@ -139,6 +139,7 @@ void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint
         p->waiting = row_take_u32(&r);
         p->acknowledge_us = r.size > 0 ? (int64_t)row_take_u64(&r) : 0;
         p->ongoing = r.size > 0 ? row_take_u32(&r) : 0;
+        p->outcome = r.size > 0 ? (enum txn_outcome)row_take_u8(&r) : TXN_OUTCOME_NONE;
         assert(r.size == 0);
         return;
     }
@@ -192,10 +193,12 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
     row_put_u8(&w, (uint8_t)p->action);
     row_put_u32(&w, p->errors);
     row_put_u32(&w, p->waiting);
-    if (p->acknowledge_us != 0 || p->ongoing != 0)
+    if (p->acknowledge_us != 0 || p->ongoing != 0 || p->outcome != TXN_OUTCOME_NONE)
         row_put_u64(&w, (uint64_t)p->acknowledge_us);
-    if (p->ongoing != 0)
+    if (p->ongoing != 0 || p->outcome != TXN_OUTCOME_NONE)
         row_put_u32(&w, p->ongoing);
+    if (p->outcome != TXN_OUTCOME_NONE)
+        row_put_u8(&w, (uint8_t)p->outcome);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
     store_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
@@ -346,7 +349,12 @@ static int branch_report_one(struct apply *a, const struct report *r)
     /* So is one that is under way; DTM counts it, and waits the same time again. */
     bool ongoing = r->outcome == SM_OUTCOME_ONGOING && a->level >= 2 && t.style != SM_STYLE_DTM;
     /* It is done, but the database had done otherwise before, and says so. */
-    bool heuristic = r->outcome == SM_OUTCOME_SUCCESS && r->error.size > 0 && a->level >= 3;
+    bool heuristic = r->outcome == SM_OUTCOME_SUCCESS && (r->error.size > 0 || r->certainty != SM_CERTAIN) &&
+                     a->level >= 3;
+    if (heuristic && a->level >= LEVEL_OUTCOMES && (r->op == SM_OP_CONFIRM || r->op == SM_OP_CANCEL)) {
+        p.outcome = r->certainty == SM_UNVERIFIED ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_HEURISTIC;
+        t.outcome = p.outcome > t.outcome ? p.outcome : t.outcome;
+    }
     bool changed = t.failures > 0 || !well || heuristic;
     t.failures = well || ongoing ? 0 : t.failures + (t.failures < UINT32_MAX);
     if (!whole) {
@@ -387,6 +395,7 @@ static struct report report_take(const struct codec_node *args)
         .error = codec_as_bytes(codec_at(args, BRANCH_REPORT_ERROR)),
         .asked_for_us = (int64_t)codec_as_uint(codec_at(args, BRANCH_REPORT_RETRY_AFTER_MS)) * 1000,
         .turn = (enum sm_turn)codec_as_uint(codec_at(args, BRANCH_REPORT_TURN)),
+        .certainty = (enum sm_certainty)codec_as_uint(codec_at(args, BRANCH_REPORT_CERTAINTY)),
     };
     if (codec_kind(outcome) == CODEC_UINT && codec_as_uint(outcome) != 0)
         r.outcome = (enum sm_outcome)codec_as_uint(outcome);

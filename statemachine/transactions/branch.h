@@ -112,8 +112,9 @@ struct branch_progress {
     uint32_t waiting;       /* of a saga's step: steps that must be done first */
     /* Of ACCEPTED: until when the acknowledgement is waited for; 0: nothing is waited for. */
     int64_t acknowledge_us;
-    uint32_t ongoing;     /* answers of this operation that said it is under way; from feature level 2 on */
-    int64_t asked_for_us; /* the wait that the last answer asked for; not stored */
+    uint32_t ongoing; /* answers of this operation that said it is under way; from feature level 2 on */
+    enum txn_outcome outcome; /* of its confirm or cancel */
+    int64_t asked_for_us;     /* the wait that the last answer asked for; not stored */
 };
 /* Where nothing was reported yet, the progress is derived from the transaction. */
 void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
@@ -159,6 +160,7 @@ struct report {
     enum sm_outcome outcome;
     int64_t asked_for_us; /* the participant asked to be left alone so long; 0: it did not */
     enum sm_turn turn;
+    enum sm_certainty certainty;
 };
 /* Tell that a branch moved. */
 void branch_event(struct apply *a, struct assent_bytes xid, const struct txn *t, struct assent_bytes branch,

@@ -1,9 +1,24 @@
-/* What is to become of a branch that is found prepared in a database (statemachine.h). */
+/* The recovery rule: what is to become of a branch that is found prepared.  The orphan scan reads it
+ * with sm_fate(); TXN_RESOLVE applies it, and stores the answer for an unknown xid.
+ *
+ *   the transaction is                         the branch
+ *   undecided                                  waits
+ *   decided                                    follows; is rolled back if it was never registered
+ *   in doubt, or stopped                       waits for an operator
+ *   unknown                                    is rolled back (presumed abort)
+ *   unknown, and the cluster may have lost it  waits for an operator */
+#include "statemachine/transactions/fate.h"
+
 #include <stdio.h>
 
+#include "common/codec/prepared.h"
+#include "common/codec/text.h"
 #include "statemachine/names.h"
+#include "statemachine/resources/resource.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/doubt.h"
+#include "statemachine/transactions/nest.h"
 
 /* Would the state know the transaction, had there been a decision?  In a cluster that was restored or
  * recovered it does if this cluster has made the xid itself. */
@@ -16,15 +31,42 @@ static bool is_remembered(struct store_txn *read, struct assent_bytes xid)
     return !names_lost(read) || (own.size == 32 && memcmp(own.base, draw, 16) == 0);
 }
 
+static enum sm_fate parse_tx_decision(struct assent_bytes business_type, struct assent_bytes name)
+{
+    if (!bytes_equal(business_type, bytes_of("assent-tx")))
+        return SM_FATE_OPEN;
+    return bytes_equal(name, bytes_of("commit"))     ? SM_FATE_COMMIT
+           : bytes_equal(name, bytes_of("rollback")) ? SM_FATE_ROLLBACK
+                                                     : SM_FATE_OPEN;
+}
+
+enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    if (t->mode != TXN_MODE_WORKFLOW)
+        return SM_FATE_OPEN;
+    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
+    (void)row_take_bytes(&row); /* the URL */
+    return parse_tx_decision(t->business_type, row_take_bytes(&row));
+}
+
+/* `branch` empty: of the transaction as a whole. */
 static enum sm_fate fate_of(struct store_txn *read, struct assent_bytes xid, struct assent_bytes branch,
                             const struct txn *t)
 {
+    const enum txn_status stands = txn_stands(t);
+    const enum sm_fate logged = fate_of_tx_decision(read, xid, t);
     uint32_t ordinal;
-    if (t->status == TXN_ROLLED_BACK)
+    if (logged != SM_FATE_OPEN)
+        return logged;
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT || t->status == TXN_STOPPED)
+        return SM_FATE_OPERATOR;
+    if (stands == TXN_ROLLED_BACK || (stands == TXN_ROLLING_BACK && !t->waits))
         return SM_FATE_ROLLBACK;
-    if (t->status != TXN_COMMITTED)
+    if (stands != TXN_COMMITTING && !(stands == TXN_COMMITTED && nest_final(read, t)))
         return SM_FATE_OPEN;
-    return branch_find(read, xid, branch, &ordinal) ? SM_FATE_COMMIT : SM_FATE_ROLLBACK;
+    /* A restore may have lost the registration. */
+    const bool registered = branch.size == 0 || t->restored || branch_find(read, xid, branch, &ordinal);
+    return registered ? SM_FATE_COMMIT : SM_FATE_ROLLBACK;
 }
 
 enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct assent_bytes branch, const char **status)
@@ -35,5 +77,111 @@ enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct assent_bytes
     if (!txn_load(read, xid, &t))
         return is_remembered(read, xid) ? SM_FATE_UNKNOWN : SM_FATE_LOST;
     *status = txn_status_name(t.status);
-    return fate_of(read, xid, branch, &t);
+    const enum sm_fate fate = fate_of(read, xid, branch, &t);
+    return fate == SM_FATE_OPERATOR || txn_ended(t.status) ? fate : SM_FATE_OPEN; /* the executor calls it */
+}
+
+const char *sm_fate_name(enum sm_fate fate)
+{
+    static const char *const names[] = {
+        [SM_FATE_OPEN] = "WAIT",        [SM_FATE_COMMIT] = "COMMIT", [SM_FATE_ROLLBACK] = "ROLLBACK",
+        [SM_FATE_UNKNOWN] = "ROLLBACK", [SM_FATE_LOST] = "OPERATOR", [SM_FATE_OPERATOR] = "OPERATOR"};
+    return names[fate];
+}
+
+/* ---- resolve ---- */
+
+/* Store a transaction without branches for an unknown xid, so that the xid cannot commit later. */
+static void record_unknown(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    memset(t, 0, offsetof(struct txn, raw));
+    t->status = TXN_ACTIVE;
+    t->mode = TXN_MODE_XA;
+    t->created_us = a->now_us;
+    t->retry = retry_default;
+    t->presumed = t->asked = true;
+    if (is_remembered(a->txn, xid))
+        txn_back(a, xid, t, bytes_of("presumed abort: a branch was prepared under an unknown xid"));
+    else
+        doubt_raise(a, xid, t);
+}
+
+/* The stored xid and the branch that a prepared id names; `id` holds the branch. */
+static int parse_prepared_id(struct apply *a, struct prepared_branch *id, struct store_key *xid,
+                             struct assent_bytes *branch)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    if (!prepared_read(id, arg_bytes(a->command, TXN_RESOLVE_PREPARED_ID)))
+        return refuse(a, ASSENT_INVALID, "preparedId: assent did not make this id");
+    if (id->tag == 0 || id->tag != resources_tag(a->txn))
+        return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another cluster");
+    if (!bytes_equal(ns, (struct assent_bytes){(const uint8_t *)id->ns, id->ns_size}))
+        return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another namespace");
+    const struct assent_bytes own = {(const uint8_t *)id->xid, id->xid_size};
+    if (!text_is_utf8(own) || text_has_below(own, ' '))
+        return refuse(a, ASSENT_INVALID, "preparedId: it holds no valid xid");
+    if (ns.size > 0) {
+        key_tail(xid, ns);
+        key_u8(xid, NAMESPACE_MARK);
+    }
+    key_tail(xid, own);
+    *branch = (struct assent_bytes){(const uint8_t *)id->branch, id->branch_size};
+    return ASSENT_OK;
+}
+
+int txn_resolve(struct apply *a)
+{
+    const struct command *c = a->command;
+    const bool by_id = arg_present(c, TXN_RESOLVE_PREPARED_ID);
+    struct assent_bytes branch = arg_bytes(c, TXN_RESOLVE_BRANCH);
+    struct prepared_branch id;
+    struct store_key key;
+    struct txn t;
+    if (by_id == arg_present(c, TXN_RESOLVE_XID) || (by_id && branch.size > 0))
+        return refuse(a, ASSENT_INVALID, "give either preparedId, or xid and optionally branch");
+    key_init(&key);
+    key_tail(&key, arg_bytes(c, TXN_RESOLVE_XID));
+    int rv = by_id ? parse_prepared_id(a, &id, &key, &branch) : ASSENT_OK;
+    if (rv != ASSENT_OK)
+        return rv;
+    const struct assent_bytes xid = key_bytes(&key);
+    if (!txn_load(a->txn, xid, &t))
+        record_unknown(a, xid, &t);
+    codec_map(a->out, 5);
+    codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
+    codec_pair_text(a->out, "branch", branch);
+    codec_pair_cstr(a->out, "decision", sm_fate_name(fate_of(a->txn, xid, branch, &t)));
+    codec_pair_cstr(a->out, "status", txn_status_name(t.status));
+    codec_pair_bool(a->out, "presumed", t.presumed && !t.restored);
+    return ASSENT_OK;
+}
+
+/* ---- decisions of libassent-tx ---- */
+
+static enum sm_fate wanted_tx_decision(const struct apply *a)
+{
+    return parse_tx_decision(arg_bytes(a->command, TXN_BEGIN_BUSINESS_TYPE),
+                             arg_bytes(a->command, WORKFLOW_PREPARE_NAME));
+}
+
+bool fate_is_tx_decision(const struct apply *a)
+{
+    return wanted_tx_decision(a) != SM_FATE_OPEN;
+}
+
+/* Earlier releases of the library recover by asking for "rollback", and take EXISTS for the opposite
+ * of what they asked for. */
+int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    const enum sm_fate wanted = wanted_tx_decision(a);
+    if (a->level < LEVEL_IN_DOUBT || wanted == SM_FATE_OPEN || (there != NULL && !there->presumed))
+        return ASSENT_OK;
+    enum sm_fate fate = wanted;
+    if (there != NULL)
+        fate = fate_of(a->txn, xid, (struct assent_bytes){NULL, 0}, there);
+    else if (wanted == SM_FATE_ROLLBACK && !is_remembered(a->txn, xid))
+        fate = SM_FATE_OPERATOR;
+    if (fate == SM_FATE_OPERATOR)
+        return refuse(a, ASSENT_TXN_IN_DOUBT, "the cluster was restored and may have lost the decision");
+    return fate == wanted ? ASSENT_OK : txn_exists(a, xid, there);
 }

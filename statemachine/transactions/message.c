@@ -297,7 +297,8 @@ static void delay_change(const struct apply *a, struct txn *t)
 static int message_go(struct apply *a, struct assent_bytes xid, struct txn *t, bool keep)
 {
     bool paused = t->status == TXN_SUSPENDED && t->suspended_from == TXN_ACTIVE;
-    if (!keep && (t->status == TXN_ROLLED_BACK || t->status == TXN_STOPPED))
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT ||
+        (!keep && (t->status == TXN_ROLLED_BACK || t->status == TXN_STOPPED)))
         return txn_decided(a, t);
     if (!keep && paused)
         return refuse(a, ASSENT_CONFLICT, "the transaction waits for an operator");

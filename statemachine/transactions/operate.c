@@ -7,6 +7,7 @@
  *   back     turn back what was not decided
  *   force    to STOPPED: nothing more is called, nothing is taken back; the end
  *   correct  a branch whose call has not succeeded gets another URL or payload
+ *   settle   decide one that is in doubt, or mark a heuristic outcome as reviewed (doubt.h)
  *
  * Nobody acts without a name and a reason, and every act that is not refused is on
  * record (audit.h). */
@@ -16,6 +17,7 @@
 #include "common/planted.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
@@ -27,7 +29,17 @@
 #define ACT_BRANCHES_MAX 50000u
 #endif
 
-enum act { ACT_RETRY = 1, ACT_SKIP, ACT_FORCE, ACT_PAUSE, ACT_RESUME, ACT_BACK, ACT_CORRECT, ACT_NR };
+enum act {
+    ACT_RETRY = 1,
+    ACT_SKIP,
+    ACT_FORCE,
+    ACT_PAUSE,
+    ACT_RESUME,
+    ACT_BACK,
+    ACT_CORRECT,
+    ACT_SETTLE,
+    ACT_NR
+};
 
 enum {
     GOING = BIT(TXN_ACTIVE) | BIT(TXN_RUNNING) | BIT(TXN_COMMITTING) | BIT(TXN_ROLLING_BACK),
@@ -46,16 +58,20 @@ static const struct {
     [ACT_RESUME] = {"resume", WAITING, true},
     [ACT_BACK] = {"back", BIT(TXN_ACTIVE) | BIT(TXN_RUNNING) | WAITING, true},
     [ACT_CORRECT] = {"correct", CALLING | WAITING, false},
+    [ACT_SETTLE] = {"settle", UINT32_MAX, true},
 };
 
 /* What an operator wants; borrows from the command. */
 struct order {
     enum act act;
     struct assent_bytes by, branch, why;
+    struct assent_bytes decision; /* of settle */
 };
 
-static enum act act_by_name(struct assent_bytes name)
+static enum act act_by_name(const struct apply *a, struct assent_bytes name)
 {
+    if (a->level >= LEVEL_IN_DOUBT && bytes_equal(name, bytes_of(acts[ACT_SETTLE].name)))
+        return ACT_SETTLE;
     for (int i = 1; i < ACT_CORRECT; i++) /* that one is a command of its own */
         if (bytes_equal(name, bytes_of(acts[i].name)))
             return (enum act)i;
@@ -65,11 +81,14 @@ static enum act act_by_name(struct assent_bytes name)
 static int order_check(struct apply *a, const struct order *o)
 {
     if (o->act == 0)
-        return refuse(a, ASSENT_INVALID, "act: retry, skip, force, pause, resume or back");
+        return refuse(a, ASSENT_INVALID, "act: retry, skip, force, pause, resume%s",
+                      a->level >= LEVEL_IN_DOUBT ? ", back or settle" : " or back");
     if (o->why.size == 0)
         return refuse(a, ASSENT_INVALID, "reason: say why");
     if ((o->act == ACT_SKIP) != (o->branch.size > 0))
         return refuse(a, ASSENT_INVALID, "branch: the one that skip passes over");
+    if (o->act == ACT_SETTLE ? doubt_find_decision(o->decision) == 0 : o->decision.size > 0)
+        return refuse(a, ASSENT_INVALID, "decision: commit, rollback, continue or reviewed, for settle only");
     return ASSENT_OK;
 }
 
@@ -77,8 +96,13 @@ static int order_check(struct apply *a, const struct order *o)
 static int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    if ((acts[act].from & BIT(t->status)) == 0)
+    if ((acts[act].from & BIT(t->status)) == 0 ||
+        (t->outcome == TXN_OUTCOME_IN_DOUBT && act != ACT_SETTLE && act != ACT_FORCE))
         return txn_decided(a, t);
+    if (act == ACT_BACK && t->mode == TXN_MODE_WORKFLOW && a->level >= LEVEL_WORKFLOWS_NOT_BACK)
+        return refuse(a, ASSENT_INVALID,
+                      "only the application can compensate a workflow: let it end the workflow as FAILED, or "
+                      "give the workflow up with force");
     if (act == ACT_BACK && stands == TXN_COMMITTING)
         return refuse(a, ASSENT_TXN_DECIDED, "the transaction was %s", txn_status_name(stands));
     return ASSENT_OK;
@@ -101,6 +125,7 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
     case ACT_SKIP:
         return txn_skip(a, xid, t, o->branch);
     case ACT_FORCE:
+        doubt_clear(t);
         txn_stop(a, xid, t);
         return ASSENT_OK;
     case ACT_PAUSE:
@@ -120,6 +145,8 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
         if (rv == ASSENT_OK && t->status != TXN_SUSPENDED)
             txn_hurry(a, xid, t);
         return rv;
+    case ACT_SETTLE:
+        return doubt_settle(a, xid, t, doubt_find_decision(o->decision), reason);
     case ACT_NR:
         break;
     }
@@ -135,15 +162,18 @@ static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, cons
     int rv = act_check(a, t, o->act);
     if (rv != ASSENT_OK)
         return rv;
-    snprintf(text, sizeof(text), "%s by %.*s: %.*s", acts[o->act].name, (int)o->by.size,
+    const bool settles = o->act == ACT_SETTLE;
+    snprintf(text, sizeof(text), "%s%s%.*s by %.*s: %.*s", acts[o->act].name, settles ? " " : "",
+             (int)o->decision.size, settles ? (const char *)o->decision.base : "", (int)o->by.size,
              (const char *)o->by.base, (int)why.size, (const char *)why.base);
     struct audit entry = {.by = o->by,
                           .act = bytes_of(acts[o->act].name),
                           .reason = o->why,
                           .xid = xid,
                           .branch = o->branch,
+                          .subject = o->decision,
                           .before = t->status};
-    if (acts[o->act].why || t->status == TXN_SUSPENDED)
+    if (settles ? t->outcome == TXN_OUTCOME_IN_DOUBT : acts[o->act].why || t->status == TXN_SUSPENDED)
         txn_because(t, bytes_of(text));
     rv = act_perform(a, xid, t, o, bytes_of(text));
     if (rv != ASSENT_OK)
@@ -181,7 +211,8 @@ static int act_command(struct apply *a, struct assent_bytes xid, const struct or
 int txn_act(struct apply *a)
 {
     const struct command *c = a->command;
-    struct order o = {.act = act_by_name(arg_bytes(c, TXN_ACT_ACT)),
+    struct order o = {.act = act_by_name(a, arg_bytes(c, TXN_ACT_ACT)),
+                      .decision = arg_bytes(c, TXN_ACT_DECISION),
                       .by = arg_bytes(c, TXN_ACT_BY),
                       .branch = arg_bytes(c, TXN_ACT_BRANCH),
                       .why = arg_bytes(c, TXN_ACT_REASON)};
@@ -194,7 +225,7 @@ int txn_resume(struct apply *a)
 {
     const struct command *c = a->command;
     struct assent_bytes move = arg_bytes(c, TXN_RESUME_MOVE);
-    struct order o = {.act = act_by_name(move),
+    struct order o = {.act = act_by_name(a, move),
                       .by = arg_bytes(c, TXN_RESUME_BY),
                       .branch = arg_bytes(c, TXN_RESUME_BRANCH),
                       .why = arg_bytes(c, TXN_RESUME_REASON)};
@@ -318,7 +349,8 @@ static void place_of(struct assent_bytes xid, const struct txn *t, struct txn_pl
 int txn_act_many(struct apply *a)
 {
     const struct command *c = a->command;
-    struct order o = {.act = act_by_name(arg_bytes(c, TXN_ACT_MANY_ACT)),
+    struct order o = {.act = act_by_name(a, arg_bytes(c, TXN_ACT_MANY_ACT)),
+                      .decision = arg_bytes(c, TXN_ACT_MANY_DECISION),
                       .by = arg_bytes(c, TXN_ACT_MANY_BY),
                       .why = arg_bytes(c, TXN_ACT_MANY_REASON)};
     struct txn_filter f;
@@ -333,7 +365,10 @@ int txn_act_many(struct apply *a)
     if (!filter_given(c))
         return refuse(a, ASSENT_INVALID,
                       "say which transactions: status, mode, olderThanMs or another filter");
-    f.range.statuses &= txn_unfinished();
+    if (o.act != ACT_SETTLE)
+        f.range.statuses &= txn_unfinished();
+    else if (f.range.outcomes == 0)
+        f.range.outcomes = doubt_outcomes(doubt_find_decision(o.decision));
     struct herd herd = {.xids = calloc(f.limit, sizeof(*herd.xids))};
     assert(herd.xids != NULL);
     bool more = txn_page(a->txn, &f, herd_add, &herd, &next);
@@ -347,6 +382,8 @@ int txn_act_many(struct apply *a)
             acted++;
         else
             refused++;
+        if (o.act == ACT_SETTLE) /* a parent further down the page may be waiting for this one */
+            nest_settle(a);
         if (branches >= ACT_BRANCHES_MAX && i + 1 < herd.n) {
             place_of(key_bytes(&herd.xids[i]), &t, &next);
             more = true;

@@ -254,8 +254,7 @@ static void submit_write(struct apply *a, struct assent_bytes xid, struct txn *t
         submit_start(a, xid, t);
 }
 
-/* A prepared saga goes, as it was prepared. */
-static void submit_held(struct apply *a, struct assent_bytes xid, struct txn *t)
+void saga_start_held(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     t->held = false;
     t->token = a->token;
@@ -296,8 +295,10 @@ int saga_submit(struct apply *a)
                 goto out;
             submit_write(a, xid, &t, &plan);
             txn_answer_begin(a, xid, &t, true);
+        } else if (there.outcome == TXN_OUTCOME_IN_DOUBT) {
+            rv = txn_decided(a, &there);
         } else if (there.mode == TXN_MODE_SAGA && there.status == TXN_ACTIVE && there.held && !t.held) {
-            submit_held(a, xid, &there);
+            saga_start_held(a, xid, &there);
             txn_answer_begin(a, xid, &there, false);
         } else if (keep || submit_same(a, xid, &there, &t, &plan)) {
             if (keep && there.mode == TXN_MODE_SAGA && there.status == TXN_RUNNING)
@@ -345,9 +346,25 @@ static bool step_turn(struct apply *a, struct assent_bytes xid, const struct txn
     return true;
 }
 
+/* A lost cluster may have called any step, so each counts as started. */
+static void steps_presume_started(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    for (uint32_t i = 0; i < t->branches; i++) {
+        struct branch_plan plan;
+        struct branch_progress p;
+        uint8_t error[TXN_ERROR_BYTES_MAX];
+        step_load(a, xid, t, i, &plan, &p, error);
+        if (p.status != BRANCH_REGISTERED)
+            continue;
+        branch_move(&p, BRANCH_EXECUTING);
+        branch_progress_put(a->txn, xid, i, t, &p);
+        t->saga.cursor = i;
+    }
+}
+
 void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
-    bool begun = txn_stands(t) != TXN_ACTIVE && t->branches > 0;
+    bool begun = (txn_stands(t) != TXN_ACTIVE || t->restored) && t->branches > 0;
     if (t->deadline_us != 0)
         timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
     txn_move(t, TXN_ROLLING_BACK);
@@ -356,6 +373,8 @@ void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct a
     t->decided_us = a->now_us;
     t->finished_us = 0;
     t->pending = 0;
+    if (t->restored)
+        steps_presume_started(a, xid, t);
     if (begun && !t->saga.concurrent) { /* all steps up to the one under way were reached, in order */
         bool turned = step_turn(a, xid, t, t->saga.cursor);
         assert(turned);

@@ -36,6 +36,8 @@ uint32_t *saga_edges(struct store_txn *store, struct assent_bytes xid, uint32_t 
 void saga_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,
                  const struct branch_plan *plan, struct branch_progress *p, const struct report *r);
 
+/* A prepared saga, ACTIVE, starts as it was prepared.  Saves. */
+void saga_start_held(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* A running saga cannot go on: turn back or wait for an operator, as its submission
  * says.  Saves. */
 void saga_failed(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason);

@@ -12,8 +12,8 @@
  * databases always do (database_order()).  Back
  * goes every branch whose try was due, the failed one and one that is still under way too:
  * nobody knows what a call that was not answered did, and a cancel without its try changes
- * nothing (the participant's guard).  Branches whose turn had not come are left alone.  A
- * branch without a tryUrl counts as tried when its turn has come.
+ * nothing (the participant's guard).  Branches whose turn had not come are left alone, except
+ * after a restore.  A branch without a tryUrl counts as tried when its turn has come.
  *
  * The leader does not wait for the log between the tries of two databases: while the one under
  * way is not known to have failed, the next one may have been made too (try_ahead()).
@@ -137,7 +137,7 @@ void try_end(struct apply *a, struct assent_bytes xid, struct txn *t, bool back)
         bool there = branch_plan_load(a->txn, xid, i, &plan);
         assert(there);
         branch_progress_load(a->txn, xid, i, t, &plan, &p);
-        bool alone = back && ((p.status == BRANCH_REGISTERED && i != ahead) ||
+        bool alone = back && ((p.status == BRANCH_REGISTERED && i != ahead && !t->restored) ||
                               (PLANTED(ONLY_TRIED_CANCELLED) && p.status == BRANCH_TRYING));
         struct branch_progress left = {.status = BRANCH_REGISTERED};
         MARK_IF(BACK_OVER_OPEN_TRY, back && !alone && p.status == BRANCH_TRYING);

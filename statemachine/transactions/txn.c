@@ -28,6 +28,7 @@
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga.h"
@@ -69,6 +70,13 @@ const char *txn_status_name(enum txn_status status)
 {
     assert(status > 0 && status < TXN_STATUS_NR);
     return status_names[status];
+}
+
+const char *txn_outcome_name(enum txn_outcome outcome)
+{
+    static const char *const names[TXN_OUTCOME_NR] = {"", "UNVERIFIED", "HEURISTIC", "IN_DOUBT"};
+    assert(outcome < TXN_OUTCOME_NR);
+    return names[outcome];
 }
 
 const char *txn_mode_name(enum txn_mode mode)
@@ -134,6 +142,8 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_head_put(a->txn, xid, t);
     if (t->stored != t->status)
         txn_index_move(a->txn, xid, t, t->stored, t->status);
+    txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
+    t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status);
     if (t->stored != t->status)
         nest_moved(a, xid, t);
@@ -144,7 +154,10 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     t->stored = t->status;
 }
 
-enum { ANSWER_PAIRS = 13 };
+static uint32_t answer_pairs(const struct txn *t)
+{
+    return 13u + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE);
+}
 
 static void write_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
@@ -163,13 +176,15 @@ static void write_answer(struct apply *a, struct assent_bytes xid, const struct 
     wall_pair(a->wall, a->out, "finishedUs", t->finished_us);
     if (t->style == SM_STYLE_SEATA)
         codec_pair_uint(a->out, "globalStatus", seata_status(a->txn, xid, t));
+    if (t->outcome != TXN_OUTCOME_NONE)
+        codec_pair_cstr(a->out, "outcome", txn_outcome_name(t->outcome));
 }
 
 int txn_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     if (!a->heard)
         return ASSENT_OK;
-    codec_map(a->out, ANSWER_PAIRS + (t->style == SM_STYLE_SEATA ? 1u : 0u));
+    codec_map(a->out, answer_pairs(t));
     write_answer(a, xid, t);
     return ASSENT_OK;
 }
@@ -179,7 +194,7 @@ void txn_answer_open(struct apply *a, struct assent_bytes xid, const struct txn 
 {
     if (!a->heard)
         return;
-    codec_map(a->out, ANSWER_PAIRS + (t->style == SM_STYLE_SEATA ? 1u : 0u) + 1 + more);
+    codec_map(a->out, answer_pairs(t) + 1 + more);
     write_answer(a, xid, t);
     codec_pair_bool(a->out, "created", created);
 }
@@ -207,6 +222,9 @@ int txn_decided(struct apply *a, const struct txn *t)
 {
     enum txn_status stands = txn_stands(t);
     bool open = t->status != TXN_STOPPED && (stands == TXN_ACTIVE || stands == TXN_RUNNING);
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT)
+        return refuse(a, ASSENT_TXN_IN_DOUBT,
+                      "the transaction is in doubt after a restore: an operator has to settle it");
     if (open && a->level >= 2)
         return refuse(a, ASSENT_CONFLICT, "the transaction is %s, and not decided",
                       txn_status_name(t->status));
@@ -324,6 +342,8 @@ int txn_commit(struct apply *a)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
+    if (t.outcome == TXN_OUTCOME_IN_DOUBT)
+        return txn_decided(a, &t);
     if (arg_bool(a->command, TXN_COMMIT_OVER, false) && seata_ended(a, xid, &t, TXN_COMMITTING))
         txn_save(a, xid, &t);
     enum txn_status stands = txn_stands(&t);
@@ -373,6 +393,7 @@ struct assent_bytes txn_shortened(struct assent_bytes text, size_t max)
 
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
+    doubt_clear(t); /* of a nested one: the transaction around it has been settled */
     if (t->mode == TXN_MODE_SAGA) {
         saga_back(a, xid, t, reason);
         return;
@@ -397,6 +418,8 @@ int txn_rollback(struct apply *a)
     struct txn t;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
+    if (t.outcome == TXN_OUTCOME_IN_DOUBT)
+        return txn_decided(a, &t);
     if (arg_bool(a->command, TXN_ROLLBACK_OVER, false) && seata_ended(a, xid, &t, TXN_ROLLING_BACK))
         txn_save(a, xid, &t);
     enum txn_status stands = txn_stands(&t);
@@ -424,7 +447,7 @@ int txn_rollback(struct apply *a)
 }
 
 /* The deadline of an active transaction has passed.  A decision clears the timer, so whatever
- * is found undecided here is rolled back. */
+ * is found undecided here is rolled back, unless a lost cluster may have decided it. */
 void txn_timer(struct apply *a, struct assent_bytes id)
 {
     struct txn t;
@@ -434,6 +457,10 @@ void txn_timer(struct apply *a, struct assent_bytes id)
     struct store_key xid;
     key_init(&xid);
     key_tail(&xid, id);
+    if (t.restored) {
+        doubt_raise(a, key_bytes(&xid), &t);
+        return;
+    }
     if (t.mode == TXN_MODE_MESSAGE) { /* without anybody to ask: it is sent */
         MARK(DEADLINE_SENDS);
         txn_decide(a, key_bytes(&xid), &t, TXN_COMMITTING);
@@ -481,6 +508,7 @@ void txn_retention(struct apply *a, struct assent_bytes id)
     nest_forget(a, key_bytes(&xid), &t);
     txn_rows_remove(a->txn, key_bytes(&xid));
     txn_index_move(a->txn, key_bytes(&xid), &t, t.stored, (enum txn_status)0);
+    txn_index_outcome(a->txn, key_bytes(&xid), &t, t.outcome, TXN_OUTCOME_NONE);
 }
 
 int query_txn_status(struct apply *a)

@@ -3,7 +3,8 @@
  *
  * Each mode has a file with its drawing: TCC, XA and AT txn.c (two_phase.c when the coordinator
  * calls the tries), sagas saga.c, messages message.c, workflows workflow.c.  What is common to
- * them: suspend.c (waiting for an operator) and nest.h (one inside another).
+ * them: suspend.c (waiting for an operator), doubt.h (after a restore) and nest.h (one inside
+ * another).
  *
  * What holds in each status
  *   ACTIVE         undecided: no token, nothing pending.  The timer of the deadline is set if
@@ -58,6 +59,17 @@ enum txn_mode {
     TXN_MODE_NR
 };
 
+/* Why the status of a transaction or branch cannot be taken at face value.  Numbers are stored
+ * and never reused; of two branches the larger one counts for the transaction. */
+enum txn_outcome {
+    TXN_OUTCOME_NONE = SM_CERTAIN,
+    TXN_OUTCOME_UNVERIFIED = SM_UNVERIFIED,
+    TXN_OUTCOME_HEURISTIC = SM_HEURISTIC,
+    TXN_OUTCOME_IN_DOUBT = 3, /* of transactions only: doubt.h */
+    TXN_OUTCOME_NR
+};
+
+const char *txn_outcome_name(enum txn_outcome outcome); /* "" for TXN_OUTCOME_NONE */
 const char *txn_status_name(enum txn_status status);
 const char *txn_mode_name(enum txn_mode mode);
 
@@ -100,9 +112,13 @@ struct txn {
     enum txn_status stored; /* private: status in the store, 0 when it is not there yet */
     enum txn_status was;    /* before this command; 0: it was not there */
     enum txn_mode mode;
-    bool custom;          /* has custom data */
-    uint32_t branches;    /* registered */
-    uint32_t begun;       /* of these, given with the begin */
+    enum txn_outcome outcome;
+    enum txn_outcome stored_outcome; /* private: as `stored` */
+    bool restored;     /* undecided at a restore: more may have been registered and called than is stored */
+    bool presumed;     /* never begun here: txn_resolve() made it for an unknown xid */
+    bool custom;       /* has custom data */
+    uint32_t branches; /* registered */
+    uint32_t begun;    /* of these, given with the begin */
     uint32_t confirmable; /* have something to call at commit */
     uint32_t cancellable; /* have something to call at rollback */
     uint32_t pending;     /* calls without success yet; 0 until decided */
@@ -233,7 +249,7 @@ void txn_answer_open(struct apply *a, struct assent_bytes xid, const struct txn 
 
 /* Refusals everybody gives. */
 int txn_not_found(struct apply *a, struct assent_bytes xid);
-int txn_decided(struct apply *a, const struct txn *t); /* CONFLICT if it is open after all */
+int txn_decided(struct apply *a, const struct txn *t); /* CONFLICT or TXN_IN_DOUBT if it is open after all */
 int txn_exists(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool txn_ended(enum txn_status status); /* COMMITTED, ROLLED_BACK, STOPPED */
 

@@ -13,6 +13,7 @@ enum {
     TXN_WAITS = 64,
     TXN_IS_ASKED = 128
 };
+enum { TXN_IS_RESTORED = 1, TXN_IS_PRESUMED = 2 };
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -101,8 +102,13 @@ static struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t
         row_put_u32(&w, t->saga.cursor);
     }
     options_encode(&w, t);
-    if (t->tracestate.size > 0)
+    const bool recovery = t->outcome != TXN_OUTCOME_NONE || t->restored || t->presumed;
+    if (t->tracestate.size > 0 || recovery)
         row_put_bytes(&w, t->tracestate);
+    if (recovery) {
+        row_put_u8(&w, (uint8_t)t->outcome);
+        row_put_u8(&w, (uint8_t)((t->restored ? TXN_IS_RESTORED : 0) | (t->presumed ? TXN_IS_PRESUMED : 0)));
+    }
     return row_written(&w);
 }
 
@@ -158,6 +164,12 @@ static void txn_decode(struct txn *t, struct assent_bytes value)
     options_decode(&r, t);
     if (r.size > 0)
         t->tracestate = row_take_bytes(&r);
+    if (r.size > 0) {
+        t->outcome = t->stored_outcome = (enum txn_outcome)row_take_u8(&r);
+        flags = row_take_u8(&r);
+        t->restored = (flags & TXN_IS_RESTORED) != 0;
+        t->presumed = (flags & TXN_IS_PRESUMED) != 0;
+    }
     assert(r.size == 0);
     assert(t->status > 0 && t->status < TXN_STATUS_NR);
     assert(t->mode > 0 && t->mode < TXN_MODE_NR);

@@ -25,6 +25,14 @@ static void business_key(struct store_key *k, struct assent_bytes ns, struct ass
     key_text(k, business);
 }
 
+static void outcome_key(struct store_key *k, struct assent_bytes ns, enum txn_outcome outcome)
+{
+    key_init(k);
+    key_u8(k, TXN_INDEX_OUTCOME);
+    key_text(k, ns);
+    key_u8(k, (uint8_t)outcome);
+}
+
 static void key_place(struct store_key *k, int64_t created_us, struct assent_bytes xid)
 {
     assert(created_us >= 0);
@@ -66,21 +74,53 @@ uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mod
     return count_get(store, &k);
 }
 
-static void count_add(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode,
-                      enum txn_status status, int64_t delta)
+static void count_change(struct store_txn *store, const struct store_key *k, int64_t delta)
 {
-    struct store_key k;
-    count_key(&k, ns, mode, status);
-    uint64_t count = count_get(store, &k);
+    uint64_t count = count_get(store, k);
     assert(delta > 0 || count > 0);
     count += (uint64_t)delta;
     uint8_t room[8];
     struct row_writer w = {room, 0, sizeof(room)};
     row_put_u64(&w, count);
     if (count > 0)
-        store_put(store, STORE_TXN_INDEX, key_bytes(&k), row_written(&w));
+        store_put(store, STORE_TXN_INDEX, key_bytes(k), row_written(&w));
     else /* a namespace nobody uses any more leaves nothing */
-        store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+        store_del(store, STORE_TXN_INDEX, key_bytes(k));
+}
+
+static void count_add(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode,
+                      enum txn_status status, int64_t delta)
+{
+    struct store_key k;
+    count_key(&k, ns, mode, status);
+    count_change(store, &k, delta);
+}
+
+static void outcome_count_key(struct store_key *k, const struct assent_bytes *ns, enum txn_outcome outcome)
+{
+    key_init(k);
+    key_u8(k, TXN_INDEX_OUTCOME_COUNT);
+    key_u8(k, (uint8_t)outcome);
+    if (ns != NULL)
+        key_tail(k, *ns);
+}
+
+uint64_t txn_count_outcome(struct store_txn *store, const struct assent_bytes *ns, enum txn_outcome outcome)
+{
+    struct store_key k;
+    struct store_cursor c;
+    struct assent_bytes key, value;
+    uint64_t count = 0;
+    outcome_count_key(&k, ns, outcome);
+    if (ns != NULL)
+        return count_get(store, &k);
+    store_cursor_open(&c, store, STORE_TXN_INDEX);
+    for (bool there = store_cursor_seek(&c, key_bytes(&k), &key, &value);
+         there && key.size >= k.size && memcmp(key.base, k.bytes, k.size) == 0;
+         there = store_cursor_next(&c, &key, &value))
+        count += row_take_u64(&value);
+    store_cursor_close(&c);
+    return count;
 }
 
 void txn_counts_all(struct store_txn *store, uint64_t counts[TXN_MODE_NR][TXN_STATUS_NR])
@@ -208,6 +248,30 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
         store_del(store, STORE_TXN_INDEX, key_bytes(&k));
 }
 
+static void outcome_add(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                        enum txn_outcome outcome, int64_t delta)
+{
+    struct assent_bytes ns, name = scoped_name(xid, &ns);
+    struct store_key k;
+    outcome_key(&k, ns, outcome);
+    key_place(&k, t->created_us, name);
+    if (delta > 0)
+        store_put(store, STORE_TXN_INDEX, key_bytes(&k), (struct assent_bytes){NULL, 0});
+    else
+        store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+    outcome_count_key(&k, &ns, outcome);
+    count_change(store, &k, delta);
+}
+
+void txn_index_outcome(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                       enum txn_outcome from, enum txn_outcome to)
+{
+    if (from != to && from != TXN_OUTCOME_NONE)
+        outcome_add(store, xid, t, from, -1);
+    if (from != to && to != TXN_OUTCOME_NONE)
+        outcome_add(store, xid, t, to, 1);
+}
+
 /* ---- walking */
 
 bool txn_place_read(struct assent_bytes text, struct txn_place *place)
@@ -292,7 +356,12 @@ void txn_walk_open(struct txn_walk *w, struct store_txn *store, const struct txn
         lane_open(w, store, &k);
         return;
     }
-    for (unsigned s = 1; s < TXN_STATUS_NR; s++)
+    for (unsigned o = 1; o < TXN_OUTCOME_NR; o++)
+        if ((range->outcomes & 1u << o) != 0) {
+            outcome_key(&k, range->ns, (enum txn_outcome)o);
+            lane_open(w, store, &k);
+        }
+    for (unsigned s = 1; s < TXN_STATUS_NR && range->outcomes == 0; s++)
         if ((range->statuses & 1u << s) != 0) {
             status_key(&k, range->ns, (enum txn_status)s);
             lane_open(w, store, &k);

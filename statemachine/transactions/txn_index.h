@@ -3,18 +3,31 @@
  *
  *   TXN_INDEX  STATUS ns 0 status place    listings; place: created, xid without its namespace
  *   TXN_INDEX  BUSINESS ns 0 key 0 place   transactions of a business key
- *   TXN_INDEX  COUNT ns 0 mode status      -> how many; absent: none */
+ *   TXN_INDEX  COUNT ns 0 mode status      -> how many; absent: none
+ *   TXN_INDEX  OUTCOME ns 0 outcome place  those with an outcome other than TXN_OUTCOME_NONE
+ *   TXN_INDEX  OUTCOME_COUNT outcome ns    -> how many; absent: none */
 #ifndef STATEMACHINE_TXN_INDEX_H
 #define STATEMACHINE_TXN_INDEX_H
 
 #include "statemachine/transactions/txn.h"
 
 /* Numbers are stored and never reused; 1 to 3 had neither namespaces nor places. */
-enum txn_index_kind { TXN_INDEX_STATUS = 4, TXN_INDEX_COUNT = 5, TXN_INDEX_BUSINESS = 6 };
+enum txn_index_kind {
+    TXN_INDEX_STATUS = 4,
+    TXN_INDEX_COUNT = 5,
+    TXN_INDEX_BUSINESS = 6,
+    TXN_INDEX_OUTCOME = 7,
+    TXN_INDEX_OUTCOME_COUNT = 9
+};
 
 /* A transaction goes from one status (0: nowhere yet) to another (0: removed). */
 void txn_index_move(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                     enum txn_status from, enum txn_status to);
+/* Its outcome changes, or stays. */
+void txn_index_outcome(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                       enum txn_outcome from, enum txn_outcome to);
+/* How many transactions have this outcome, in a namespace or (`ns` NULL) in all. */
+uint64_t txn_count_outcome(struct store_txn *store, const struct assent_bytes *ns, enum txn_outcome outcome);
 /* How many transactions of a namespace have this mode and status; and of all
  * namespaces together. */
 uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode,
@@ -43,7 +56,8 @@ void txn_place_write(struct codec_writer *out, const struct txn_place *place);
 struct txn_range {
     struct assent_bytes ns;
     struct assent_bytes business_key; /* empty: by status */
-    uint32_t statuses;                /* bit per status; not used with a business key */
+    uint32_t statuses;                /* bit per status; not used with a business key or outcomes */
+    uint32_t outcomes;                /* bit per outcome; 0: any; not used with a business key */
     bool newest;                      /* the youngest first */
     int64_t from_us, to_us;           /* created at or after, and before */
     const struct txn_place *after;    /* begin after this place; NULL: at the end of the range */
@@ -88,7 +102,7 @@ typedef void (*txn_found_fn)(void *data, struct assent_bytes xid, const struct t
 bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn found, void *data,
               struct txn_place *next);
 /* A head's pairs, as one and many are shown. */
-#define TXN_HEAD_PAIRS (18 + RETRY_PAIRS)
+#define TXN_HEAD_PAIRS (19 + RETRY_PAIRS)
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
                     const struct txn *t);
 

@@ -13,18 +13,31 @@
 
 /* ---- filter */
 
-/* One status or several, with commas between; none: any. */
-static bool take_statuses(struct assent_bytes text, uint32_t *statuses)
+static unsigned find_status(struct assent_bytes name)
 {
-    *statuses = text.size == 0 ? (1u << TXN_STATUS_NR) - 2 : 0;
+    return txn_status_by_name(name);
+}
+
+static unsigned find_outcome(struct assent_bytes name)
+{
+    for (unsigned o = 1; o < TXN_OUTCOME_NR; o++)
+        if (bytes_equal(name, bytes_of(txn_outcome_name((enum txn_outcome)o))))
+            return o;
+    return 0;
+}
+
+/* Words with commas between, as one bit each.  `find` gives the number of a word, or 0. */
+static bool take_words(struct assent_bytes text, unsigned (*find)(struct assent_bytes), uint32_t *bits)
+{
+    *bits = 0;
     while (text.size > 0) {
         const uint8_t *comma = memchr(text.base, ',', text.size);
         size_t size = comma != NULL ? (size_t)(comma - text.base) : text.size;
-        enum txn_status status = txn_status_by_name((struct assent_bytes){text.base, size});
+        unsigned number = find((struct assent_bytes){text.base, size});
         size_t step = comma != NULL ? size + 1 : size;
-        if (status == 0 || (comma != NULL && step == text.size))
+        if (number == 0 || (comma != NULL && step == text.size))
             return false;
-        *statuses |= 1u << status;
+        *bits |= 1u << number;
         text = (struct assent_bytes){text.base + step, text.size - step};
     }
     return true;
@@ -38,8 +51,12 @@ static int filter_words(struct apply *a, uint32_t at, struct txn_filter *f)
     struct assent_bytes order = arg_bytes(c, at + QUERY_TXN_LIST_ORDER);
     f->mode = txn_mode_by_name(mode);
     f->range.newest = order.size == 0 || bytes_equal(order, bytes_of("newest"));
-    if (!take_statuses(status, &f->range.statuses))
+    if (!take_words(status, find_status, &f->range.statuses))
         return refuse(a, ASSENT_INVALID, "status: no such status");
+    if (status.size == 0)
+        f->range.statuses = (1u << TXN_STATUS_NR) - 2;
+    if (!take_words(arg_bytes(c, at + QUERY_TXN_LIST_OUTCOME), find_outcome, &f->range.outcomes))
+        return refuse(a, ASSENT_INVALID, "outcome: IN_DOUBT, HEURISTIC or UNVERIFIED");
     if (mode.size > 0 && f->mode == 0)
         return refuse(a, ASSENT_INVALID, "mode: no such mode");
     if (!f->range.newest && !bytes_equal(order, bytes_of("oldest")))
@@ -125,6 +142,7 @@ static bool matches(const struct txn_filter *f, const struct txn *t)
     if (begun_us < f->from_us || begun_us >= f->to_us)
         return false;
     return (f->range.statuses & 1u << t->status) != 0 && (f->mode == 0 || t->mode == f->mode) &&
+           (f->range.outcomes == 0 || (f->range.outcomes & 1u << t->outcome) != 0) &&
            (f->business_type.size == 0 || bytes_equal(f->business_type, t->business_type)) &&
            (f->error.size == 0 || contains(t->error, f->error)) && (!f->failing || t->failures > 0);
 }
@@ -218,7 +236,12 @@ int query_txn_counts(struct apply *a)
                     txn_count(a->txn, a->command->session.ns, (enum txn_mode)mode, (enum txn_status)status);
             n += counts[mode][status] > 0;
         }
-    codec_map(a->out, all ? 5 : 1);
+    codec_map(a->out, all ? 6 : 2);
+    codec_cstr(a->out, "outcomes");
+    codec_map(a->out, TXN_OUTCOME_NR - 1);
+    for (enum txn_outcome o = TXN_OUTCOME_UNVERIFIED; o < TXN_OUTCOME_NR; o++)
+        codec_pair_uint(a->out, txn_outcome_name(o),
+                        txn_count_outcome(a->txn, all ? NULL : &a->command->session.ns, o));
     if (all) {
         struct freeze_count freezes = freeze_count_load(a->txn, FREEZE_ALL);
         codec_pair_uint(a->out, "callsPending", store_count(a->txn, STORE_WORK));

@@ -18,6 +18,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     codec_pair_text(out, "xid", scoped_name(xid, NULL));
     codec_pair_cstr(out, "status", txn_status_name(t->status));
     codec_pair_cstr(out, "stands", txn_status_name(txn_stands(t)));
+    codec_pair_cstr(out, "outcome", txn_outcome_name(t->outcome));
     codec_pair_cstr(out, "mode", txn_mode_name(t->mode));
     codec_pair_text(out, "businessType", t->business_type);
     codec_pair_text(out, "businessKey", t->business_key);
@@ -85,9 +86,10 @@ static void write_branch(struct apply *a, struct assent_bytes xid, const struct 
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
-    codec_map(a->out, (saga ? 15u : 13u) + RETRY_PAIRS + database_pairs(&plan));
+    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan));
     codec_pair_text(a->out, "branch", plan.name);
     codec_pair_cstr(a->out, "status", branch_status_name(p.status));
+    codec_pair_cstr(a->out, "outcome", txn_outcome_name(p.outcome));
     write_urls(a->out, &plan);
     database_show(a, xid, &plan);
     if (saga)

@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "common/planted.h"
+#include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/workflow.h"
@@ -138,9 +139,16 @@ int workflow_prepare(struct apply *a)
     struct assent_bytes xid = txn_xid(a, made);
     struct txn t, there;
     bool found = txn_load(a->txn, xid, &there);
+    int rv = fate_check_tx_decision(a, xid, found ? &there : NULL);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (found && there.outcome == TXN_OUTCOME_IN_DOUBT) /* a run would repeat the steps that were lost */
+        return txn_decided(a, &there);
+    if (found && there.presumed && fate_is_tx_decision(a))
+        return txn_answer_begin(a, xid, &there, false);
     if (found && arg_bool(a->command, WORKFLOW_PREPARE_OPTIONS + OPTION_KEEP, false))
         return prepare_answer(a, xid, &there, false);
-    int rv = prepare_parse(a, &t);
+    rv = prepare_parse(a, &t);
     if (rv != ASSENT_OK)
         return rv;
     if (found && !prepare_same(a, xid, &there, &t))
@@ -182,7 +190,7 @@ static int load_active(struct apply *a, struct assent_bytes xid, struct txn *t)
         return txn_not_found(a, xid);
     if (t->mode != TXN_MODE_WORKFLOW)
         return refuse(a, ASSENT_INVALID, "the transaction is a %s", txn_mode_name(t->mode));
-    if (t->status == TXN_SUSPENDED)
+    if (t->status == TXN_SUSPENDED && t->outcome != TXN_OUTCOME_IN_DOUBT)
         return refuse(a, ASSENT_CONFLICT, "the transaction waits for an operator");
     return t->status == TXN_ACTIVE ? ASSENT_OK : txn_decided(a, t);
 }
@@ -242,7 +250,8 @@ int workflow_end(struct apply *a)
         return refuse(a, ASSENT_INVALID, "status: SUCCEEDED or FAILED");
     int rv = load_active(a, xid, &t);
     enum txn_status end = outcome == SM_OUTCOME_SUCCESS ? TXN_COMMITTED : TXN_ROLLED_BACK;
-    bool keep = rv != ASSENT_TXN_NOT_FOUND && arg_bool(c, WORKFLOW_END_KEEP, false);
+    bool keep =
+        rv != ASSENT_TXN_NOT_FOUND && rv != ASSENT_TXN_IN_DOUBT && arg_bool(c, WORKFLOW_END_KEEP, false);
     if (rv != ASSENT_OK && (keep || (rv == ASSENT_TXN_DECIDED && t.status == end)))
         return txn_answer(a, xid, &t);
     if (rv != ASSENT_OK)

@@ -10,6 +10,7 @@
 #define STATUSES "ACTIVE PREPARING COMMITTING COMMITTED ROLLING_BACK ROLLED_BACK SUSPENDED RUNNING STOPPED"
 #define MODES    "TCC XA AT SAGA MESSAGE WORKFLOW"
 #define ORDERS   "EQUAL BEFORE AFTER CONCURRENT"
+#define OUTCOMES "IN_DOUBT HEURISTIC UNVERIFIED"
 #define FREEZES  "exclusive shared"
 #define BRANCHES                                                                                             \
     "REGISTERED CONFIRMING CONFIRMED CANCELLING CANCELLED EXECUTING EXECUTED FAILED COMPENSATING "           \
@@ -79,7 +80,10 @@
 #define STANDING                                                                                             \
     TEXT("xid"), WORD("status", STATUSES), WORD_IF("was", STATUSES), WORD("stands", STATUSES),               \
         WORD("mode", MODES), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TEXT("reason"), \
-        TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs")
+        TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),                        \
+    {                                                                                                        \
+        "outcome", ANSWER_TEXT, ANSWER_MAYBE, OUTCOMES                                                       \
+    }
 #define RETRIES UINT("retryBaseMs"), UINT("retryCapMs"), UINT("retryFactor"), UINT("retryJitter")
 
 SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"));
@@ -91,6 +95,8 @@ SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status"
 SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES));
 SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES),
       WORD("branchStatus", BRANCHES));
+SHAPE(resolved, "BranchResolved", TEXT("xid"), TEXT("branch"),
+      WORD("decision", "COMMIT ROLLBACK WAIT OPERATOR"), WORD("status", STATUSES), BOOL("presumed"));
 SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"), NEXT);
 
 SHAPE(step, "WorkflowStep", TEXT("branch"), TEXT("op"), WORD("status", "SUCCEEDED FAILED"), JSON("data"),
@@ -104,12 +110,13 @@ SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("s
     TEXT("xid"), WORD("status", STATUSES), WORD("stands", STATUSES), WORD("mode", MODES),                    \
         TEXT("businessType"), TEXT("businessKey"), TEXT("owner"), TEXT("reason"), UINT("branchCount"),       \
         UINT("pendingCount"), UINT("timeoutMs"), RETRIES, TIME("createdUs"), TIME("deadlineUs"),             \
-        TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError")
+        TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError"),           \
+        WORD_IF("outcome", OUTCOMES)
 
 SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
-SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), MAYBE(TEXT, "confirmUrl"),
-      MAYBE(TEXT, "cancelUrl"), MAYBE(TEXT, "actionUrl"), MAYBE(TEXT, "compensateUrl"),
-      MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
+SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("outcome", OUTCOMES),
+      MAYBE(TEXT, "confirmUrl"), MAYBE(TEXT, "cancelUrl"), MAYBE(TEXT, "actionUrl"),
+      MAYBE(TEXT, "compensateUrl"), MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
       {"statements", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &statement},
       {"action", ANSWER_TEXT, ANSWER_MAYBE, "SUCCEEDED FAILED UNKNOWN"}, MAYBE(TIME, "acknowledgeUs"),
       JSON("payload"), UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"),
@@ -134,7 +141,7 @@ SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("s
       UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"));
 SHAPE(tree, "TransactionTree", TEXT("xid"), TEXT("root"), UINT("omitted"), LIST("nodes", tree_node));
 SHAPE(count, "TransactionCount", WORD("mode", MODES), WORD("status", STATUSES), UINT("count"));
-SHAPE(counts, "TransactionCounts", LIST("counts", count), MAYBE(UINT, "callsPending"),
+SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MAYBE(UINT, "callsPending"),
       MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"));
 
 #define TOTALS                                                                                               \
@@ -146,7 +153,7 @@ SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of
 
 /* ---- settings, the record, topics, the catalogue */
 
-SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"));
+SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"), MAYBE(BOOL, "presumeAbort"));
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
       TEXT("subject"), WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), UINT("position"),
       UINT("link"), TEXT("previous"), TEXT("hash"));
@@ -295,6 +302,7 @@ static const struct answer *const commands[COMMAND_NR] = {
     [COMMAND_BRANCH_CHANGE] = &branch_changed,
     [COMMAND_TXN_COMMIT] = &standing,
     [COMMAND_TXN_FINISHED] = &standing,
+    [COMMAND_TXN_RESOLVE] = &resolved,
     [COMMAND_TXN_ROLLBACK] = &standing,
     [COMMAND_SAGA_SUBMIT] = &begun,
     [COMMAND_BUSINESS_EXECUTE] = &begun,

@@ -79,6 +79,7 @@ static const struct {
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'headers':{'k':'v'},'callTimeoutMs':7,'retryBaseMs':10}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'over':true}"},
+    {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b'}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x'}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r'}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r','keep':true}"},
@@ -90,6 +91,7 @@ static const struct {
      "{'xid':'x','branch':'b','op':3,'attempt':2,'success':false,'error':'e','outcome':3,'retryAfterMs':5}"},
     {COMMAND_BRANCH_REPORT,
      "{'xid':'x','branch':'7','op':2,'attempt':0,'success':false,'outcome':2,'turn':1}"},
+    {COMMAND_BRANCH_REPORT, "{'xid':'x','branch':'b','op':1,'attempt':0,'success':true,'certainty':1}"},
     {COMMAND_SAGA_SUBMIT,
      "{'xid':'x','mode':'SAGA','businessType':'bt','businessKey':'bk','timeoutMs':60000,'retryBaseMs':100,"
      "'retryCapMs':10000,'owner':'o','traceparent':'t','customData':{'a':[1]},'steps':[{'branch':'b',"
@@ -115,11 +117,15 @@ static const struct {
     {COMMAND_WORKFLOW_END, "{'xid':'x','status':'FAILED','reason':'r','result':[1]}"},
     {COMMAND_WORKFLOW_END, "{'xid':'x','status':'FAILED','reason':'r','result':[1],'keep':true}"},
     {COMMAND_TXN_ACT, "{'xid':'x','act':'skip','by':'ann','reason':'r','branch':'b'}"},
+    {COMMAND_TXN_ACT, "{'xid':'x','act':'settle','by':'ann','reason':'r','decision':'commit'}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'retry','by':'ann','reason':'r','status':'SUSPENDED','mode':'SAGA',"
                            "'businessType':'bt','after':'1.x','limit':10,'businessKey':'bk','order':'oldest',"
                            "'fromUs':1,'toUs':2,'errorText':'e','olderThanMs':3,'failing':true}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'retry','by':'ann','reason':'r','nextAfterMs':4}"},
+    {COMMAND_TXN_ACT_MANY,
+     "{'act':'settle','by':'ann','reason':'r','outcome':'IN_DOUBT','decision':'commit'}"},
     {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','retentionMs':86400000,'auditRetentionMs':864000000}"},
+    {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','presumeAbort':true}"},
     {COMMAND_TEST_WIPE, "{}"},
     {COMMAND_TEST_POLLING, "{'on':false}"},
     {COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://h/a','remark':'r'}"},
@@ -184,6 +190,7 @@ static const struct {
                      "'businessKey':'bk'}"},
     {QUERY_TXN_LIST, "{'order':'oldest','fromUs':1,'toUs':2,'errorText':'e','olderThanMs':3,'failing':true}"},
     {QUERY_TXN_LIST, "{'nextAfterMs':4}"},
+    {QUERY_TXN_LIST, "{'outcome':'HEURISTIC,IN_DOUBT'}"},
     {QUERY_TXN_COUNTS, "{}"},
     {QUERY_TXN_COUNTS, "{'all':true}"},
     {QUERY_BUSINESS, "{'businessType':'b','after':'a','limit':3}"},

@@ -1,0 +1,141 @@
+/* Puts transactions in doubt after a restore, and settles them. */
+#include "statemachine/transactions/doubt.h"
+
+#include "statemachine/transactions/fate.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/suspend.h"
+#include "statemachine/transactions/txn_index.h"
+
+void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    const struct assent_bytes reason =
+        bytes_of("in doubt: the cluster was restored or recovered and may have lost the decision");
+    t->outcome = TXN_OUTCOME_IN_DOUBT;
+    t->restored = true;
+    if (t->status == TXN_ACTIVE || t->status == TXN_RUNNING) {
+        txn_suspend(a, xid, t, reason);
+        return;
+    }
+    txn_because(t, reason);
+    txn_save(a, xid, t);
+}
+
+void doubt_clear(struct txn *t)
+{
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT)
+        t->outcome = TXN_OUTCOME_NONE;
+}
+
+/* ---- restore ---- */
+
+/* Append the xid of an undecided transaction to the writer `data`, after one byte of length. */
+static bool collect_undecided(void *data, struct store_txn *store, struct assent_bytes xid,
+                              const struct txn *t)
+{
+    static_assert(STORED_XID_BYTES_MAX <= UINT8_MAX, "the length fits a byte");
+    const enum txn_status stands = txn_stands(t);
+    const uint8_t size = (uint8_t)xid.size;
+    if (stands != TXN_COMMITTING && stands != TXN_ROLLING_BACK &&
+        fate_of_tx_decision(store, xid, t) == SM_FATE_OPEN) {
+        codec_raw(data, (struct assent_bytes){&size, 1});
+        codec_raw(data, xid);
+    }
+    return false;
+}
+
+/* One command marks them all, so that no timer and no request finds one unmarked. */
+void doubt_after_restore(struct apply *a, uint32_t state_level)
+{
+    const bool all = state_level >= LEVEL_IN_DOUBT;
+    struct codec_writer xids;
+    codec_writer_init(&xids);
+    for (enum txn_mode mode = TXN_MODE_TCC; mode < TXN_MODE_NR; mode++)
+        if (all || mode == TXN_MODE_XA || mode == TXN_MODE_AT)
+            txn_unfinished_find(a->txn, mode, collect_undecided, &xids);
+    const struct assent_bytes list = codec_written(&xids);
+    for (size_t at = 0; at < list.size; at += 1u + list.base[at]) {
+        const struct assent_bytes xid = {list.base + at + 1, list.base[at]};
+        struct txn t;
+        bool there = txn_load(a->txn, xid, &t);
+        assert(there);
+        t.restored = true;
+        if (all && !(t.status == TXN_PREPARING && nest_inside(a->txn, &t)))
+            doubt_raise(a, xid, &t);
+        else
+            txn_save(a, xid, &t);
+    }
+    codec_writer_close(&xids);
+}
+
+/* ---- settle ---- */
+
+enum doubt_decision doubt_find_decision(struct assent_bytes name)
+{
+    static const char *const names[] = {[DOUBT_COMMIT] = "commit",
+                                        [DOUBT_ROLLBACK] = "rollback",
+                                        [DOUBT_CONTINUE] = "continue",
+                                        [DOUBT_REVIEWED] = "reviewed"};
+    for (enum doubt_decision d = DOUBT_COMMIT; d <= DOUBT_REVIEWED; d++)
+        if (bytes_equal(name, bytes_of(names[d])))
+            return d;
+    return (enum doubt_decision)0;
+}
+
+uint32_t doubt_outcomes(enum doubt_decision decision)
+{
+    return decision == DOUBT_REVIEWED ? 1u << TXN_OUTCOME_HEURISTIC | 1u << TXN_OUTCOME_UNVERIFIED
+                                      : 1u << TXN_OUTCOME_IN_DOUBT;
+}
+
+static int check_decision(struct apply *a, const struct txn *t, enum doubt_decision decision)
+{
+    if ((doubt_outcomes(decision) & 1u << t->outcome) == 0)
+        return refuse(a, ASSENT_CONFLICT, "the transaction is %s and %s", txn_status_name(t->status),
+                      decision == DOUBT_REVIEWED ? "has no heuristic or unverified outcome" : "not in doubt");
+    if (t->mode == TXN_MODE_WORKFLOW && decision != DOUBT_CONTINUE)
+        return refuse(a, ASSENT_INVALID, "only the application can end a workflow: continue it, or force it");
+    if (t->presumed && decision == DOUBT_CONTINUE)
+        return refuse(a, ASSENT_INVALID, "only its prepared branches are known: commit it or roll it back");
+    if (decision == DOUBT_COMMIT && t->mode != TXN_MODE_SAGA && t->open_children > 0)
+        return refuse(a, ASSENT_CONFLICT, "%u nested transactions are undecided: settle them first",
+                      t->open_children);
+    return ASSENT_OK;
+}
+
+/* A saga commits by running its remaining steps.  Tries are not made again: if the lost cluster
+ * committed, all of them had succeeded. */
+static void commit(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->mode == TXN_MODE_SAGA) {
+        txn_unsuspend(a, xid, t);
+        if (t->status == TXN_ACTIVE)
+            saga_start_held(a, xid, t);
+        return;
+    }
+    if (t->status == TXN_SUSPENDED)
+        txn_move(t, t->suspended_from);
+    t->suspended_from = (enum txn_status)0;
+    txn_vote(a, xid, t);
+    txn_save(a, xid, t);
+}
+
+int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum doubt_decision decision,
+                 struct assent_bytes reason)
+{
+    int rv = check_decision(a, t, decision);
+    if (rv != ASSENT_OK)
+        return rv;
+    t->outcome = TXN_OUTCOME_NONE;
+    if (decision == DOUBT_COMMIT) {
+        commit(a, xid, t);
+    } else if (decision == DOUBT_ROLLBACK) {
+        t->asked = true;
+        txn_back(a, xid, t, reason);
+    } else if (decision == DOUBT_CONTINUE && t->status == TXN_SUSPENDED) {
+        txn_unsuspend(a, xid, t);
+    } else {
+        txn_save(a, xid, t);
+    }
+    return ASSENT_OK;
+}

@@ -1,0 +1,44 @@
+/* Transactions in doubt.  Private to statemachine/.
+ *
+ * A restored or recovered cluster lacks the end of the log, so the cluster that was lost may have
+ * decided any transaction that is undecided here, and may have called its branches.  Neither a
+ * timeout nor an application may decide such a transaction a second time:
+ *
+ *   ACTIVE, RUNNING --doubt_raise()--> SUSPENDED, outcome IN_DOUBT --doubt_settle()--> commit,
+ *                                                                          rollback or continue
+ *
+ * Decided transactions go on, because a decision never changes and every call may be repeated.
+ * A nested transaction that has voted follows the one around it.  fate.c has the rule for xids
+ * that the restored state does not know.
+ *
+ * A state written below LEVEL_IN_DOUBT keeps the released behaviour that its open transactions
+ * continue after a restore.  Only the timeout of XA and AT raises doubt instead of rolling back. */
+#ifndef STATEMACHINE_DOUBT_H
+#define STATEMACHINE_DOUBT_H
+
+#include "statemachine/transactions/txn.h"
+
+enum doubt_decision {
+    DOUBT_COMMIT = 1,
+    DOUBT_ROLLBACK,
+    DOUBT_CONTINUE, /* the lost cluster decided nothing: go on from the stored state */
+    DOUBT_REVIEWED  /* of a heuristic or unverified outcome: the operator has checked the data */
+};
+
+/* The first command of a restored or recovered cluster.  `state_level`: the feature level of the
+ * state that it began with. */
+void doubt_after_restore(struct apply *a, uint32_t state_level);
+/* An undecided transaction waits for doubt_settle().  Saves. */
+void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* It is no longer in doubt, if it was.  Does not save. */
+void doubt_clear(struct txn *t);
+
+/* 0: no such name. */
+enum doubt_decision doubt_find_decision(struct assent_bytes name);
+/* The outcomes that a decision applies to, a bit each. */
+uint32_t doubt_outcomes(enum doubt_decision decision);
+/* Carry out an operator's decision, or refuse it and change nothing.  Saves. */
+int doubt_settle(struct apply *a, struct assent_bytes xid, struct txn *t, enum doubt_decision decision,
+                 struct assent_bytes reason);
+
+#endif /* STATEMACHINE_DOUBT_H */

@@ -1,0 +1,406 @@
+/* Outcomes: transactions in doubt after a restore, resolve, settle, and heuristic results. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "sm_harness.h"
+
+#define BRANCH(n)                                                                                            \
+    "{'branch':'" n "','tryUrl':'http://p/t','confirmUrl':'http://p/c','cancelUrl':'http://p/x'}"
+#define BRANCHES      "'branches':[" BRANCH("a") "," BRANCH("b") "," BRANCH("c") "]"
+#define STEP          "{'actionUrl':'http://p/a','compensateUrl':'http://p/c'}"
+#define STEPS         "'steps':[" STEP "," STEP "," STEP "]"
+#define WHO           "'by':'ann','reason':'checked'"
+#define TX(xid, name) "{'xid':'" xid "','businessType':'assent-tx','businessKey':'shop','name':'" name "'}"
+
+static void ok(struct sm_harness *h, uint32_t type, const char *args)
+{
+    if (sm_run(h, type, args) != ASSENT_OK)
+        fail_msg("%s: %s", args, sm_detail(h));
+}
+
+static int run_on(struct sm_harness *h, uint32_t type, const char *xid, const char *more)
+{
+    char args[400];
+    snprintf(args, sizeof args, "{'xid':'%s'%s%s}", xid, more[0] != 0 ? "," : "", more);
+    return sm_run(h, type, args);
+}
+
+static void name_cluster(struct sm_harness *h, int level, int incarnation)
+{
+    char args[100];
+    snprintf(args, sizeof args, "{'level':%d,'draw':%d,'cluster':8,'incarnation':%d}", level, 8 + incarnation,
+             incarnation);
+    ok(h, COMMAND_FEATURE_LEVEL, args);
+}
+
+static int setup(void **state)
+{
+    sm_harness_setup(state);
+    name_cluster(*state, 8, 1);
+    return 0;
+}
+
+/* An hour later, so that every timeout is due with the first command. */
+static void restore(struct sm_harness *h)
+{
+    sm_reincarnate(h);
+    sm_advance(h, 3600000);
+    name_cluster(h, 8, 2);
+    ok(h, COMMAND_TICK, "{}");
+}
+
+static void expect(struct sm_harness *h, const char *xid, const char *status, const char *outcome)
+{
+    char args[100];
+    snprintf(args, sizeof args, "{'xid':'%s'}", xid);
+    assert_int_equal(sm_ask(h, QUERY_TXN, args), ASSENT_OK);
+    assert_string_equal(sm_text(h, "status"), status);
+    assert_string_equal(sm_text(h, "outcome"), outcome);
+}
+
+static int settle(struct sm_harness *h, const char *xid, const char *decision)
+{
+    char more[100];
+    snprintf(more, sizeof more, "'act':'settle','decision':'%s'," WHO, decision);
+    return run_on(h, COMMAND_TXN_ACT, xid, more);
+}
+
+static const char *resolve(struct sm_harness *h, const char *xid, const char *more)
+{
+    assert_int_equal(run_on(h, COMMAND_TXN_RESOLVE, xid, more), ASSENT_OK);
+    return sm_text(h, "decision");
+}
+
+/* Answer every due call with success; returns them in order, as "op:branch ". */
+static const char *answer_calls(struct sm_harness *h)
+{
+    static char calls[400];
+    calls[0] = 0;
+    for (int i = 0; i < 20 && sm_next_work_us(h->sm) != INT64_MAX; i++) {
+        struct sm_work_cursor c = {.size = 0};
+        struct sm_work w;
+        char args[200];
+        sm_work_begin(h->sm, &c);
+        assert_true(sm_work_next(h->sm, &c, INT64_MAX, &w));
+        snprintf(args, sizeof args, "{'xid':'%.*s','branch':'%.*s','op':%d,'attempt':%u,'success':true}",
+                 (int)w.xid.size, (const char *)w.xid.base, (int)w.branch.size, (const char *)w.branch.base,
+                 w.op, w.attempt);
+        snprintf(calls + strlen(calls), sizeof calls - strlen(calls), "%s:%.*s ", sm_op_name(w.op),
+                 (int)w.branch.size, (const char *)w.branch.base);
+        sm_work_end(h->sm, &c);
+        ok(h, COMMAND_BRANCH_REPORT, args);
+    }
+    return calls;
+}
+
+static uint32_t listed(struct sm_harness *h, const char *filter)
+{
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, filter), ASSENT_OK);
+    return sm_count(h, "transactions");
+}
+
+static uint64_t counted(struct sm_harness *h, const char *args, const char *path)
+{
+    assert_int_equal(sm_ask(h, QUERY_TXN_COUNTS, args), ASSENT_OK);
+    return sm_uint(h, path);
+}
+
+static const struct {
+    uint32_t type;
+    const char *args, *decision, *calls, *end;
+} cases[] = {
+    {COMMAND_TXN_BEGIN, BRANCHES, "commit", "confirm:a confirm:b confirm:c ", "COMMITTED"},
+    {COMMAND_TXN_BEGIN, "'mode':'XA'," BRANCHES, "rollback", "cancel:a cancel:b cancel:c ", "ROLLED_BACK"},
+    {COMMAND_TXN_BEGIN, "'mode':'AT','seata':true," BRANCHES, "rollback", "cancel:c cancel:b cancel:a ",
+     "ROLLED_BACK"},
+    {COMMAND_TXN_BEGIN, "'style':1," BRANCHES, "continue", "", "ACTIVE"},
+    {COMMAND_TXN_BEGIN, "'execute':true,'order':'forward'," BRANCHES, "commit",
+     "confirm:a confirm:b confirm:c ", "COMMITTED"},
+    {COMMAND_TXN_BEGIN, "'execute':true,'order':'forward'," BRANCHES, "rollback",
+     "cancel:a cancel:b cancel:c ", "ROLLED_BACK"},
+    {COMMAND_TXN_BEGIN, "'execute':true," BRANCHES, "continue",
+     "try:a try:b try:c confirm:a confirm:b confirm:c ", "COMMITTED"},
+    {COMMAND_SAGA_SUBMIT, "'timeoutMs':9000," STEPS, "commit", "action:01 action:02 action:03 ", "COMMITTED"},
+    {COMMAND_SAGA_SUBMIT, STEPS, "rollback", "compensate:03 compensate:02 compensate:01 ", "ROLLED_BACK"},
+    {COMMAND_SAGA_SUBMIT, "'hold':true," STEPS, "commit", "action:01 action:02 action:03 ", "COMMITTED"},
+    {COMMAND_SAGA_SUBMIT, "'hold':true," STEPS, "rollback", "compensate:03 compensate:02 compensate:01 ",
+     "ROLLED_BACK"},
+    {COMMAND_SAGA_SUBMIT,
+     "'concurrent':true,'steps':[" STEP
+     ",{'actionUrl':'http://p/a','compensateUrl':'http://p/c','after':[0]}]",
+     "rollback", "compensate:02 compensate:01 ", "ROLLED_BACK"},
+    {COMMAND_MESSAGE_PREPARE, "'steps':[{'actionUrl':'http://p/a'}]", "commit", "action:01 ", "COMMITTED"},
+    {COMMAND_MESSAGE_PREPARE, "'steps':[{'actionUrl':'http://p/a'}]", "rollback", "", "ROLLED_BACK"},
+    {COMMAND_MESSAGE_PREPARE, "'queryUrl':'http://p/q','steps':[{'actionUrl':'http://p/a'}]", "continue",
+     "query:00 action:01 ", "COMMITTED"},
+    {COMMAND_WORKFLOW_PREPARE, "'name':'trip'", "continue", "", "ACTIVE"},
+};
+
+static void only_settle_decides_after_a_restore_in_every_mode(void **state)
+{
+    static const char *const acts[] = {"'act':'retry'," WHO, "'act':'resume'," WHO, "'act':'back'," WHO};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        setup(state);
+        struct sm_harness *h = *state;
+        assert_int_equal(run_on(h, cases[i].type, "t", cases[i].args), ASSENT_OK);
+        restore(h);
+        expect(h, "t", "SUSPENDED", "IN_DOUBT");
+        assert_string_equal(answer_calls(h), "");
+        assert_int_equal(run_on(h, COMMAND_TXN_COMMIT, "t", "'keep':true"), ASSENT_TXN_IN_DOUBT);
+        assert_int_equal(run_on(h, COMMAND_TXN_ROLLBACK, "t", "'keep':true"), ASSENT_TXN_IN_DOUBT);
+        if (cases[i].type == COMMAND_MESSAGE_PREPARE)
+            assert_int_equal(run_on(h, COMMAND_MESSAGE_SUBMIT, "t", "'keep':true"), ASSENT_TXN_IN_DOUBT);
+        if (cases[i].type == COMMAND_SAGA_SUBMIT || cases[i].type == COMMAND_WORKFLOW_PREPARE)
+            assert_int_equal(run_on(h, cases[i].type, "t", cases[i].args), ASSENT_TXN_IN_DOUBT);
+        for (size_t k = 0; k < sizeof acts / sizeof acts[0]; k++)
+            assert_int_equal(run_on(h, COMMAND_TXN_ACT, "t", acts[k]), ASSENT_TXN_IN_DOUBT);
+        assert_string_equal(resolve(h, "t", ""), "OPERATOR");
+        assert_int_equal(listed(h, "{'outcome':'IN_DOUBT'}"), 1);
+
+        assert_int_equal(settle(h, "t", cases[i].decision), ASSENT_OK);
+        assert_string_equal(answer_calls(h), cases[i].calls);
+        expect(h, "t", cases[i].end, "");
+        assert_int_equal(settle(h, "t", cases[i].decision), ASSENT_CONFLICT);
+        assert_int_equal(counted(h, "{'all':true}", "outcomes.IN_DOUBT"), 0);
+        assert_int_equal(sm_ask(h, QUERY_AUDIT, "{'xid':'t'}"), ASSENT_OK);
+        assert_string_equal(sm_text(h, "acts.0.act"), "settle");
+        assert_string_equal(sm_text(h, "acts.0.subject"), cases[i].decision);
+        sm_harness_teardown(state);
+    }
+}
+
+static void decided_and_new_transactions_go_on(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'t'," BRANCHES "}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    restore(h);
+    assert_string_equal(answer_calls(h), "confirm:a confirm:b confirm:c ");
+    expect(h, "t", "COMMITTED", "");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'new','timeoutMs':50}");
+    name_cluster(h, 8, 2); /* a repeated command is no second restore */
+    sm_advance(h, 50);
+    ok(h, COMMAND_TICK, "{}");
+    expect(h, "new", "ROLLED_BACK", "");
+}
+
+static void a_timeout_never_decides_what_was_open_at_a_restore(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'t','timeoutMs':7200000," BRANCHES "}");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'t','act':'pause'," WHO "}");
+    restore(h);
+    assert_int_equal(settle(h, "t", "continue"), ASSENT_OK);
+    sm_advance(h, 3600000);
+    ok(h, COMMAND_TICK, "{}");
+    expect(h, "t", "SUSPENDED", "IN_DOUBT");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'t','act':'force'," WHO "}");
+    expect(h, "t", "STOPPED", "");
+    assert_string_equal(resolve(h, "t", "'branch':'a'"), "OPERATOR");
+}
+
+static void nested_transactions_are_settled_with_their_parent(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'p'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'voted','parent':'p'}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'voted'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'open','parent':'p'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'q'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'inner','parent':'q'}");
+    restore(h);
+    expect(h, "voted", "PREPARING", "");
+    assert_int_equal(settle(h, "p", "commit"), ASSENT_CONFLICT);
+    assert_int_equal(settle(h, "q", "rollback"), ASSENT_OK);
+    expect(h, "inner", "ROLLED_BACK", "");
+    /* The newest come first, so children come before their parent. */
+    ok(h, COMMAND_TXN_ACT_MANY, "{'act':'settle','decision':'commit','mode':'TCC'," WHO "}");
+    assert_string_equal(sm_json(h), "{\"acted\":2,\"refused\":0,\"next\":null}");
+    assert_int_equal(listed(h, "{'status':'COMMITTED'}"), 3);
+}
+
+static void an_older_state_only_loses_the_timeout_of_xa_and_at(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 7, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'tcc'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'xa','mode':'XA'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'at','mode':'AT'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'patient','mode':'XA','timeoutMs':0}");
+    restore(h);
+    expect(h, "tcc", "ROLLED_BACK", "");
+    expect(h, "xa", "SUSPENDED", "IN_DOUBT");
+    expect(h, "at", "SUSPENDED", "IN_DOUBT");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'patient'}");
+}
+
+static void resolve_follows_the_decision(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'t'," BRANCHES "}");
+    assert_string_equal(resolve(h, "t", "'branch':'a'"), "WAIT");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    assert_string_equal(resolve(h, "t", "'branch':'a'"), "COMMIT");
+    assert_string_equal(resolve(h, "t", "'branch':'never'"), "ROLLBACK");
+    assert_false(sm_bool(h, "presumed"));
+    assert_string_equal(resolve(h, "unknown", ""), "ROLLBACK");
+    assert_true(sm_bool(h, "presumed"));
+    assert_int_equal(run_on(h, COMMAND_TXN_BEGIN, "unknown", "'mode':'XA'," BRANCHES), ASSENT_EXISTS);
+    assert_int_equal(run_on(h, COMMAND_TXN_COMMIT, "unknown", ""), ASSENT_TXN_DECIDED);
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, "{}"), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, "{'xid':'t','preparedId':'p'}"), ASSENT_INVALID);
+}
+
+static void resolve_takes_only_prepared_ids_of_its_cluster_and_namespace(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[300];
+    ok(h, COMMAND_RESOURCE_PUT,
+       "{'resource':'r','kind':'postgresql','address':'h:1','database':'d','user':'u'}");
+    h->session.ns = (struct assent_bytes){(const uint8_t *)"shop", 4};
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'t','mode':'XA','branches':[{'branch':'a','resource':'r'}]}");
+    snprintf(args, sizeof args, "{'preparedId':'%s'}", sm_text(h, "preparedIds.a"));
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    ok(h, COMMAND_TXN_RESOLVE, args);
+    assert_string_equal(sm_json(h), "{\"xid\":\"t\",\"branch\":\"a\",\"decision\":\"COMMIT\","
+                                    "\"status\":\"COMMITTING\",\"presumed\":false}");
+    h->session.ns.size = 0;
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, args), ASSENT_INVALID);
+    assert_string_equal(sm_detail(h), "preparedId: it belongs to another namespace");
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, "{'preparedId':'assent:0000000000ff:t:a'}"),
+                     ASSENT_INVALID);
+    assert_string_equal(sm_detail(h), "preparedId: it belongs to another cluster");
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, "{'preparedId':'theirs'}"), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_TXN_RESOLVE, "{'preparedId':'assent:000000000009:shop%1Ft:a'}"),
+                     ASSENT_INVALID);
+}
+
+static void an_unknown_xid_is_in_doubt_until_abort_is_presumed_again(void **state)
+{
+    struct sm_harness *h = *state;
+    restore(h);
+    assert_string_equal(resolve(h, "lost", "'branch':'a'"), "OPERATOR");
+    expect(h, "lost", "SUSPENDED", "IN_DOUBT");
+    assert_int_equal(settle(h, "lost", "continue"), ASSENT_INVALID);
+    assert_int_equal(settle(h, "lost", "commit"), ASSENT_OK);
+    assert_string_equal(resolve(h, "lost", "'branch':'a'"), "COMMIT");
+    assert_int_equal(sm_ask(h, QUERY_SETTINGS, "{}"), ASSENT_OK);
+    assert_non_null(strstr(sm_json(h), "\"presumeAbort\":false"));
+    ok(h, COMMAND_SETTINGS_PUT, "{'presumeAbort':true," WHO "}");
+    assert_true(sm_bool(h, "presumeAbort"));
+    assert_string_equal(resolve(h, "later", ""), "ROLLBACK");
+}
+
+/* Its earlier releases know no resolve: they ask for the decision "rollback". */
+static void decisions_of_libassent_tx_obey_the_rule(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_string_equal(resolve(h, "slow", ""), "ROLLBACK");
+    assert_int_equal(sm_run(h, COMMAND_WORKFLOW_PREPARE, TX("slow", "commit")), ASSENT_EXISTS);
+    ok(h, COMMAND_WORKFLOW_PREPARE, TX("slow", "rollback"));
+    ok(h, COMMAND_WORKFLOW_PREPARE, TX("kept", "commit"));
+    restore(h);
+    assert_string_equal(resolve(h, "kept", "'branch':'01'"), "COMMIT");
+    expect(h, "kept", "ACTIVE", "");
+    assert_int_equal(sm_run(h, COMMAND_WORKFLOW_PREPARE, TX("lost", "rollback")), ASSENT_TXN_IN_DOUBT);
+    assert_string_equal(resolve(h, "lost", ""), "OPERATOR");
+    assert_int_equal(sm_run(h, COMMAND_WORKFLOW_PREPARE, TX("lost", "commit")), ASSENT_TXN_IN_DOUBT);
+    assert_int_equal(settle(h, "lost", "commit"), ASSENT_OK);
+    assert_int_equal(sm_run(h, COMMAND_WORKFLOW_PREPARE, TX("lost", "rollback")), ASSENT_EXISTS);
+    ok(h, COMMAND_WORKFLOW_PREPARE, TX("new", "commit"));
+}
+
+static void commit_with_reports(struct sm_harness *h, const char *xid, const char *a, const char *b)
+{
+    char more[200];
+    assert_int_equal(run_on(h, COMMAND_TXN_BEGIN, xid, "'businessKey':'k'," BRANCHES), ASSENT_OK);
+    assert_int_equal(run_on(h, COMMAND_TXN_COMMIT, xid, ""), ASSENT_OK);
+    snprintf(more, sizeof more, "'branch':'a','op':1,'attempt':0,'success':true%s", a);
+    assert_int_equal(run_on(h, COMMAND_BRANCH_REPORT, xid, more), ASSENT_OK);
+    snprintf(more, sizeof more, "'branch':'b','op':1,'attempt':0,'success':true%s", b);
+    assert_int_equal(run_on(h, COMMAND_BRANCH_REPORT, xid, more), ASSENT_OK);
+    answer_calls(h);
+}
+
+static void heuristic_and_unverified_outcomes_are_shown_listed_and_counted(void **state)
+{
+    struct sm_harness *h = *state;
+    commit_with_reports(h, "fine", "", "");
+    commit_with_reports(h, "unproven", ",'certainty':1", "");
+    commit_with_reports(h, "mixed", ",'error':'rolled back by hand'", ",'certainty':1,'error':'no trace'");
+    expect(h, "fine", "COMMITTED", "");
+    expect(h, "unproven", "COMMITTED", "UNVERIFIED");
+    expect(h, "mixed", "COMMITTED", "HEURISTIC");
+    assert_string_equal(sm_text(h, "branches.0.outcome"), "HEURISTIC");
+    assert_string_equal(sm_text(h, "branches.1.outcome"), "UNVERIFIED");
+    assert_string_equal(sm_text(h, "branches.2.outcome"), "");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'mixed'}");
+    assert_string_equal(sm_text(h, "outcome"), "HEURISTIC");
+    assert_int_equal(listed(h, "{'outcome':'HEURISTIC,UNVERIFIED'}"), 2);
+    assert_int_equal(listed(h, "{'outcome':'HEURISTIC','businessKey':'k'}"), 1);
+    assert_int_equal(listed(h, "{'outcome':'HEURISTIC','status':'ROLLED_BACK'}"), 0);
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'outcome':'ODD'}"), ASSENT_INVALID);
+    h->session.ns = (struct assent_bytes){(const uint8_t *)"shop", 4};
+    assert_int_equal(listed(h, "{'outcome':'HEURISTIC'}"), 0);
+    assert_int_equal(counted(h, "{}", "outcomes.HEURISTIC"), 0);
+    assert_int_equal(counted(h, "{'all':true}", "outcomes.HEURISTIC"), 1);
+    h->session.ns.size = 0;
+
+    assert_int_equal(settle(h, "mixed", "rollback"), ASSENT_CONFLICT);
+    assert_int_equal(settle(h, "mixed", "maybe"), ASSENT_INVALID);
+    ok(h, COMMAND_TXN_ACT_MANY, "{'act':'settle','decision':'reviewed','outcome':'HEURISTIC'," WHO "}");
+    expect(h, "mixed", "COMMITTED", "");
+    assert_string_equal(sm_text(h, "branches.0.outcome"), "HEURISTIC");
+    assert_int_equal(counted(h, "{}", "outcomes.UNVERIFIED"), 1);
+    sm_advance(h, 8 * 24 * 3600 * 1000);
+    ok(h, COMMAND_TICK, "{}");
+    assert_int_equal(counted(h, "{}", "outcomes.UNVERIFIED"), 0);
+    assert_int_equal(listed(h, "{'outcome':'UNVERIFIED'}"), 0);
+}
+
+static void no_operator_rolls_a_workflow_back(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 7, 1);
+    ok(h, COMMAND_WORKFLOW_PREPARE, "{'xid':'old'}");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'old','act':'back'," WHO "}");
+    assert_int_equal(run_on(h, COMMAND_TXN_ACT, "old", "'act':'settle'," WHO), ASSENT_INVALID);
+    assert_string_equal(sm_detail(h), "act: retry, skip, force, pause, resume or back");
+    name_cluster(h, 8, 1);
+    ok(h, COMMAND_WORKFLOW_PREPARE, "{'xid':'w'}");
+    assert_int_equal(run_on(h, COMMAND_TXN_ACT, "w", "'act':'back'," WHO), ASSENT_INVALID);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'w','act':'pause'," WHO "}");
+    assert_int_equal(run_on(h, COMMAND_TXN_RESUME, "w", "'move':'back'," WHO), ASSENT_INVALID);
+    ok(h, COMMAND_TXN_ACT_MANY, "{'act':'back','mode':'WORKFLOW'," WHO "}");
+    assert_int_equal(sm_uint(h, "refused"), 1);
+    restore(h);
+    assert_int_equal(settle(h, "w", "rollback"), ASSENT_INVALID);
+    assert_int_equal(run_on(h, COMMAND_WORKFLOW_END, "w", "'status':'FAILED','keep':true"),
+                     ASSENT_TXN_IN_DOUBT);
+}
+
+#define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
+#define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_settle_decides_after_a_restore_in_every_mode),
+        TEST(decided_and_new_transactions_go_on),
+        TEST(a_timeout_never_decides_what_was_open_at_a_restore),
+        TEST(nested_transactions_are_settled_with_their_parent),
+        TEST_LEVEL(an_older_state_only_loses_the_timeout_of_xa_and_at),
+        TEST(resolve_follows_the_decision),
+        TEST(resolve_takes_only_prepared_ids_of_its_cluster_and_namespace),
+        TEST(an_unknown_xid_is_in_doubt_until_abort_is_presumed_again),
+        TEST(decisions_of_libassent_tx_obey_the_rule),
+        TEST(heuristic_and_unverified_outcomes_are_shown_listed_and_counted),
+        TEST_LEVEL(no_operator_rolls_a_workflow_back),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
