@@ -1,16 +1,20 @@
 /* Confirm and cancel of a prepared branch, which may be repeated for ever.
  *
+ *     MariaDB, in another session than the branch's: wait until no session is closing
  *     COMMIT/ROLLBACK ---- ok ----------------------------------> done (a rollback leaves a tombstone)
- *          | the name is unknown
+ *          | the name is unknown, or the OK is from another session of MariaDB
  *          v
  *     still listed? (MariaDB: its session lives) ---------------> later
  *     pg_xact_status of the recorded transaction --- known -----> as decided, or a heuristic outcome
  *     guard row ------------------------------------ known -----> the same
- *     nothing ---- decision rollback: done.  Decision commit: done, but without a trace
+ *                                                    locked ----> later
+ *     nothing ---- decision rollback: done.  Decision commit: done, but unverified
  *
- * A database tells "never heard of it" and "finished before" by the same error, therefore
- * the traces.  Where the application has left none, the coordinator writes a guard row before it
- * commits: the next leader may have to ask.  It makes the table for it where that is missing. */
+ * A database tells "never heard of it", "finished before" and "lost in a failover" by the same error, and
+ * MariaDB may answer OK without committing (common/mariadb_detach.h), therefore the traces.  The guard row
+ * decides where there is one, because it is replicated with the branch.  Where the application has left none,
+ * the coordinator writes one before it commits: the next leader may have to ask.  It makes the table for it
+ * where that is missing. */
 #include "node/databases/databases_private.h"
 
 #include <assert.h>
@@ -18,9 +22,12 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/mariadb_detach.h"
 
 /* Where no guard row can be written, that is tried again after so long. */
 #define BARE_MS 60000
+/* Quiet polls before the second attempt at a branch whose session was alive. */
+#define RETRY_QUIET_POLLS 20
 
 static bool wants_commit(const struct databases_request *r)
 {
@@ -38,6 +45,37 @@ static void ended(struct databases_request *r, bool committed)
     task_end(r, SM_OUTCOME_SUCCESS);
 }
 
+static void end_unverified(struct databases_request *r, const char *why)
+{
+    r->answer.heuristic = DATABASES_WITHOUT_TRACE;
+    task_say(r, "%s", why);
+    task_end(r, SM_OUTCOME_SUCCESS);
+}
+
+/* ---- MariaDB's OK for a branch without a guard row ---- */
+
+static void on_privilege_probed(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE)
+        task_end(r, SM_OUTCOME_SUCCESS);
+    else
+        end_unverified(r,
+                       "the commit cannot be verified: the branch has no guard row, and the account of the "
+                       "resource needs the PROCESS privilege to see whether the branch's session had ended");
+}
+
+/* It counts only if no session can have been closing. */
+static void verify_acknowledgement(struct databases_request *r)
+{
+    if (r->call.detaches)
+        task_end(r, SM_OUTCOME_SUCCESS);
+    else if (r->call.quiet_polls >= MARIADB_DETACH_QUIET_POLLS)
+        task_sql(r, DIALECT_SEES_SESSIONS, on_privilege_probed);
+    else
+        end_unverified(r, "the commit cannot be verified: the branch has no guard row, and its session may "
+                          "have been closing");
+}
+
 /* ---- the guard row ---- */
 
 /* TRIED is written inside the branch: it is visible because that has committed. */
@@ -47,25 +85,22 @@ static bool row_committed(const struct conn_answer *a)
     return state == ASSENT_GUARD_TRIED || state == ASSENT_GUARD_CONFIRMED;
 }
 
-static void without_row(struct databases_request *r)
-{
-    if (r->call.guarded) { /* the row would be there if the branch had committed */
-        ended(r, false);
-        return;
-    }
-    r->answer.heuristic = DATABASES_WITHOUT_TRACE;
-    task_say(r, "the database does not know the branch, and nothing tells whether it committed");
-    task_end(r, SM_OUTCOME_SUCCESS);
-}
-
 static void on_row_read(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a->class != CONN_DONE && a->class != CONN_NO_TABLE)
+    const bool found = a->class == CONN_DONE && a->rows->n > 0;
+    if (a->class == CONN_AGAIN && r->slot->kind != DIALECT_POSTGRESQL) {
+        task_say(r, "the branch holds its locks, but XA RECOVER omits it. If its session has ended, it stays "
+                    "hidden until the database server is restarted");
+        task_end(r, SM_OUTCOME_ERROR);
+    } else if (r->call.acknowledged && a->class != CONN_LOST && !(found && row_committed(a))) {
+        verify_acknowledgement(r);
+    } else if (a->class != CONN_DONE && a->class != CONN_NO_TABLE) {
         task_fail(r, a);
-    else if (a->class == CONN_DONE && a->rows->n > 0)
-        ended(r, row_committed(a));
-    else
-        without_row(r);
+    } else if (found || r->call.guarded) { /* the row would be there if the branch had committed */
+        ended(r, found && row_committed(a));
+    } else {
+        end_unverified(r, "the database does not know the branch, and nothing tells whether it committed");
+    }
 }
 
 /* A tombstone bars a late try.  Where nobody keeps guard rows it is not missed. */
@@ -90,7 +125,7 @@ static void look_at_row(struct databases_request *r)
 
 /* ---- the recorded transaction ---- */
 
-/* No row, an empty one (too long ago) or an error (a number that never was): no answer. */
+/* No row (after a failover), an empty one (too long ago) or an error (a number that never was): no answer. */
 static void on_status(struct databases_request *r, const struct conn_answer *a)
 {
     const char *status = a->class == CONN_DONE ? rows_text(a->rows, 0, 0) : "";
@@ -99,7 +134,7 @@ static void on_status(struct databases_request *r, const struct conn_answer *a)
     } else if (strcmp(status, "in progress") == 0) {
         task_say(r, "the transaction of the branch still runs in the database and is not prepared");
         task_end(r, SM_OUTCOME_ERROR);
-    } else if (strcmp(status, "committed") == 0) {
+    } else if (strcmp(status, "committed") == 0 && !r->call.guarded) {
         ended(r, true);
     } else if (strcmp(status, "aborted") == 0 && wants_commit(r)) {
         ended(r, false);
@@ -136,24 +171,18 @@ static void stays_prepared(struct databases_request *r)
         task_end(r, SM_OUTCOME_ERROR);
 }
 
-/* The connection of a try is closed with its answer, which the server notices a little
- * later. */
-static void on_paused(struct databases_request *r, const struct conn_answer *a)
-{
-    if (a->class != CONN_DONE)
-        task_fail(r, a);
-    else
-        call_resolve(r, NULL);
-}
+static void await_detach(struct databases_request *r);
 
+/* Each attempt may meet the closing session, so there is only one more in this call. */
 static void on_listed(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class != CONN_DONE) {
         task_fail(r, a);
     } else if (!call_is_listed(r, a)) {
         look_at_row(r);
-    } else if (r->call.pauses++ < PAUSES_MAX) {
-        task_sql(r, DIALECT_PAUSE, on_paused);
+    } else if (r->call.pauses++ == 0) {
+        r->call.polls = r->call.quiet_polls = 0;
+        await_detach(r);
     } else {
         task_say(r, "the branch is prepared, but its connection has to end before another one may finish it");
         stays_prepared(r);
@@ -170,6 +199,23 @@ static void unknown(struct databases_request *r)
         look_at_row(r);
 }
 
+/* Is it MariaDB or MySQL, and the branch of another session? */
+static bool needs_detach(const struct databases_request *r)
+{
+    return r->slot->kind != DIALECT_POSTGRESQL && !r->slot->holds;
+}
+
+static void verify_commit(struct databases_request *r)
+{
+    r->call.acknowledged = true;
+    if (!needs_detach(r))
+        task_end(r, SM_OUTCOME_SUCCESS);
+    else if (!r->call.noted) /* else the row is not the branch's own */
+        look_at_row(r);
+    else
+        verify_acknowledgement(r);
+}
+
 /* MariaDB forgets a rollback when it is killed, unless something was committed after it: the
  * tombstone. */
 static void on_finished(struct databases_request *r, const struct conn_answer *a)
@@ -184,7 +230,7 @@ static void on_finished(struct databases_request *r, const struct conn_answer *a
         task_say(r, "%s", a->error);
         stays_prepared(r);
     } else if (wants_commit(r))
-        task_end(r, SM_OUTCOME_SUCCESS);
+        verify_commit(r);
     else
         look_at_row(r);
 }
@@ -206,7 +252,7 @@ static void on_finished_there(struct databases_request *r, const struct conn_ans
         look_at_row(r);
 }
 
-static void finish(struct databases_request *r)
+static void send_decision(struct databases_request *r)
 {
     script_reset(&r->script);
     task_write(r, wants_commit(r) ? DIALECT_COMMIT : DIALECT_ROLLBACK);
@@ -214,6 +260,37 @@ static void finish(struct databases_request *r)
         script_add(&r->script, &(struct conn_statement){.reset = true});
     task_script(r, r->slot->holds ? on_finished_there : on_finished);
 }
+
+/* Where the process list cannot be read, the guard row has to tell. */
+static void on_polled(struct databases_request *r, const struct conn_answer *a)
+{
+    struct task_call *c = &r->call;
+    const uint32_t wanted = c->pauses == 0 ? MARIADB_DETACH_QUIET_POLLS : RETRY_QUIET_POLLS;
+    const bool read = a->class == CONN_DONE;
+    c->quiet_polls = read && strcmp(rows_text(a->rows, 0, 0), "0") == 0 ? c->quiet_polls + 1 : 0;
+    c->detaches = read && c->pauses == 0 && strcmp(rows_text(a->rows, 0, 1), "1") == 0;
+    if (a->class == CONN_LOST)
+        task_fail(r, a);
+    else if (read && !c->detaches && c->quiet_polls < wanted && ++c->polls < MARIADB_DETACH_POLLS_MAX)
+        await_detach(r);
+    else
+        send_decision(r);
+}
+
+static void await_detach(struct databases_request *r)
+{
+    task_sql(r, DIALECT_CLOSING, on_polled);
+}
+
+static void finish(struct databases_request *r)
+{
+    if (needs_detach(r))
+        await_detach(r);
+    else
+        send_decision(r);
+}
+
+/* ---- the coordinator's own guard row ---- */
 
 static void on_noted(struct databases_request *r, const struct conn_answer *a);
 
@@ -252,12 +329,21 @@ static void on_noted(struct databases_request *r, const struct conn_answer *a)
     }
 }
 
+/* A transaction number does not replace the row: it proves no commit after a failover. */
+static bool needs_note(const struct databases_request *r)
+{
+    return wants_commit(r) && !r->call.guarded && uv_now(r->db->config.loop) >= r->pool->bare_until_ms;
+}
+
 /* A row may only say that it commits while it is prepared. */
 static void on_found(struct databases_request *r, const struct conn_answer *a)
 {
+    const bool listed = a->class == CONN_DONE && call_is_listed(r, a);
     if (a->class != CONN_DONE)
         task_fail(r, a);
-    else if (call_is_listed(r, a))
+    else if (!listed && needs_detach(r))
+        look_at_row(r);
+    else if (listed && needs_note(r))
         task_sql(r, DIALECT_NOTE, on_noted);
     else
         finish(r);
@@ -265,10 +351,8 @@ static void on_found(struct databases_request *r, const struct conn_answer *a)
 
 void call_resolve(struct databases_request *r, const struct conn_answer *a)
 {
-    bool traces = r->call.guarded || r->call.transaction[0] != 0 || r->call.noted;
-    bool bare = uv_now(r->db->config.loop) < r->pool->bare_until_ms;
     assert(a == NULL);
-    if (wants_commit(r) && !traces && !bare)
+    if (needs_note(r) || needs_detach(r))
         task_sql(r, DIALECT_LISTED, on_found);
     else
         finish(r);

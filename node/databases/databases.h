@@ -27,7 +27,7 @@ enum databases_heuristic {
     DATABASES_COMMITTED_BEFORE,   /* the decision was rollback */
     DATABASES_ROLLED_BACK_BEFORE, /* the decision was commit */
     /* The decision was commit, the database does not know the branch any more, and nothing
-     * in it tells what became of it (no guard row, no recorded transaction number). */
+     * in it proves what became of it (no guard row, no usable transaction number). */
     DATABASES_WITHOUT_TRACE
 };
 

@@ -96,14 +96,18 @@ enum task_state {
 /* A branch that is called. */
 struct task_call {
     enum sm_op op;
-    bool at;          /* at://, else xa:// */
-    bool guarded;     /* its guard row is a part of it: without the row it has not committed */
-    bool retried;     /* the table of guard rows was made meanwhile */
-    bool noted;       /* the coordinator has written a guard row itself */
-    uint32_t number;  /* of a statement, from 1 */
-    uint32_t pauses;  /* so often it has waited for another session to end */
-    uint32_t opening; /* so many statements of the list come before those of the branch */
-    task_step opened; /* gets the answer if one of these ended the list */
+    bool at;              /* at://, else xa:// */
+    bool guarded;         /* its guard row is a part of it: without the row it has not committed */
+    bool retried;         /* the table of guard rows was made meanwhile */
+    bool noted;           /* the coordinator has written a guard row itself */
+    bool acknowledged;    /* MariaDB has answered OK to a commit outside the session of the branch */
+    bool detaches;        /* the server detaches branches when it prepares them */
+    uint32_t polls;       /* for closing sessions */
+    uint32_t quiet_polls; /* of these, the last ones that found none */
+    uint32_t number;      /* of a statement, from 1 */
+    uint32_t pauses;      /* so often it has waited for another session to end */
+    uint32_t opening;     /* so many statements of the list come before those of the branch */
+    task_step opened;     /* gets the answer if one of these ended the list */
     struct prepared_name name;
     struct assent_bytes xid, branch, payload, statements;
     char table[128], transaction[24];

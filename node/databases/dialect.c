@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/mariadb_detach.h"
 
 const struct dialect dialects[DIALECT_NR] = {
     [DIALECT_POSTGRESQL] = {"postgresql", &conn_postgresql, "libpq-dev"},
@@ -81,15 +82,23 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
     [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid = {name}", "xa recover"},
-    [DIALECT_STATUS] = {"select pg_xact_status('{transaction}')", ""},
+    /* A promoted standby gives the numbers that it has not received to other transactions. */
+    [DIALECT_STATUS] = {"select status from pg_xact_status('{transaction}') as status where case status "
+                        "when 'committed' then pg_walfile_name(pg_current_wal_lsn()) like '00000001%' "
+                        "else true end",
+                        ""},
+    [DIALECT_CLOSING] = {"", MARIADB_DETACH_PAUSE "; " MARIADB_DETACH_POLL},
+    [DIALECT_SEES_SESSIONS] = {"", "select count(*) from information_schema.innodb_cmp"},
     [DIALECT_GUARD_BAR] = {POSTGRESQL_BEGIN "; " POSTGRESQL_PUT(4, "") "; commit",
                            MARIADB_SET MARIADB_PUT(4)},
     [DIALECT_GUARD_READ] = {"select state, token, calls from {table} where xid = {xid} and branch = {branch}",
-                            MARIADB_READ},
-    /* PostgreSQL writes it to the disk with the commit that follows. */
+                            MARIADB_SET MARIADB_READ " lock in share mode"},
+    /* PostgreSQL writes it to the disk with the commit that follows.  The branch may hold a row of its own,
+     * of which the orphan scan does not know: then the insert times out. */
     [DIALECT_NOTE] =
         {"insert into {table} (xid, branch, state, token) select {xid}, {branch}, 2, {token} "
-         "where set_config('synchronous_commit', 'off', true) is not null on conflict do nothing",
+         "where (set_config('synchronous_commit', 'off', true), set_config('lock_timeout', '100', true)) "
+         "is not null on conflict do nothing",
          MARIADB_SET "insert into {table} (xid, branch, state, token) values ({xid}, {branch}, 2, "
                      "{token}) on duplicate key update calls = calls + 1"},
     [DIALECT_NOTE_UNDO] = {"delete from {table} where xid = {xid} and branch = {branch} and state = 2",

@@ -32,12 +32,15 @@ enum dialect_text {
     DIALECT_AT_COMMIT, /* MariaDB: one row, for the next AT_BEGIN on any connection */
     DIALECT_COMMIT,
     DIALECT_ROLLBACK,
-    DIALECT_LISTED,     /* rows for dialect_listed() */
-    DIALECT_STATUS,     /* of the recorded transaction; MariaDB has none: "" */
-    DIALECT_GUARD_BAR,  /* a tombstone, unless there is a row; committed; one row: state, token, calls */
-    DIALECT_GUARD_READ, /* at most one row: state, token, calls */
-    DIALECT_NOTE,       /* a guard row of the coordinator: from here on the branch commits; committed */
-    DIALECT_NOTE_UNDO,  /* it did not */
+    DIALECT_LISTED, /* rows for dialect_listed() */
+    /* PostgreSQL: the status of the recorded transaction.  No row: the number may be of another one. */
+    DIALECT_STATUS,
+    DIALECT_CLOSING,       /* MariaDB: one pause and poll of common/mariadb_detach.h */
+    DIALECT_SEES_SESSIONS, /* MariaDB: fails without the PROCESS privilege */
+    DIALECT_GUARD_BAR,     /* a tombstone, unless there is a row; committed; one row: state, token, calls */
+    DIALECT_GUARD_READ,    /* at most one row: state, token, calls.  MariaDB: CONN_AGAIN while it is locked */
+    DIALECT_NOTE,          /* a guard row of the coordinator: from here on the branch commits; committed */
+    DIALECT_NOTE_UNDO,     /* it did not */
     DIALECT_GUARD_CREATE,
     DIALECT_GUARD_TABLE, /* the same for people: only what makes the table */
     DIALECT_GUARD_PROBE, /* changes nothing, and fails if no row could be written */

@@ -1,0 +1,289 @@
+/* A branch counts as committed only with evidence: sessions that are closing, and failover to a standby that
+ * lags.  Built once for each kind of server. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/servers/mariadb_pair.h"
+#include "client/servers/postgresql_pair.h"
+#include "common/codec/bytes.h"
+#include "databases_world.h"
+#include "free_port.h"
+#include "skip.h"
+
+#define GUARDED "{\"guard\": \"assent_branch\"}"
+
+static void expect_success(const struct got *got, enum databases_heuristic heuristic)
+{
+    if (got->outcome != SM_OUTCOME_SUCCESS || got->heuristic != heuristic)
+        fail_msg("outcome %d, heuristic %d: %s", got->outcome, got->heuristic, got->error);
+}
+
+static long count_rows(const struct branch *b)
+{
+    char sql[128];
+    snprintf(sql, sizeof sql, "select count(*) from work where xid = '%s'", b->xid);
+    return world_number(sql);
+}
+
+static const char *write_work(const struct branch *b)
+{
+    static char sql[256];
+    const int size = snprintf(sql, sizeof sql, "insert into work values ('%s')", b->xid);
+    if (b->payload != NULL && strstr(b->payload, "guard") != NULL)
+        snprintf(sql + size, sizeof sql - (size_t)size,
+                 "; insert into assent_branch (xid, branch, state, token) values ('%s', '%s', 1, 0)", b->xid,
+                 b->branch);
+    return sql;
+}
+
+static void use_account(const char *user)
+{
+    world_resource.user = bytes_of(user);
+    world_resource.revision++;
+}
+
+static void use_server(const char *address)
+{
+    world_resource.address = bytes_of(address);
+    world_resource.revision++;
+    world_ready();
+}
+
+/* `resource test` makes the table of guard rows. */
+static void create_tables(void)
+{
+    struct got got = {.done = false};
+    world_exec("create table work (xid varchar(64) primary key)");
+    databases_test(world_db, bytes_of("bank"), 20000, on_got, &got);
+    assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_SUCCESS);
+}
+
+/* The session of the branch may take long to end on a busy machine. */
+static const struct got *confirm_detached(const struct branch *b)
+{
+    const struct got *got = world_call(SM_OP_CONFIRM, b);
+    for (int i = 0; i < 100 && strstr(got->error, "its connection has to end") != NULL; i++)
+        got = world_call(SM_OP_CONFIRM, b);
+    return got;
+}
+
+/* ---- a session that is closing ---- */
+
+/* The server frees the variables of a session between the two steps that detach its branch. */
+static void prepare_and_close_slowly(const struct branch *b, int variables)
+{
+    char *sql = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&sql, &size);
+    assert_non_null(out);
+    fputs("set @v = 0", out);
+    for (int i = 0; i < variables; i++)
+        fprintf(out, "%s @v%d = 'some text of this session'", i % 500 == 0 ? "; set" : ",", i);
+    const char *name = world_name(b);
+    fprintf(out, "; xa start %s; %s; xa end %s; xa prepare %s", name, write_work(b), name, name);
+    assert_int_equal(fclose(out), 0);
+    assert_int_equal(world_run(sql)->outcome, SM_OUTCOME_SUCCESS);
+    free(sql);
+}
+
+static void a_commit_waits_for_a_closing_session(void **state)
+{
+    (void)state;
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    if (world_mysql) /* as before 8.0.29 */
+        world_exec("set global xa_detach_on_prepare = off");
+    for (int i = 0; i < 3; i++) {
+        char xid[32];
+        snprintf(xid, sizeof xid, "closing-%d", i);
+        const struct branch b = {.xid = xid, .branch = "debit"};
+        prepare_and_close_slowly(&b, 100000);
+        assert_int_equal(confirm_detached(&b)->outcome, SM_OUTCOME_SUCCESS);
+        assert_int_equal(count_rows(&b), 1);
+    }
+    if (world_mysql)
+        world_exec("set global xa_detach_on_prepare = on");
+}
+
+static void create_limited_account(const char *user)
+{
+    world_exec("create user %s; grant all on bank.* to %s", user, user);
+    if (world_mysql)
+        world_exec("grant xa_recover_admin on *.* to %s", user);
+}
+
+static void an_ok_without_a_row_or_the_process_list_is_unverified(void **state)
+{
+    static const struct {
+        struct branch b;
+        bool process, verified;
+    } rows[] = {
+        {{.xid = "blind", .branch = "debit"}, false, false},
+        {{.xid = "guarded", .branch = "debit", .payload = GUARDED}, false, true},
+        {{.xid = "seeing", .branch = "debit"}, true, true},
+    };
+    (void)state;
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    create_limited_account("clerk");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const bool verified = rows[i].verified || world_mysql; /* its prepare detaches the branch */
+        if (rows[i].process)
+            world_exec("grant process on *.* to clerk");
+        use_account("clerk");
+        world_prepare(&rows[i].b, write_work(&rows[i].b));
+        const struct got *got = confirm_detached(&rows[i].b);
+        expect_success(got, verified ? DATABASES_AS_DECIDED : DATABASES_WITHOUT_TRACE);
+        assert_true(verified || strstr(got->error, "PROCESS privilege") != NULL);
+        use_account("root");
+        assert_int_equal(count_rows(&rows[i].b), 1);
+    }
+}
+
+/* The account does not see the closing session, so sooner or later its commit is lost. */
+static void a_lost_commit_is_repeated_until_the_server_shows_the_branch_again(void **state)
+{
+    char xid[32];
+    const struct branch b = {.xid = xid, .branch = "debit", .payload = GUARDED};
+    struct got got = {.outcome = SM_OUTCOME_SUCCESS};
+    (void)state;
+    only_for(!world_postgresql && !world_mysql, "MariaDB");
+    create_limited_account("teller");
+    for (int i = 0; got.outcome == SM_OUTCOME_SUCCESS; i++) {
+        assert_true(i < 12);
+        snprintf(xid, sizeof xid, "hidden-%d", i);
+        prepare_and_close_slowly(&b, 400000 + 100000 * i);
+        use_account("teller");
+        got = *confirm_detached(&b);
+        use_account("root");
+        assert_int_equal(count_rows(&b), got.outcome == SM_OUTCOME_SUCCESS);
+    }
+    assert_non_null(strstr(got.error, "until the database server is restarted"));
+    assert_string_equal(world_call(SM_OP_CONFIRM, &b)->error, got.error);
+    world_crash();
+    world_restart(NULL);
+    expect_success(world_call(SM_OP_CONFIRM, &b), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(&b), 1);
+}
+
+/* ---- failover ---- */
+
+struct numbered {
+    struct branch b;
+    char payload[96];
+    long number;
+};
+
+/* Prepare a branch whose payload has the number of its transaction. */
+static void prepare_numbered(struct numbered *n, const char *xid, bool guarded)
+{
+    char sql[768];
+    n->b = (struct branch){.xid = xid, .branch = "debit", .payload = guarded ? GUARDED : NULL};
+    snprintf(sql, sizeof sql, "begin; %s; select pg_current_xact_id(); prepare transaction %s",
+             write_work(&n->b), world_name(&n->b));
+    n->number = world_number(sql);
+    snprintf(n->payload, sizeof n->payload, "{\"transaction\": \"%ld\"%s}", n->number,
+             guarded ? ", \"guard\": \"assent_branch\"" : "");
+    n->b.payload = n->payload;
+}
+
+static void a_reused_transaction_number_proves_no_commit(void **state)
+{
+    struct postgresql_pair pair;
+    struct numbered kept, again, lost, lost_guarded;
+    char sql[96];
+    (void)state;
+    only_for(world_postgresql, "PostgreSQL");
+    postgresql_pair_start(&pair, NULL);
+    use_server(pair.socket);
+    create_tables();
+    postgresql_pair_follow(&pair, false);
+    prepare_numbered(&kept, "kept", false);
+    prepare_numbered(&again, "again", true);
+    postgresql_pair_cut(&pair);
+    prepare_numbered(&lost, "lost", false);
+    prepare_numbered(&lost_guarded, "lost-guarded", true);
+    expect_success(world_call(SM_OP_CONFIRM, &again.b), DATABASES_AS_DECIDED);
+    postgresql_pair_fail_over(&pair);
+    use_server(pair.socket);
+    for (int i = 0; i < 8; i++)
+        world_exec("insert into work values ('other-%d')", i);
+    snprintf(sql, sizeof sql, "select pg_xact_status('%ld'), pg_xact_status('%ld')", lost.number,
+             lost_guarded.number);
+    const struct got *got = world_run(sql);
+    assert_string_equal(got->cell[0], "committed");
+    assert_string_equal(got->cell[1], "committed");
+
+    expect_success(world_call(SM_OP_CONFIRM, &lost.b), DATABASES_WITHOUT_TRACE);
+    expect_success(world_call(SM_OP_CONFIRM, &lost_guarded.b), DATABASES_ROLLED_BACK_BEFORE);
+    expect_success(world_call(SM_OP_CANCEL, &lost.b), DATABASES_AS_DECIDED);
+    expect_success(world_call(SM_OP_CANCEL, &lost_guarded.b), DATABASES_AS_DECIDED);
+    for (int i = 0; i < 2; i++) /* the second time as after a lost answer */
+        expect_success(world_call(SM_OP_CONFIRM, &kept.b), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(&kept.b), 1);
+    /* Only its commit was lost.  The orphan scan finds it, and does not know that it has a guard row. */
+    again.b.payload = NULL;
+    assert_int_equal(count_rows(&again.b), 0);
+    expect_success(world_call(SM_OP_CONFIRM, &again.b), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(&again.b), 1);
+    postgresql_pair_stop(&pair);
+}
+
+static void a_replica_that_lags_shows_what_it_has_lost(void **state)
+{
+    struct mariadb_pair pair;
+    struct branch again = {.xid = "again", .branch = "debit", .payload = GUARDED};
+    const struct branch kept = {.xid = "kept", .branch = "debit"}, lost = {.xid = "lost", .branch = "debit"},
+                        lost_guarded = {.xid = "lost-guarded", .branch = "debit", .payload = GUARDED};
+    char sql[400];
+    (void)state;
+    only_for(!world_postgresql && !world_mysql, "MariaDB");
+    const uint16_t port = free_ports(2);
+    mariadb_pair_start(&pair, (const uint16_t[]){port, (uint16_t)(port + 1)}, NULL);
+    mariadb_pair_execute(&pair, 0, "create database bank");
+    use_server(pair.server[0].socket);
+    create_tables();
+    world_prepare(&kept, write_work(&kept));
+    world_prepare(&again, write_work(&again));
+    snprintf(sql, sizeof sql, "do master_gtid_wait('%s', 60); stop slave",
+             world_run("select @@gtid_binlog_pos")->cell[0]);
+    mariadb_pair_execute(&pair, 1, sql);
+    world_prepare(&lost, write_work(&lost));
+    world_prepare(&lost_guarded, write_work(&lost_guarded));
+    expect_success(confirm_detached(&again), DATABASES_AS_DECIDED);
+    guard_server_crash(&pair.server[0]);
+    mariadb_pair_execute(&pair, 1, "reset slave all; set global read_only = 0");
+    use_server(pair.server[1].socket);
+
+    expect_success(world_call(SM_OP_CONFIRM, &lost), DATABASES_WITHOUT_TRACE);
+    expect_success(world_call(SM_OP_CONFIRM, &lost_guarded), DATABASES_ROLLED_BACK_BEFORE);
+    expect_success(world_call(SM_OP_CONFIRM, &kept), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(&kept), 1);
+    again.payload = NULL; /* as the orphan scan calls it */
+    assert_int_equal(count_rows(&again), 0);
+    expect_success(world_call(SM_OP_CONFIRM, &again), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(&again), 1);
+    mariadb_pair_stop(&pair);
+}
+
+static int open_world(void **state)
+{
+    (void)state;
+    world_open(TEST_KIND);
+    create_tables();
+    if (!world_postgresql)
+        world_exec("set global max_allowed_packet = 256 * 1024 * 1024");
+    return 0;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_commit_waits_for_a_closing_session),
+        cmocka_unit_test(an_ok_without_a_row_or_the_process_list_is_unverified),
+        cmocka_unit_test(a_lost_commit_is_repeated_until_the_server_shows_the_branch_again),
+        /* These leave the resource at a server of their own. */
+        cmocka_unit_test(a_reused_transaction_number_proves_no_commit),
+        cmocka_unit_test(a_replica_that_lags_shows_what_it_has_lost),
+    };
+    return cmocka_run_group_tests(tests, open_world, world_teardown);
+}
