@@ -1,5 +1,5 @@
-/* Operating on transactions: `txn retry|skip|force|pause|resume|back|correct`, on one, or with --all on
- * every unfinished one that a filter finds, page by page.
+/* Operating on transactions: `txn retry|skip|force|pause|resume|back|correct|settle`, on one, or with
+ * --all on every one that a filter finds, page by page.
  *
  * Each page is a request with a key of its own, so a lost answer is asked for again and nothing
  * is done twice.  A page that fails for good ends the command, which then says where to go
@@ -12,7 +12,7 @@
 
 #define BASE "/api/v1"
 
-static const char *const acts[] = {"retry", "skip", "force", "pause", "resume", "back", "correct"};
+static const char *const acts[] = {"retry", "skip", "force", "pause", "resume", "back", "correct", "settle"};
 
 bool act_known(const char *verb)
 {
@@ -25,6 +25,7 @@ bool act_known(const char *verb)
 struct act {
     const char *verb, *xid, *by, *reason, *branch;
     const char *url, *payload; /* of correct */
+    const char *decision;      /* of settle */
     bool all;
     json_t *body;
 };
@@ -77,6 +78,8 @@ static enum exit_code take(struct act *act, int argc, char **argv)
             act->url = value;
         else if ((value = ctl_option(argc, argv, &i, "--payload")) != NULL)
             act->payload = value;
+        else if ((value = ctl_option(argc, argv, &i, "--decision")) != NULL)
+            act->decision = value;
         else if (strncmp(argv[i], "--", 2) == 0)
             code = usage_error("'txn %s' has no option '%s'", act->verb, argv[i]);
         else if (act->xid == NULL && !act->all)
@@ -109,6 +112,8 @@ static enum exit_code check(struct act *act)
         return usage_error("--branch belongs to skip and correct");
     if (correct != (act->url != NULL || act->payload != NULL))
         return usage_error("--url and --payload belong to correct, which needs one of them");
+    if ((strcmp(act->verb, "settle") == 0) != (act->decision != NULL))
+        return usage_error("--decision commit|rollback|continue|reviewed belongs to settle, which needs it");
     if (act->all && json_object_size(act->body) == 0)
         return usage_error("--all needs a filter: status=, mode=, errorText=, olderThanMs= or another");
     json_t *payload =
@@ -116,7 +121,8 @@ static enum exit_code check(struct act *act)
     if (act->payload != NULL && (payload == NULL || json_object_set_new(act->body, "payload", payload) != 0))
         return usage_error("--payload takes JSON, with integers of 64 bits at most");
     bool texts = set_text(act, "by", act->by) && set_text(act, "reason", act->reason) &&
-                 set_text(act, "branch", act->branch) && set_text(act, "url", act->url);
+                 set_text(act, "branch", act->branch) && set_text(act, "url", act->url) &&
+                 set_text(act, "decision", act->decision);
     return texts ? EXIT_DONE : usage_error("the value of an option is not UTF-8");
 }
 

@@ -49,7 +49,7 @@ static const struct row rows[] = {
     {"txn", "list", "GET", BASE "/transactions", "", "transactions, the newest first",
      .columns =
          "xid status mode businessType businessKey branchCount pendingCount failures createdUs lastError",
-     .fields = "status mode businessType businessKey errorText failing fromUs toUs "
+     .fields = "status outcome mode businessType businessKey errorText failing fromUs toUs "
                "olderThanMs order " PAGE},
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid",
      "a transaction with its branches and its timeline"},
@@ -69,6 +69,9 @@ static const struct row rows[] = {
      .waits = true},
     {"txn", "rollback", "POST", BASE "/transaction/rollback", "xid reason?", "decide to roll back",
      .fields = "waitMs", .waits = true},
+    {"txn", "resolve", "POST", BASE "/transaction/resolve", "preparedId?",
+     "ask what is to become of a prepared branch; an unknown xid cannot commit afterwards",
+     .fields = "xid branch"},
     {"txn", "acknowledge", "POST", BASE "/transaction/acknowledge", "xid branch outcome error?",
      "say what became of an asynchronous step: success or failure"},
     {"txn", "finished", "POST", BASE "/transaction/finished", "xid",
@@ -78,7 +81,7 @@ static const struct row rows[] = {
     {"settings", "show", "GET", BASE "/settings", "", "what is set for the whole cluster"},
     {"settings", "set", "POST", BASE "/settings", "",
      "how long finished transactions and the record of acts are kept",
-     .fields = "retentionMs: auditRetentionMs:"},
+     .fields = "retentionMs: auditRetentionMs: presumeAbort:"},
     {"saga", "submit", "POST", BASE "/transaction/saga", "steps@ xid?", "submit a saga with all its steps",
      .fields = HEAD "concurrent: onFailure retryLimit# waitMs", .waits = true,
      .example = "'[{\"actionUrl\":\"http://127.0.0.1:9001/action\",\n"

@@ -101,6 +101,46 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
     return rc;
 }
 
+static int resolve(struct assent_client *client, const char *prepared_id, const char *xid, const char *branch,
+                   struct assent_resolution *out)
+{
+    static const char *const names[] = {[ASSENT_DECISION_WAIT] = "WAIT",
+                                        [ASSENT_DECISION_COMMIT] = "COMMIT",
+                                        [ASSENT_DECISION_ROLLBACK] = "ROLLBACK"};
+    char decision[16] = "WAIT";
+    struct assent_reply reply;
+    if (out == NULL)
+        return ASSENT_INVALID;
+    struct assent_request *r = request_new(COMMAND_TXN_RESOLVE, false);
+    if (r != NULL) {
+        request_text(r, TXN_RESOLVE_PREPARED_ID, prepared_id);
+        request_text(r, TXN_RESOLVE_XID, xid);
+        request_text(r, TXN_RESOLVE_BRANCH, branch);
+    }
+    int rc = calls_run(client, r, &reply);
+    if (rc == ASSENT_OK)
+        rc = calls_text(&reply, "decision", decision, sizeof decision, false);
+    out->decision = ASSENT_DECISION_OPERATOR; /* also for a word of a later version */
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (strcmp(decision, names[i]) == 0)
+            out->decision = (enum assent_decision)i;
+    out->presumed = rc == ASSENT_OK && assent_value_bool(assent_value_get(reply.data, "presumed"));
+    assent_reply_close(&reply);
+    return rc;
+}
+
+int assent_txn_resolve(struct assent_client *client, const char *xid, const char *branch,
+                       struct assent_resolution *out)
+{
+    return resolve(client, NULL, xid, branch, out);
+}
+
+int assent_txn_resolve_prepared(struct assent_client *client, const char *prepared_id,
+                                struct assent_resolution *out)
+{
+    return resolve(client, prepared_id, NULL, NULL, out);
+}
+
 /* Pauses between two questions: a short wait is noticed at once, a long one costs ten reads a second. */
 #define LOOK_MS_MIN 2
 #define LOOK_MS_MAX 100

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "assent/client.h"
+#include "client/xa/coordinator.h"
 
 #define BUSINESS_TYPE "assent-tx"
 #define ASKS          3
@@ -26,11 +27,29 @@ enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, 
         if (rc == ASSENT_EXISTS)
             return wanted == TX_VERDICT_COMMIT ? TX_VERDICT_ROLLBACK : TX_VERDICT_COMMIT;
         snprintf(detail, TX_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(rc));
-        asked |= assent_error_retry(rc) == ASSENT_RETRY_SAME_ID || rc == ASSENT_SESSION_EXPIRED;
+        asked |= assent_error_retry(rc) == ASSENT_RETRY_SAME_ID || rc == ASSENT_SESSION_EXPIRED ||
+                 rc == ASSENT_TXN_IN_DOUBT;
         if (assent_error_retry(rc) == ASSENT_RETRY_NEVER && rc != ASSENT_SESSION_EXPIRED)
             break;
     }
     return wanted == TX_VERDICT_COMMIT && !asked ? TX_VERDICT_ROLLBACK : TX_VERDICT_UNKNOWN;
+}
+
+enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid, char detail[TX_DETAIL_BYTES])
+{
+    struct assent_resolution r;
+    int rc = assent_txn_resolve(m->client, gtrid, NULL, &r);
+    if (rc == ASSENT_SESSION_EXPIRED) /* as after a restore */
+        rc = assent_txn_resolve(m->client, gtrid, NULL, &r);
+    if (assent_xa_lacks_resolve(rc))
+        return assent_tx_decide(m, gtrid, TX_VERDICT_ROLLBACK, detail);
+    if (rc == ASSENT_OK && r.decision == ASSENT_DECISION_COMMIT)
+        return TX_VERDICT_COMMIT;
+    if (rc == ASSENT_OK && r.decision == ASSENT_DECISION_ROLLBACK)
+        return TX_VERDICT_ROLLBACK;
+    snprintf(detail, TX_DETAIL_BYTES, "%s stays prepared: %s", gtrid,
+             assent_error_sentence(rc == ASSENT_OK ? ASSENT_TXN_IN_DOUBT : rc));
+    return TX_VERDICT_UNKNOWN;
 }
 
 void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_verdict verdict)

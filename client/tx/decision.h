@@ -3,7 +3,8 @@
  * A decision is a workflow whose id is the gtrid of the transaction and whose name is "commit"
  * or "rollback".  The cluster keeps the first of two with one id, so whoever comes second
  * learns what the first one decided.  It is never forgotten before somebody ends it, and that
- * happens when every branch has followed.  A transaction without a decision is rolled back. */
+ * happens when every branch has followed.  What becomes of a transaction without a decision is
+ * the cluster's recovery rule. */
 #ifndef CLIENT_TX_DECISION_H
 #define CLIENT_TX_DECISION_H
 
@@ -16,6 +17,9 @@ enum tx_verdict { TX_VERDICT_COMMIT, TX_VERDICT_ROLLBACK, TX_VERDICT_UNKNOWN };
  * not. */
 enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, enum tx_verdict wanted,
                                  char detail[TX_DETAIL_BYTES]);
+/* Ask the recovery rule about a prepared branch.  UNKNOWN: leave it prepared; `detail` says why. */
+enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid,
+                                  char detail[TX_DETAIL_BYTES]);
 /* Every branch has followed: let the cluster remove the decision after its time. */
 void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_verdict verdict);
 /* Call `found` for the decisions of this application that nobody has ended.  False: no answer. */

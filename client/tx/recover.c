@@ -1,8 +1,8 @@
 /* Ends the branches that died processes of this application have left prepared.
  *
  * A branch is prepared for some milliseconds in any transaction.  So only what is still there
- * after a pause is ended: as the cluster says, and if nobody has decided, "rollback" becomes
- * the decision.  A process that was only slow then learns that and rolls back too. */
+ * after a pause is ended, as the cluster's recovery rule says.  A process that was only slow then
+ * learns that answer and follows it too. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,7 +88,7 @@ static void resolve(struct tx_branches *b, const struct scan *before, struct sca
         if (!has(before, xid, now->rows[i].rmid))
             continue;
         snprintf(gtrid, sizeof gtrid, "%.*s", (int)xid->gtrid_length, xid->data);
-        enum tx_verdict verdict = assent_tx_decide(b->manager, gtrid, TX_VERDICT_ROLLBACK, b->detail);
+        enum tx_verdict verdict = assent_tx_resolve(b->manager, gtrid, b->detail);
         int rc =
             verdict != TX_VERDICT_UNKNOWN ? assent_tx_finish(b, now->rows[i].rmid, xid, verdict) : XA_RETRY;
         b->left |= rc == XA_RETRY || rc == XAER_RMFAIL;
@@ -129,7 +129,7 @@ static void forget(struct tx_branches *b, const struct names *names, struct scan
         const char *gtrid = names->gtrid[i];
         enum tx_verdict verdict = TX_VERDICT_UNKNOWN;
         if (!waits_for(s, gtrid))
-            verdict = assent_tx_decide(b->manager, gtrid, TX_VERDICT_ROLLBACK, b->detail);
+            verdict = assent_tx_resolve(b->manager, gtrid, b->detail);
         if (verdict != TX_VERDICT_UNKNOWN)
             assent_tx_forget(b->manager, gtrid, verdict);
     }

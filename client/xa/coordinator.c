@@ -129,6 +129,19 @@ static int commit_own(struct assent_client *client, const char *xid)
     return rc == ASSENT_UPGRADE_PENDING || rc == ASSENT_INVALID ? assent_txn_commit(client, xid) : rc;
 }
 
+/* The commit was refused with `refusal`.  That is no reason to roll back yet: an earlier attempt may
+ * have committed in a cluster that was lost since, or before an operator stopped the transaction. */
+static int resolve_refusal(struct assent_client *client, const char *xid, int refusal)
+{
+    struct assent_resolution r;
+    int rc = assent_txn_resolve(client, xid, NULL, &r);
+    if (assent_xa_lacks_resolve(rc))
+        return refusal;
+    if (rc == ASSENT_OK && r.decision == ASSENT_DECISION_ROLLBACK)
+        return r.presumed ? ASSENT_TXN_NOT_FOUND : ASSENT_TXN_DECIDED;
+    return rc == ASSENT_OK && r.decision == ASSENT_DECISION_COMMIT ? ASSENT_OK : ASSENT_UNKNOWN_OUTCOME;
+}
+
 int assent_xa_coordinator_commit(struct assent_client *client, const char *xid, bool own,
                                  char detail[XA_DETAIL_BYTES])
 {
@@ -139,8 +152,10 @@ int assent_xa_coordinator_commit(struct assent_client *client, const char *xid, 
         if (rc == ASSENT_OK)
             return ASSENT_OK;
         snprintf(detail, XA_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(rc));
-        if (rc == ASSENT_TXN_DECIDED)
-            return rc;
+        if (rc == ASSENT_TXN_DECIDED || rc == ASSENT_TXN_NOT_FOUND || rc == ASSENT_TXN_IN_DOUBT) {
+            rc = resolve_refusal(client, xid, rc);
+            return asked && rc == ASSENT_TXN_NOT_FOUND ? ASSENT_UNKNOWN_OUTCOME : rc;
+        }
         asked |= assent_error_retry(rc) == ASSENT_RETRY_SAME_ID || rc == ASSENT_SESSION_EXPIRED;
         if (assent_error_retry(rc) == ASSENT_RETRY_NEVER && rc != ASSENT_SESSION_EXPIRED)
             break;

@@ -6,12 +6,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "assent/error.h"
 #include "assent/limits.h"
 
 struct assent_client;
 
 /* Room for a sentence from the cluster. */
 #define XA_DETAIL_BYTES 512
+
+/* Does this result of assent_txn_resolve() come from a cluster that is too old to know the call?  With
+ * authentication it forbids what it does not know. */
+static inline bool assent_xa_lacks_resolve(int rc)
+{
+    return rc == ASSENT_UPGRADE_PENDING || rc == ASSENT_MALFORMED || rc == ASSENT_FORBIDDEN;
+}
 
 struct xa_coordinator_branch {
     const char *branch, *resource;

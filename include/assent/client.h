@@ -415,7 +415,8 @@ int assent_txn_begin(struct assent_client *client, const struct assent_txn_optio
 int assent_txn_branch(struct assent_client *client, const char *xid, const struct assent_txn_branch *branch);
 /* Decide the transaction.  ASSENT_OK means that the decision is durable and survives any
  * election; the cluster then calls the branches until each has answered.  Repeating a decision
- * is no error; the opposite one returns ASSENT_TXN_DECIDED.  `reason` may be NULL. */
+ * is no error; the opposite one returns ASSENT_TXN_DECIDED.  ASSENT_TXN_IN_DOUBT: the cluster was
+ * restored, and an operator decides; finish no branch yourself.  `reason` may be NULL. */
 int assent_txn_commit(struct assent_client *client, const char *xid);
 int assent_txn_rollback(struct assent_client *client, const char *xid, const char *reason);
 /* Read the status as text: "ACTIVE", "COMMITTING", "COMMITTED", ...  It is cut if it does not
@@ -425,6 +426,24 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
  * operator ("SUSPENDED"), or after `wait_ms` with the status it has then. */
 int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait_ms, char *status,
                     size_t status_size);
+
+/* What is to become of a branch that is found prepared (docs/databases.md). */
+enum assent_decision {
+    ASSENT_DECISION_WAIT = 0, /* undecided: ask again later */
+    ASSENT_DECISION_COMMIT = 1,
+    ASSENT_DECISION_ROLLBACK = 2,
+    ASSENT_DECISION_OPERATOR = 3 /* in doubt or stopped: leave it prepared, and ask again later */
+};
+struct assent_resolution {
+    enum assent_decision decision;
+    bool presumed; /* ROLLBACK only because the cluster did not know the xid */
+};
+/* Ask the cluster's recovery rule, by xid and branch (NULL: the whole transaction) or by the id
+ * under which the branch is prepared.  The call is logged: an unknown xid cannot commit afterwards. */
+int assent_txn_resolve(struct assent_client *client, const char *xid, const char *branch,
+                       struct assent_resolution *out);
+int assent_txn_resolve_prepared(struct assent_client *client, const char *prepared_id,
+                                struct assent_resolution *out);
 
 /* ---- sagas and messages (docs/sagas.md, docs/messages.md) ---- */
 

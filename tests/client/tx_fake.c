@@ -175,6 +175,12 @@ enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, 
     return tx_cluster.decisions[i].commit ? TX_VERDICT_COMMIT : TX_VERDICT_ROLLBACK;
 }
 
+/* A cluster that has lost nothing presumes abort. */
+enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid, char detail[TX_DETAIL_BYTES])
+{
+    return assent_tx_decide(m, gtrid, TX_VERDICT_ROLLBACK, detail);
+}
+
 void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_verdict verdict)
 {
     (void)m, (void)verdict;
