@@ -120,6 +120,7 @@ add_library(assent_node STATIC
     api/http/http.c
     api/http/http_console.c
     api/http/http_judge.c
+    api/http/http_metrics.c
     api/http/http_response.c
     api/http/http_send.c
     api/http/local.c
@@ -170,6 +171,8 @@ add_library(assent_node STATIC
     leader/resource_call.c
     leader/tso_service.c
     replica/backup.c
+    replica/context.c
+    replica/counters.c
     replica/event_watch.c
     replica/events.c
     replica/node_time.c

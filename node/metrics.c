@@ -1,4 +1,4 @@
-/* What the node counts about itself, and the page Prometheus reads.
+/* The page that Prometheus reads.
  *
  * Names are written here without "assent_", which every line gets when it is printed: to find
  * the source of assent_log_reads_total, search for log_reads_total. */
@@ -29,31 +29,6 @@
 #include "node/telemetry/alert.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
-
-/* Codes told apart; what is in no row is counted in the last one. */
-static const int codes[METRICS_CODES] = {200, 301, 302, 304, 307, 400, 401, 403, 404, 405, 409, 410,
-                                         413, 422, 425, 429, 500, 501, 502, 503, 504, 507, 0};
-
-void metrics_observe(struct raftlog_histogram *h, uint64_t took_us)
-{
-    h->count++;
-    h->sum_us += took_us;
-    uint32_t bucket = 0;
-    while (bucket < RAFTLOG_BUCKETS - 1 && took_us > raftlog_bucket_us[bucket])
-        bucket++;
-    h->bucket[bucket]++;
-}
-
-void metrics_http(struct metrics *m, const struct route *route, int http_status, uint64_t took_us)
-{
-    uint32_t row = route != NULL ? (uint32_t)(route - routes) : METRICS_ROUTES_MAX - 1, code = 0;
-    assert(row < METRICS_ROUTES_MAX);
-    while (code < METRICS_CODES - 1 && codes[code] != http_status)
-        code++;
-    m->http[row][code]++;
-    uint32_t kind = route == NULL ? 2 : route->kind == ROUTE_COMMAND ? 0 : route->kind == ROUTE_QUERY ? 1 : 2;
-    metrics_observe(&m->http_latency[kind], took_us);
-}
 
 /* ---- lines ---- */
 
@@ -93,8 +68,8 @@ static void label(struct text *out, struct assent_bytes value)
 }
 
 /* Buckets in struct raftlog_histogram count events by the smallest bound that holds them. */
-void metrics_histogram(struct text *out, const char *name, const char *labels,
-                       const struct raftlog_histogram *h)
+static void metrics_histogram(struct text *out, const char *name, const char *labels,
+                              const struct raftlog_histogram *h)
 {
     uint64_t below = 0;
     const char *comma = *labels ? "," : "";
@@ -383,7 +358,7 @@ static void put_http(struct node *node, struct text *out)
                 text_printf(
                     out, "assent_http_requests_total{method=\"%s\",route=\"%s%s\",code=\"%d\"} %llu\n",
                     r < routes_n ? routes[r].method : "", r < routes_n && !routes[r].root ? ROUTES_BASE : "",
-                    r < routes_n ? routes[r].pattern : "none", codes[c], (unsigned long long)n);
+                    r < routes_n ? routes[r].pattern : "none", metrics_codes[c], (unsigned long long)n);
         }
     }
     static const char *const kinds[] = {"kind=\"command\"", "kind=\"query\"", "kind=\"other\""};

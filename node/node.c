@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/codec/bytes.h"
@@ -22,6 +21,7 @@
 #include "node/api/http/stream.h"
 #include "node/api/request/request.h"
 #include "node/api/rpc/rpc.h"
+#include "node/api/seata/managers.h"
 #include "node/api/seata/seata.h"
 #include "node/base/address.h"
 #include "node/config/secrets.h"
@@ -37,6 +37,7 @@
 #include "node/leader/tso_service.h"
 #include "node/node_app.h"
 #include "node/node_private.h"
+#include "node/replica/node_time.h"
 #include "node/seal/seal.h"
 #include "node/security/access/access.h"
 #include "node/security/certificates.h"
@@ -79,44 +80,7 @@ static void make_parts(struct node *node)
     node->outcomes = &parts->outcomes;
 }
 
-int64_t node_now_us(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
-
-int64_t node_elapsed_us(const struct node *node)
-{
-    return node->log != NULL ? raftlog_time_us(node->log) : 0;
-}
-
-bool node_sm_enter(struct node *node)
-{
-    return pthread_mutex_trylock(&node->sm_mutex) == 0;
-}
-
-void node_sm_leave(struct node *node)
-{
-    pthread_mutex_unlock(&node->sm_mutex);
-}
-
 /* ---- adverts ---- */
-
-struct assent_bytes node_advert_get(struct assent_bytes advert, const char *key)
-{
-    size_t key_size = strlen(key);
-    const uint8_t *at = advert.base, *end = advert.base + advert.size;
-    while (at < end) {
-        const uint8_t *stop = memchr(at, '\n', (size_t)(end - at));
-        if (stop == NULL)
-            stop = end;
-        if ((size_t)(stop - at) > key_size && memcmp(at, key, key_size) == 0 && at[key_size] == '=')
-            return (struct assent_bytes){at + key_size + 1, (size_t)(stop - at) - key_size - 1};
-        at = stop + 1;
-    }
-    return (struct assent_bytes){NULL, 0};
-}
 
 static void make_advert(struct node *node)
 {
@@ -128,38 +92,7 @@ static void make_advert(struct node *node)
              rpc, NODE_VERSION, c->insecure ? "insecure=true\n" : "");
 }
 
-bool node_leader_address(const struct node *node, const char *key, char *out, size_t out_size)
-{
-    struct assent_bytes advert = bytes_of(node->advert), value;
-    struct raftlog_peer peer;
-    if (node->leader == 0 || node->log == NULL)
-        return false;
-    if (node->leader != node->config->id) {
-        if (!raftlog_peer(node->log, node->leader, &peer))
-            return false;
-        advert = peer.advert;
-    }
-    value = node_advert_get(advert, key);
-    if (value.size == 0 || value.size >= out_size)
-        return false;
-    memcpy(out, value.base, value.size);
-    out[value.size] = 0;
-    return true;
-}
-
 /* ---- the end of a turn ---- */
-
-static void on_awake(uv_idle_t *idle)
-{
-    (void)idle; /* it only keeps the loop from sleeping */
-}
-
-void node_wake(struct node *node)
-{
-    node->awake_wanted = true;
-    if (!uv_is_active((uv_handle_t *)&node->awake) && !uv_is_closing((uv_handle_t *)&node->awake))
-        uv_idle_start(&node->awake, on_awake);
-}
 
 /* Everybody who works only for or with a leader learns of the change; outside raftlog's
  * callback, so that they may call it. */
@@ -333,7 +266,8 @@ static int open_log(struct node *node, char *err, size_t err_size)
 static int open_databases(struct node *node)
 {
     struct databases_config config = node_app_databases(node);
-    int status = manager_calls_open(&node->manager_calls, node);
+    static const struct manager_ops managers = {managers_call, managers_drop, managers_take, managers_number};
+    int status = manager_calls_open(&node->manager_calls, node, &managers);
     return status == ASSENT_OK ? databases_open(&node->databases, &config) : status;
 }
 
@@ -424,10 +358,11 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
         make_advert(node);
         status = open_executor(node, err, err_size);
     }
+    const struct caller_config caller = node_app_caller(node);
     if (status == ASSENT_OK)
-        status = alerts_open(node->alerts, node);
+        status = alerts_open(node->alerts, node, &caller);
     if (status == ASSENT_OK)
-        status = spans_open(node->spans, node);
+        status = spans_open(node->spans, node, &caller);
     if (status == ASSENT_OK)
         status = open_log(node, err, err_size);
     if (status == ASSENT_OK)

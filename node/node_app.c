@@ -10,7 +10,7 @@
 
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
-#include "node/node_private.h"
+#include "node/replica/node_time.h"
 #include "node/replica/state_look.h"
 #include "node/telemetry/spans.h"
 

@@ -1,4 +1,4 @@
-/* Where raftlog, the executor and the state machine meet.  Private to node.c but for node_app_caller(). */
+/* Where raftlog, the executor and the state machine meet.  Private to node.c. */
 #ifndef NODE_NODE_APP_H
 #define NODE_NODE_APP_H
 

@@ -112,11 +112,6 @@ static void on_left(uv_timer_t *timer)
     shut_doors(timer->data);
 }
 
-bool node_stops(const struct node *node)
-{
-    return node->state != NODE_RUNNING || node->leaving;
-}
-
 void node_stop(struct node *node)
 {
     const uint64_t delay_ms = node->config->stop_delay_ms;

@@ -7,7 +7,7 @@
 
 #include "common/codec/command.h"
 #include "node/leader/leader_call.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/access/access.h"
 
 #define MESSAGE_VERSION   1

@@ -11,7 +11,7 @@
 #include "node/executor/executor.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* ---- answers as encoded results ---- */
 

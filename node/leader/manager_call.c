@@ -9,7 +9,7 @@
 #include "common/codec/seata_url.h"
 #include "node/leader/forward.h"
 #include "node/leader/leader_call.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* What an answer of another node may take longer than one of this node. */
 #define WAY_MS 1000u
@@ -36,6 +36,7 @@ enum { ANSWER_ID, ANSWER_STATUS, ANSWER_ERROR, ANSWER_NR };
 
 struct manager_calls {
     struct node *node;
+    const struct manager_ops *ops;
     struct manager_call *first;
     uv_timer_t timer;
     uint64_t place[PLACES]; /* a node's id; 0: none */
@@ -71,7 +72,7 @@ static uint64_t *place_of(struct manager_call *call)
 void manager_call_drop(struct manager_call *call)
 {
     if (call->here != NULL)
-        managers_drop(call->here);
+        call->all->ops->drop(call->here);
     if (call->away)
         forward_cancel(call->all->node->forward, &call->there);
     *(call->prev != NULL ? &call->prev->next : &call->all->first) = call->next;
@@ -193,7 +194,7 @@ static bool ask_next(struct manager_call *call, bool *over)
     const uint32_t turn = call->turn++;
     struct raftlog_peer peer;
     if (turn == 0) {
-        call->here = managers_call(call->all->node, &call->branch, on_here, call);
+        call->here = call->all->ops->call(call->all->node, &call->branch, on_here, call);
         return call->here != NULL;
     }
     if (turn == 1)
@@ -291,7 +292,7 @@ int manager_call_serve(struct node *node, const struct codec_node *args, manager
         .near = codec_as_bool(codec_at(args, ARG_NEAR)),
         .timeout_ms = (uint32_t)codec_as_uint(codec_at(args, ARG_TIMEOUT_MS)),
     };
-    return managers_call(node, &branch, cb, data) != NULL ? ASSENT_OK : ASSENT_NOT_FOUND;
+    return node->manager_calls->ops->call(node, &branch, cb, data) != NULL ? ASSENT_OK : ASSENT_NOT_FOUND;
 }
 
 /* ---- answers that came to another node than the one that asked */
@@ -317,7 +318,7 @@ void manager_call_pass_on(struct node *node, uint32_t asked, int32_t id, uint8_t
     codec_uint(&w, branch_status);
     codec_cstr(&w, error != NULL ? error : "");
     for (uint32_t i = 0; raftlog_member_at(node->log, i, &peer); i++) {
-        if (managers_number(peer.id) != asked || peer.id == node->config->id)
+        if (node->manager_calls->ops->number(peer.id) != asked || peer.id == node->config->id)
             continue;
         struct forward_wait *wait = calloc(1, sizeof *wait);
         if (wait == NULL)
@@ -334,18 +335,20 @@ bool manager_call_answer(struct node *node, const struct codec_node *args)
     char error[256];
     const struct assent_bytes text = codec_as_bytes(codec_at(args, ANSWER_ERROR));
     snprintf(error, sizeof error, "%.*s", (int)text.size, (const char *)text.base);
-    return managers_take(node, (int32_t)codec_as_int(codec_at(args, ANSWER_ID)),
-                         (uint8_t)codec_as_uint(codec_at(args, ANSWER_STATUS)), error[0] != 0 ? error : NULL);
+    return node->manager_calls->ops->take(node, (int32_t)codec_as_int(codec_at(args, ANSWER_ID)),
+                                          (uint8_t)codec_as_uint(codec_at(args, ANSWER_STATUS)),
+                                          error[0] != 0 ? error : NULL);
 }
 
 /* ---- opening and closing */
 
-int manager_calls_open(struct manager_calls **calls, struct node *node)
+int manager_calls_open(struct manager_calls **calls, struct node *node, const struct manager_ops *ops)
 {
     *calls = calloc(1, sizeof **calls);
     if (*calls == NULL)
         return ASSENT_NOMEM;
     (*calls)->node = node;
+    (*calls)->ops = ops;
     (*calls)->timer.data = *calls;
     return uv_timer_init(node->loop, &(*calls)->timer) == 0 ? ASSENT_OK : ASSENT_NOMEM;
 }

@@ -12,16 +12,40 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "node/api/seata/managers.h"
 #include "statemachine/statemachine.h"
 
 struct codec_node;
 struct manager_call; /* one under way */
 struct manager_calls;
+struct managers_call;
 struct node;
 
-/* All of a node. */
-int manager_calls_open(struct manager_calls **calls, struct node *node);
+struct manager_branch {
+    struct assent_bytes xid, application, resource, data; /* data: the application's, byte for byte */
+    struct assent_bytes client; /* "ip:port" of the connection that registered the branch; empty: not known */
+    int64_t branch;
+    uint8_t type; /* enum seata_branch_type */
+    bool commit;  /* else roll back */
+    bool near;    /* ask 1 and 2 alone: what one process prepared, another one may not know */
+    uint32_t timeout_ms;
+};
+
+/* ASSENT_OK: it answered `branch_status` (enum seata_branch_status).  UNREACHABLE: the connection has
+ * gone; TIMEOUT; SHUTDOWN.  Then nobody knows what it did.  `error` is a sentence or NULL, borrowed until
+ * return. */
+typedef void (*managers_cb)(void *data, int status, uint8_t branch_status, const char *error);
+
+/* The resource managers that are connected to this node; node/api/seata/managers.h describes each function. */
+struct manager_ops {
+    struct managers_call *(*call)(struct node *node, const struct manager_branch *b, managers_cb cb,
+                                  void *data);
+    void (*drop)(struct managers_call *call);
+    bool (*take)(struct node *node, int32_t id, uint8_t branch_status, const char *error);
+    uint32_t (*number)(uint64_t node_id);
+};
+
+/* All of a node.  `ops` is static. */
+int manager_calls_open(struct manager_calls **calls, struct node *node, const struct manager_ops *ops);
 /* Those under way end with SHUTDOWN; it is gone when the loop has run empty. */
 void manager_calls_close(struct manager_calls *calls);
 

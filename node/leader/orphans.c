@@ -14,7 +14,7 @@
 
 #include "common/planted.h"
 #include "node/databases/at/at.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/telemetry/alert.h"
 
 #define TIMEOUT_MS 5000u

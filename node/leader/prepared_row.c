@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/codec/command.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Columns of databases_scan(). */
 enum { COLUMN_NAME, COLUMN_AGE_MS, COLUMN_OWNER, COLUMN_DATABASE, COLUMN_NR };

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Those who wait for one raftlog_read(). */
 struct read_batch {

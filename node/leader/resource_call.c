@@ -8,7 +8,7 @@
 #include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
 #include "node/leader/prepared_row.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Below what an HTTP request may take. */
 #define TIMEOUT_MS 5000u

@@ -12,7 +12,7 @@
 #include <assert.h>
 
 #include "common/codec/command.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* How long a confirmed request waits for a window. */
 #define GRANT_WAIT_MS 2000

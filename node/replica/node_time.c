@@ -1,5 +1,5 @@
 /* Time: what is due without anybody asking. */
-#include "node/node_private.h"
+#include "node/replica/node_time.h"
 #include "raftlog/raftlog.h"
 #include "statemachine/statemachine.h"
 

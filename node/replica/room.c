@@ -1,7 +1,7 @@
 /* Levels of a filling state, and the table of what each command means for it. */
 #include "node/replica/room.h"
 
-#include "node/node.h"
+#include "node/replica/context.h"
 
 #define LOOK_MS 1000
 /* Percent of the limit from which each level holds; a level ends 5 points below. */

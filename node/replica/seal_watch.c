@@ -1,7 +1,7 @@
 /* The key file of sealed texts, read again when it changes. */
 #include "node/replica/seal_watch.h"
 
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/seal/seal.h"
 
 #define LOOK_MS 1000

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "statemachine/statemachine.h"
 
 /* It takes a processor for seconds.  With this much less priority it gets what the loop leaves. */

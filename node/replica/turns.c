@@ -2,7 +2,7 @@
 #include "node/replica/turns.h"
 
 #include "node/base/log.h"
-#include "node/metrics.h"
+#include "node/replica/counters.h"
 
 /* Before the loop waits: the turn is over.  What it waited before it is idle time. */
 static void on_prepare(uv_prepare_t *prepare)

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "node/node.h"
+#include "node/replica/context.h"
 
 #define LOOK_MS 1000
 /* The newest level at which names are made of positions. */

@@ -15,7 +15,7 @@
 #include <time.h>
 
 #include "common/tls/tls_identity.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 #define LOOK_MS 1000
 #define FILES   4 /* certificate, key, authorities of clients and of nodes */

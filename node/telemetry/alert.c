@@ -7,8 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/node.h"
-#include "node/node_app.h"
+#include "node/replica/context.h"
 #include "node/telemetry/outcomes.h"
 
 static bool is(const char *text, const char *what)
@@ -169,16 +168,15 @@ static void on_event(void *data, const struct sm_event *e)
         alerts_tell(al, e, alert);
 }
 
-int alerts_open(struct alerts *al, struct node *node)
+int alerts_open(struct alerts *al, struct node *node, const struct caller_config *config)
 {
-    const struct caller_config config = node_app_caller(node);
     *al = (struct alerts){.node = node};
     if (node->config->alert_url == NULL)
         return ASSENT_OK;
     al->queue = calloc(ALERT_QUEUE_MAX, sizeof *al->queue);
     if (al->queue == NULL)
         return ASSENT_NOMEM;
-    int status = caller_open(&al->caller, node->loop, &config);
+    int status = caller_open(&al->caller, node->loop, config);
     if (status != ASSENT_OK) {
         free(al->queue);
         al->caller = NULL;

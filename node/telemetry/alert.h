@@ -47,7 +47,7 @@ struct alerts {
 };
 
 /* Opens nothing when the node has no alert-url.  ASSENT_NOMEM. */
-int alerts_open(struct alerts *al, struct node *node);
+int alerts_open(struct alerts *al, struct node *node, const struct caller_config *config);
 /* Send an alert of this name about something that is no event of the log (`position` 0).  Does nothing when
  * there is no alert-url.  Borrows `what`. */
 void alerts_tell(struct alerts *al, const struct sm_event *what, const char *alert);

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Did a limit turn it back?  What a participant refused is business as usual. */
 static bool gave_up(struct assent_bytes reason)

@@ -6,8 +6,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/executor/span_ids.h"
-#include "node/node.h"
-#include "node/node_app.h"
+#include "node/replica/context.h"
 #include "node/telemetry/outcomes.h"
 
 #define RETRY_MS 1000 /* before the second try; twice as long before each further one */
@@ -228,13 +227,12 @@ static void on_event(void *data, const struct sm_event *e)
     span_put(sp);
 }
 
-int spans_open(struct spans *sp, struct node *node)
+int spans_open(struct spans *sp, struct node *node, const struct caller_config *config)
 {
-    const struct caller_config config = node_app_caller(node);
     *sp = (struct spans){.node = node};
     if (node->config->spans_url == NULL)
         return ASSENT_OK;
-    int status = caller_open(&sp->caller, node->loop, &config);
+    int status = caller_open(&sp->caller, node->loop, config);
     if (status != ASSENT_OK) {
         sp->caller = NULL;
         return status;

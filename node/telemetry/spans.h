@@ -39,7 +39,7 @@ struct spans {
 };
 
 /* Opens nothing when the node has no spans-url.  ASSENT_NOMEM. */
-int spans_open(struct spans *sp, struct node *node);
+int spans_open(struct spans *sp, struct node *node, const struct caller_config *config);
 /* For the executor's `called`. */
 void spans_called(struct spans *sp, const struct executor_called *call);
 /* Drops what waits.  Also after a failed open, or none. */

@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "node/api/http/http_metrics.h"
+#include "node/metrics.h"
 #include "nodes.h"
 
 const struct nodes nodes = {.n = 1};

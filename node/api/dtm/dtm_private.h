@@ -5,7 +5,7 @@
 #include "node/api/dtm/dtm.h"
 #include "node/api/dtm/dtm_commands.h"
 #include "node/api/dtm/dtm_routes.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* DTM's words for what came of a request. */
 enum dtm_outcome {

@@ -14,7 +14,7 @@
 #include "node/api/request/request.h"
 #include "node/api/tcp/tcp_door.h"
 #include "node/base/grpc_wire.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/clients.h"
 
 /* Calls of one connection at once: clients send them all over one. */

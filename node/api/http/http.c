@@ -29,7 +29,7 @@
 #include "node/api/http/stream.h"
 #include "node/base/address.h"
 #include "node/config/serves.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/certificates.h"
 
 /* How often slow connections are looked for. */

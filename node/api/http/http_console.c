@@ -7,10 +7,11 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "node/api/http/http_metrics.h"
 #include "node/api/http/http_private.h"
 #include "node/config/serves.h"
 #include "node/console/console.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Scripts, styles and requests of the page itself only, and no page around it. */
 #define CONTENT_POLICY                                                                                       \

@@ -6,7 +6,7 @@
 
 #include "node/api/http/framing.h"
 #include "node/api/http/http_private.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/access/access.h"
 
 /* ---- the bodies of all requests together ---- */

@@ -8,7 +8,7 @@
 
 #include "node/api/http/http_private.h"
 #include "node/api/http/stream.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* Memory of a back-up being streamed; one piece is read from the disk per turn. */
 #define STREAM_BLOCK_BYTES (256u * 1024)

@@ -1,7 +1,8 @@
 /* From the response of a request, or the door's own refusal, to what MHD sends. */
 #include "common/codec/bytes.h"
+#include "node/api/http/http_metrics.h"
 #include "node/api/http/http_private.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* RFC 6585, 4; with Retry-After. */
 #define HTTP_TOO_MANY 429

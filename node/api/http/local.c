@@ -9,7 +9,8 @@
 #include "common/codec/bytes.h"
 #include "node/api/dtm/dtm.h"
 #include "node/api/request/request.h"
-#include "node/node.h"
+#include "node/metrics.h"
+#include "node/replica/context.h"
 #include "node/security/access/access.h"
 
 /* Are there enough voters to choose a leader? */

@@ -10,7 +10,7 @@
 #include "node/api/http/wait.h"
 #include "node/api/request/request_private.h"
 #include "node/config/serves.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/seal/seal_command.h"
 
 #define RESEAL_BYTES_MAX (64u * 1024) /* of a command: it is done on the loop */

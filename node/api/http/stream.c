@@ -15,7 +15,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/access/access.h"
 
 /* One event is rendered while so much is free: its texts, each byte escaped to six at most, and

@@ -13,7 +13,8 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/node.h"
+#include "node/api/http/http_metrics.h"
+#include "node/replica/context.h"
 #include "node/replica/event_watch.h"
 
 /* Kept free of the request's own time limit. */

@@ -22,9 +22,10 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "node/api/http/http_metrics.h"
 #include "node/api/http/local.h"
 #include "node/api/request/request_private.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/seal/seal_command.h"
 #include "node/security/access/access.h"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "node/api/request/request_private.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/seal/seal_command.h"
 
 struct decoding {

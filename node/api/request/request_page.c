@@ -6,7 +6,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "node/api/request/request_private.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* So long, and for half of the time that a request has at most. */
 #define LOOK_ON_MS 1000

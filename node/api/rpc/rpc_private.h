@@ -14,7 +14,7 @@
 #include "node/leader/leader_call.h"
 #include "node/leader/read_gate.h"
 #include "node/leader/tso_service.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/access/access.h"
 #include "node/security/clients.h"
 

@@ -12,25 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "assent/types.h"
-
-struct managers_call;
-struct node;
-
-struct manager_branch {
-    struct assent_bytes xid, application, resource, data; /* data: the application's, byte for byte */
-    struct assent_bytes client; /* "ip:port" of the connection that registered the branch; empty: not known */
-    int64_t branch;
-    uint8_t type; /* enum seata_branch_type */
-    bool commit;  /* else roll back */
-    bool near;    /* ask 1 and 2 alone: what one process prepared, another one may not know */
-    uint32_t timeout_ms;
-};
-
-/* ASSENT_OK: it answered `branch_status` (enum seata_branch_status).  UNREACHABLE: the connection has
- * gone; TIMEOUT; SHUTDOWN.  Then nobody knows what it did.  `error` is a sentence or NULL, borrowed until
- * return. */
-typedef void (*managers_cb)(void *data, int status, uint8_t branch_status, const char *error);
+#include "node/leader/manager_call.h"
 
 /* Ask one that is connected to this node.  Copies `b`.  NULL: there is none, and `cb` is never called; else
  * it is called once, later, unless the call is dropped before. */

@@ -9,7 +9,7 @@
 #include "node/api/seata/seata_body.h"
 #include "node/api/seata/seata_frame.h"
 #include "node/api/tcp/tcp_door.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/replica/event_watch.h"
 #include "node/security/access/access.h"
 #include "node/security/clients.h"

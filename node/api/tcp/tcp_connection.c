@@ -9,7 +9,7 @@
 
 #include "common/tls/tls_identity.h"
 #include "node/api/tcp/tcp_door.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/clients.h"
 
 /* ---- what came and is not taken yet ---- */

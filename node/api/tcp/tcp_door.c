@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/tls/tls_identity.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/certificates.h"
 #include "node/security/clients.h"
 

@@ -14,7 +14,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/base/address.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 #include "node/security/access/identities.h"
 #include "node/security/access/signed.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/node.h"
+#include "node/replica/context.h"
 
 /* What one of them may prove itself by. */
 struct proof {

@@ -13,6 +13,7 @@
 #include "common/codec/bytes.h"
 #include "node/databases/databases.h"
 #include "node/leader/orphans.h"
+#include "node/node_app.h"
 #include "node/telemetry/alert.h"
 #include "nodes.h"
 #include "participant.h"
@@ -410,7 +411,8 @@ static struct alerts *open_alerts(void)
     harness_settle(&h);
     free(h.config[0].alert_url);
     h.config[0].alert_url = strdup(hook_url);
-    assert_int_equal(alerts_open(al, &h.node[0]), ASSENT_OK);
+    const struct caller_config caller = node_app_caller(&h.node[0]);
+    assert_int_equal(alerts_open(al, &h.node[0], &caller), ASSENT_OK);
     return al;
 }
 

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "node/node_app.h"
 #include "node/telemetry/alert.h"
 #include "nodes.h"
 #include "participant.h"
@@ -28,7 +29,8 @@ static void alerts_to(const char *path)
         harness_settle(&h); /* until its handles are gone */
         free(h.config[i].alert_url);
         h.config[i].alert_url = strdup(url);
-        assert_int_equal(alerts_open(h.node[i].alerts, &h.node[i]), ASSENT_OK);
+        const struct caller_config caller = node_app_caller(&h.node[i]);
+        assert_int_equal(alerts_open(h.node[i].alerts, &h.node[i], &caller), ASSENT_OK);
     }
 }
 

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "node/executor/span_ids.h"
+#include "node/node_app.h"
 #include "node/telemetry/spans.h"
 #include "nodes.h"
 #include "participant.h"
@@ -34,7 +35,8 @@ static void spans_to(const char *path)
     harness_settle(&h); /* until its handles are gone */
     free(h.config[0].spans_url);
     h.config[0].spans_url = strdup(url);
-    assert_int_equal(spans_open(sp, &h.node[0]), ASSENT_OK);
+    const struct caller_config caller = node_app_caller(&h.node[0]);
+    assert_int_equal(spans_open(sp, &h.node[0], &caller), ASSENT_OK);
 }
 
 static int start(void **state)
