@@ -130,6 +130,7 @@ add_library(assent_node STATIC
     api/http/openapi_schema.c
     api/http/origin.c
     api/http/request_decode.c
+    api/http/request_http.c
     api/http/route_find.c
     api/http/routes.c
     api/http/stream.c
@@ -138,6 +139,7 @@ add_library(assent_node STATIC
     api/request/request.c
     api/request/request_large.c
     api/request/request_page.c
+    api/request/request_step.c
     api/rpc/rpc.c
     api/rpc/rpc_frame.c
     api/seata/managers.c

@@ -18,8 +18,8 @@
 #include "node/api/dtm/dtm.h"
 #include "node/api/grpc/grpc.h"
 #include "node/api/http/http.h"
+#include "node/api/http/request_http.h"
 #include "node/api/http/stream.h"
-#include "node/api/request/request.h"
 #include "node/api/rpc/rpc.h"
 #include "node/api/seata/managers.h"
 #include "node/api/seata/seata.h"
@@ -35,6 +35,7 @@
 #include "node/leader/orphans.h"
 #include "node/leader/read_gate.h"
 #include "node/leader/tso_service.h"
+#include "node/metrics.h"
 #include "node/node_app.h"
 #include "node/node_private.h"
 #include "node/replica/node_time.h"
@@ -52,6 +53,7 @@
 /* What node.h points to, in one piece of memory. */
 struct parts {
     struct requests requests; /* the first: it is what is freed */
+    struct http_requests http_requests;
     struct read_gate reads;
     struct tso_service tso;
     struct forward forward;
@@ -69,6 +71,7 @@ static void make_parts(struct node *node)
     if (parts == NULL)
         abort();
     node->requests = &parts->requests;
+    node->http_requests = &parts->http_requests;
     node->reads = &parts->reads;
     node->tso = &parts->tso;
     node->forward = &parts->forward;
@@ -318,7 +321,10 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     uv_check_start(&node->turn, on_turn); /* before the log starts its own: uv calls the last one first */
     read_gate_init(node->reads, node);
     static const struct request_door *const doors[] = {&dtm_door, NULL};
-    requests_init(node->requests, node, doors);
+    node->http_requests->doors = doors;
+    node->http_requests->pages = (struct local_pages){metrics_page, dtm_openapi};
+    arguments_init(&node->http_requests->arguments);
+    requests_init(node->requests, node);
     streams_init(node->streams, node);
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);

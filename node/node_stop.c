@@ -6,8 +6,8 @@
 #include "node/api/dtm/dtm.h"
 #include "node/api/grpc/grpc.h"
 #include "node/api/http/http.h"
+#include "node/api/http/request_http.h"
 #include "node/api/http/stream.h"
-#include "node/api/request/request.h"
 #include "node/api/rpc/rpc.h"
 #include "node/api/seata/seata.h"
 #include "node/databases/databases.h"
@@ -155,6 +155,7 @@ static void close_certificates(struct node *node)
 static void close_handles(struct node *node)
 {
     requests_close(node->requests);
+    arguments_close(&node->http_requests->arguments);
     tso_service_close(node->tso);
     upgrade_close(&node->upgrade);
     seal_watch_close(&node->seal_watch);

@@ -41,6 +41,7 @@ struct executor;
 struct forward;
 struct grpc;
 struct http;
+struct http_requests;
 struct manager_calls;
 struct networks;
 struct orphans;
@@ -104,7 +105,8 @@ struct node {
     struct resource_call *resource_calls; /* under way; NULL: none */
     struct resource_left *resource_left;  /* of resource_call.c; NULL: nothing */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these ten are never NULL */
+    struct requests *requests; /* these eleven are never NULL */
+    struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
     struct forward *forward;

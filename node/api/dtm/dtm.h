@@ -7,7 +7,7 @@
 #ifndef NODE_DTM_H
 #define NODE_DTM_H
 
-#include "node/api/request/request.h"
+#include "node/api/http/request_http.h"
 #include "node/replica/events.h"
 
 /* What a node keeps for the door. */
@@ -22,7 +22,7 @@ struct dtm {
 void dtm_init(struct dtm *dtm, struct node *node);
 void dtm_close(struct dtm *dtm);
 
-/* For requests_init(). */
+/* For struct http_requests. */
 extern const struct request_door dtm_door;
 /* For grpc_open(): the same calls as the service dtmgimp.Dtm (dtm_grpc.c). */
 extern const struct request_door dtm_grpc_door;

@@ -38,7 +38,7 @@ enum request_next dtm_step(struct request *r, enum route_kind kind)
     if (status == ASSENT_OK) {
         status = request_step(r, kind, bytes);
         if (status != ASSENT_OK)
-            snprintf(call->why, sizeof call->why, "%s", r->tools.arguments->why);
+            snprintf(call->why, sizeof call->why, "%s", r->tools.why);
     }
     if (status != ASSENT_OK)
         return dtm_answer_code(r, status, bytes_of(call->why));

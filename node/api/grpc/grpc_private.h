@@ -11,7 +11,7 @@
 #include <uv.h>
 
 #include "node/api/grpc/grpc.h"
-#include "node/api/request/request.h"
+#include "node/api/http/request_http.h"
 #include "node/api/tcp/tcp_door.h"
 #include "node/base/grpc_wire.h"
 #include "node/replica/context.h"

@@ -8,8 +8,8 @@
 
 #include "node/api/http/framing.h"
 #include "node/api/http/http.h"
+#include "node/api/http/request_http.h"
 #include "node/api/http/tls.h"
-#include "node/api/request/request.h"
 #include "node/base/address.h"
 #include "node/config/config.h"
 #include "node/security/clients.h"

@@ -7,9 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/api/dtm/dtm.h"
-#include "node/api/request/request.h"
-#include "node/metrics.h"
+#include "node/api/http/request_http.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -217,8 +215,8 @@ static void whoami(const struct principal *p, struct text *t)
     text_cstr(t, "]}");
 }
 
-void local_answer(struct node *node, const struct route *route, uint64_t number,
-                  const struct principal *asker, struct response *response)
+void local_answer(struct node *node, const struct local_pages *pages, const struct route *route,
+                  uint64_t number, const struct principal *asker, struct response *response)
 {
     switch (route->type) {
     case SPECIAL_CLUSTER:
@@ -241,7 +239,7 @@ void local_answer(struct node *node, const struct route *route, uint64_t number,
     case SPECIAL_METRICS:
     case SPECIAL_ACTUATOR_METRICS:
         plain(response, 200, "text/plain; version=0.0.4; charset=utf-8");
-        metrics_page(node, &response->body);
+        pages->write_metrics(node, &response->body);
         return;
     case SPECIAL_HEALTH:
         health(node, response);
@@ -259,7 +257,7 @@ void local_answer(struct node *node, const struct route *route, uint64_t number,
         return;
     case SPECIAL_OPENAPI_DTM:
         plain(response, 200, "application/json");
-        dtm_openapi(&response->body, NODE_VERSION);
+        pages->write_dtm_openapi(&response->body, NODE_VERSION);
         return;
     case SPECIAL_BACKUP:
         backup(node, number, response);

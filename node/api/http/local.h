@@ -8,11 +8,18 @@ struct node;
 struct principal;
 struct response;
 struct route;
+struct text;
+
+/* Pages that higher layers write. */
+struct local_pages {
+    void (*write_metrics)(struct node *node, struct text *out);
+    void (*write_dtm_openapi)(struct text *out, const char *version);
+};
 
 /* Fill the response of a ROUTE_LOCAL or ROUTE_PLAIN route; `number` is what its path holds, `asker`
  * who asks. */
-void local_answer(struct node *node, const struct route *route, uint64_t number,
-                  const struct principal *asker, struct response *response);
+void local_answer(struct node *node, const struct local_pages *pages, const struct route *route,
+                  uint64_t number, const struct principal *asker, struct response *response);
 
 /* Why the node is not ready, NULL when it is: a leader is known and this node is near it. */
 const char *local_not_ready(struct node *node);

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "common/codec/command.h"
+#include "node/api/request/request_kind.h"
 #include "node/base/json.h"
 #include "node/leader/leader_call.h"
 
@@ -13,15 +14,6 @@
 #define ROUTES_CAPTURES_MAX 5 /* of the path, and of what the path says by itself */
 #define ROUTE_SAYS_MAX      3
 #define ROUTES_URI_MAX      4096 /* path and query of one request, as written */
-
-enum route_kind {
-    ROUTE_COMMAND, /* a command of the log */
-    ROUTE_QUERY,   /* a linearizable query, or a stale one when asked for */
-    ROUTE_LEADER,  /* special: the leader performs it, others forward it */
-    ROUTE_LOCAL,   /* special: answered by this node at once, in the envelope */
-    ROUTE_PLAIN,   /* special: answered by this node at once, its own text and type */
-    ROUTE_STREAM,  /* special: answered by this node for as long as the client listens */
-};
 
 /* What a node answers by itself; the numbers of ROUTE_LEADER are those of leader_call.h. */
 enum special_local {

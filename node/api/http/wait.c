@@ -13,7 +13,6 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/api/http/http_metrics.h"
 #include "node/replica/context.h"
 #include "node/replica/event_watch.h"
 
@@ -112,7 +111,7 @@ static void closed(struct request *r)
     event_watch_stop(&r->node->watches, &w->watch);
     free(w);
     r->door = NULL;
-    metrics_http(&r->node->metrics, r->route, r->response.http_status, uv_hrtime() / 1000 - r->started_us);
+    r->format->count(r);
 }
 
 int wait_begin(struct request *r, uint64_t wait_ms, const char *ns)

@@ -3,7 +3,7 @@
 #ifndef NODE_WAIT_H
 #define NODE_WAIT_H
 
-#include "node/api/request/request.h"
+#include "node/api/http/request_http.h"
 
 /* Is it a command whose transaction may be waited for? */
 bool wait_takes(const struct route *route);

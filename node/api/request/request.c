@@ -1,13 +1,11 @@
-/* One HTTP request from its bytes to its answer: decode, find who does it, wait, try again,
- * give up in time.
+/* A request of any protocol, from its encoded command to its result: find the node that performs it,
+ * wait, retry, and time out.
  *
  * The happy path
  *   on the leader    the request is encoded already; START proposes it (CALLING), and its
  *                    result is rendered when the callback comes
  *   on a follower    the same bytes travel to the leader (FORWARDED)
  *   a query          waits for a confirmed read index (READING) and runs on this node
- *   a large body     is decoded on another thread (request_large.c); nothing else happens to the
- *                    request until that is done
  *
  * The failures
  *   nobody leads     HELD until the hold time is over, then 503
@@ -22,8 +20,6 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/api/http/http_metrics.h"
-#include "node/api/http/local.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
 #include "node/seal/seal_command.h"
@@ -48,7 +44,7 @@ static const uint8_t request_next[REQUEST_STATE_NR] = {
 };
 static_assert(REQUEST_STATE_NR <= 8, "request_next holds one bit per state");
 
-void request_move(struct request *r, enum request_state to)
+static void request_move(struct request *r, enum request_state to)
 {
     assert(request_next[r->state] & BIT(to));
     struct requests *rs = r->node->requests;
@@ -61,26 +57,6 @@ void request_move(struct request *r, enum request_state to)
 
 /* ---- answers ---- */
 
-void response_error(struct response *response, int code, struct assent_bytes detail)
-{
-    response->http_status = assent_error_http(code);
-    response->content_type = "application/json";
-    enum assent_retry retry = assent_error_retry(code);
-    response->retry_later = response->http_status == 503;
-    struct text *t = &response->body;
-    text_reset(t);
-    if (response->plain) {
-        detail = detail.size > 0 ? detail : bytes_of(assent_error_sentence(code));
-        text_put(t, (const char *)detail.base, detail.size);
-        return;
-    }
-    text_cstr(t, "{\"success\":false,\"error\":{\"code\":\"");
-    text_cstr(t, assent_error_name(code));
-    text_cstr(t, "\",\"message\":");
-    json_quote(t, detail.size > 0 ? detail : bytes_of(assent_error_sentence(code)));
-    text_cstr(t, retry == ASSENT_RETRY_NEVER ? ",\"retryable\":false}}" : ",\"retryable\":true}}");
-}
-
 static void start(struct request *r);
 static void unlist(struct requests *rs, struct request *r);
 
@@ -89,7 +65,7 @@ void request_render(struct request *r, const struct codec_node *data)
     if (r->face != NULL)
         r->face->render(r, data);
     else
-        request_answer(r, data);
+        r->format->write_result(r, data);
 }
 
 /* A large answer is the worker's: until it is written, the request is in no list and nobody ends it. */
@@ -133,27 +109,8 @@ static void answer_error(struct request *r, int code, struct assent_bytes detail
         face_ended(r, code, NULL, detail);
         return;
     }
-    response_error(&r->response, code, detail);
+    r->format->write_error(&r->response, code, detail);
     request_move(r, REQUEST_DONE);
-}
-
-void request_answer(struct request *r, const struct codec_node *data)
-{
-    struct text *t = &r->response.body;
-    r->response.http_status = 200;
-    r->response.content_type = "application/json";
-    text_reset(t);
-    text_cstr(t, "{\"success\":true,\"data\":");
-    if (data == NULL)
-        text_cstr(t, "{}");
-    else
-        json_value(t, data);
-    text_cstr(t, ",\"timestamp\":");
-    text_int(t, node_now_us() / 1000);
-    text_char(t, '}');
-    if (t->overflow)
-        response_error(&r->response, ASSENT_TOO_LARGE,
-                       bytes_of("the answer is larger than the limit; ask for fewer rows"));
 }
 
 static void answer_result(struct request *r, struct assent_bytes bytes)
@@ -198,12 +155,7 @@ static void answer_redirect(struct request *r)
         return;
     }
     answer_error(r, ASSENT_NOT_LEADER, nothing);
-    if (asprintf(&r->response.location, "%s://%s%.*s",
-                 r->node->config->tls_cert_file != NULL ? "https" : "http", address, (int)r->uri.size,
-                 (const char *)r->uri.base) < 0)
-        abort();
-    r->response.http_status = 307;
-    r->response.retry_later = false;
+    r->format->write_redirect(r, address);
 }
 
 static void answer_query(struct request *r)
@@ -547,8 +499,7 @@ static void finish(struct request *r)
     if (r->face != NULL)
         r->face->closed(r);
     else
-        metrics_http(&r->node->metrics, r->route, r->response.http_status,
-                     uv_hrtime() / 1000 - r->started_us);
+        r->format->count(r);
     bool idle = !r->pending;
     r->done(r);
     if (idle)
@@ -614,10 +565,9 @@ static void on_timer(uv_timer_t *timer)
         uv_timer_stop(&rs->timer);
 }
 
-void requests_init(struct requests *rs, struct node *node, const struct request_door *const *doors)
+void requests_init(struct requests *rs, struct node *node)
 {
-    *rs = (struct requests){.node = node, .doors = doors};
-    arguments_init(&rs->arguments);
+    *rs = (struct requests){.node = node};
     codec_writer_init(&rs->writer);
     codec_arena_init(&rs->arena);
     uv_timer_init(node->loop, &rs->timer);
@@ -629,7 +579,6 @@ void requests_close(struct requests *rs)
 {
     worker_close(&rs->worker);
     assert(rs->active == 0);
-    arguments_close(&rs->arguments);
     codec_writer_close(&rs->writer);
     codec_arena_close(&rs->arena);
     uv_close((uv_handle_t *)&rs->timer, NULL);
@@ -662,27 +611,17 @@ void request_begin(struct request *r)
     request_tick(r);
 }
 
-void request_decoded(struct request *r, int status, const char *why)
+void request_end(struct request *r, int code, struct assent_bytes detail)
 {
-    if (status != ASSENT_OK) {
-        answer_error(r, status, bytes_of(why));
-    } else if (r->answered) {
+    if (code != ASSENT_OK)
+        answer_error(r, code, detail);
+    else
         request_move(r, REQUEST_DONE);
-    } else if (r->face == NULL && (r->route->kind == ROUTE_LOCAL || r->route->kind == ROUTE_PLAIN)) {
-        local_answer(r->node, r->route, r->captured, &r->principal, &r->response);
-        request_move(r, REQUEST_DONE);
-    } else if (r->response.stream != NULL) {
-        r->response.http_status = 200;
-        r->response.content_type = "text/event-stream";
-        request_move(r, REQUEST_DONE);
-    } else {
-        request_begin(r);
-        return;
-    }
     finish(r);
 }
 
-static void init(struct request *r, struct node *node, request_done_cb done, request_idle_cb idle)
+void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
+                     request_done_cb done, request_idle_cb idle)
 {
     struct requests *rs = node->requests;
     r->node = node;
@@ -691,14 +630,15 @@ static void init(struct request *r, struct node *node, request_done_cb done, req
     r->idle = idle;
     r->keyed = r->stale = r->pending = r->uncertain = r->listed = r->answered = r->large = false;
     r->never_forward = false;
-    r->tools = (struct request_tools){&rs->arguments, &rs->writer, &rs->arena};
+    r->tools = (struct request_tools){NULL, rs->why, &rs->writer, &rs->arena};
     r->uri = nothing;
     r->bytes = NULL;
     r->index = r->term = 0;
     r->result = r->detail = nothing;
     r->route = NULL;
-    r->face = NULL;
-    r->door = NULL;
+    r->format = NULL;
+    r->face = face;
+    r->door = door;
     r->special = 0;
     r->member = 0;
     r->started_ms = uv_now(node->loop);
@@ -708,29 +648,4 @@ static void init(struct request *r, struct node *node, request_done_cb done, req
     r->response.location = NULL;
     r->response.file = NULL;
     r->response.stream = NULL;
-}
-
-void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
-                     request_done_cb done, request_idle_cb idle)
-{
-    init(r, node, done, idle);
-    r->face = face;
-    r->door = door;
-}
-
-void request_start(struct request *r, struct node *node, const struct request_input *input,
-                   request_done_cb done, request_idle_cb idle)
-{
-    struct requests *rs = node->requests;
-    init(r, node, done, idle);
-    r->never_forward = input->never_forward;
-    r->uri = input->uri;
-    if (!request_is_large(r, input)) {
-        int status = request_decode(r, input);
-        request_decoded(r, status, rs->arguments.why);
-        return;
-    }
-    int status = request_decode_later(r, input);
-    if (status != ASSENT_OK)
-        request_decoded(r, status, "");
 }

@@ -1,5 +1,5 @@
-/* One HTTP request from its bytes to its answer: decode, find who does it, wait, try again,
- * give up in time. */
+/* A request of any protocol, from its encoded command to its result: find the node that performs it,
+ * wait, retry, and time out. */
 #ifndef NODE_REQUEST_H
 #define NODE_REQUEST_H
 
@@ -8,8 +8,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "node/api/http/arguments.h"
-#include "node/api/http/routes.h"
+#include "common/codec/command.h"
+#include "node/api/request/request_kind.h"
+#include "node/base/json.h"
 #include "node/base/worker.h"
 #include "node/leader/forward.h"
 #include "node/leader/leader_call.h"
@@ -17,31 +18,11 @@
 #include "node/replica/backup.h"
 #include "node/security/access/principal.h"
 
+struct arguments;
 struct event_watch;
 struct node;
 struct request;
-struct request_door;
-
-/* What a client sent, taken from HTTP.  The structure is borrowed until request_start() returns,
- * what it points to until `done`: a large body is read later, on another thread. */
-struct request_input {
-    const char *method;
-    struct assent_bytes uri; /* path and query as written */
-    struct assent_bytes body;
-    const char *key;        /* Idempotency-Key; NULL: none */
-    const char *ns;         /* X-Assent-Namespace; NULL: the default one */
-    const char *last_event; /* Last-Event-ID; NULL: none */
-    bool never_forward;     /* X-Assent-Forward: never */
-    const char *foreign;    /* why it may change nothing (origin.h); NULL: it may */
-    bool doors_only;        /* it came to an address that does not serve the native paths */
-    uint8_t serves;         /* what that address serves (serves.h); 0: everything */
-    /* Value of a header of the request, NULL: none; `headers` is its first argument.  May
-     * be NULL. */
-    const char *(*header)(const void *headers, const char *name);
-    const void *headers;
-    const struct request_door *const
-        *doors; /* of a protocol that has its own; NULL: those of requests_init() */
-};
+struct route;
 
 /* A back-up to stream: its cover, then the open file, which may lose its name meanwhile. */
 struct response_file {
@@ -90,18 +71,15 @@ struct request_face {
     bool repeatable; /* a command whose outcome is unknown may be sent again: it carries a name of its own */
 };
 
-/* Paths of another door than the native one, whose rows are in routes.c. */
-struct request_door {
-    bool (*owns)(struct assent_bytes path);    /* without the query; also what it does not serve */
-    bool (*changes)(struct assent_bytes path); /* does a GET of it change something? */
-    /* May it be asked without a login?  All else takes any role, and each step asks for its own. */
-    bool (*open)(struct assent_bytes path);
-    /* r->response is complete (ANSWERED), or the first step is named (AGAIN). */
-    enum request_next (*read)(struct request *r, const struct request_input *input, struct assent_bytes path,
-                              struct assent_bytes query);
-    /* Does read() look at the body?  A large one is then read on another thread, where read() may
-     * use nothing but the request with its tools, the input, and what never changes. */
-    bool (*takes_body)(const char *method, struct assent_bytes path);
+/* How a protocol writes the response of a request that has no face. */
+struct request_format {
+    /* May run on the worker, as a face's render() does. */
+    void (*write_result)(struct request *r, const struct codec_node *data);
+    void (*write_error)(struct response *response, int code, struct assent_bytes detail);
+    /* Turn the error NOT_LEADER into a redirect to `address`; only with `never_forward`. */
+    void (*write_redirect)(struct request *r, const char *address);
+    /* Once, when the response is complete. */
+    void (*count)(struct request *r);
 };
 
 /*   START --> CALLING ----> DONE        START chooses: this node leads (CALLING), another node does
@@ -129,9 +107,6 @@ typedef void (*request_idle_cb)(struct request *r);
 
 #define REQUEST_SMALL_BYTES 256
 
-/* A larger body is decoded by the worker (request_large.c): on the loop that would take more than
- * a few milliseconds, and several may come in one turn. */
-#define REQUEST_LARGE_BYTES (16u * 1024)
 /* Bodies for the worker together; what comes on top is asked to come again.  About two seconds of
  * work. */
 #define REQUEST_WAITING_BYTES_MAX (32u * 1024 * 1024)
@@ -142,7 +117,8 @@ static_assert(REQUEST_WAITING_BYTES_MAX >= 2 * ASSENT_BODY_BYTES_MAX, "one waits
 
 /* What decoding needs; the loop's own, or a worker's job's.  All borrowed. */
 struct request_tools {
-    struct arguments *arguments;
+    struct arguments *arguments; /* NULL unless the request came by request_start() */
+    char *why;                   /* ARGUMENT_WHY_MAX bytes: the message of a refusal */
     struct codec_writer *writer;
     struct codec_arena *arena;
 };
@@ -152,15 +128,16 @@ struct request {
     void *data;
     struct response response;
     struct principal principal;
-    const struct route *route;       /* NULL: no such path */
-    uint64_t started_us;             /* loop time, for latency */
-    const struct request_face *face; /* set while the input is read */
-    void *door;                      /* the face's own */
-    bool uncertain;                  /* an earlier try of this step may have been committed */
-    bool sealed, resealed;           /* the command's secrets are (seal_command.h); with the key before */
-    bool large;                      /* the worker has decoded it */
-    struct request_tools tools;      /* for encoding steps */
-    uint64_t watch_until_ms;         /* of WATCH */
+    const struct route *route;           /* NULL: no such path */
+    uint64_t started_us;                 /* loop time, for latency */
+    const struct request_format *format; /* NULL: it has a face from the start */
+    const struct request_face *face;     /* set while the input is read */
+    void *door;                          /* the face's own */
+    bool uncertain;                      /* an earlier try of this step may have been committed */
+    bool sealed, resealed;               /* the command's secrets are (seal_command.h); with the key before */
+    bool large;                          /* the worker has decoded it */
+    struct request_tools tools;          /* for encoding steps */
+    uint64_t watch_until_ms;             /* of WATCH */
     struct node *node;
     uint64_t index, term; /* place of the last step in the log; 0: none */
     uint64_t started_ms;  /* loop time */
@@ -193,8 +170,7 @@ struct request {
 /* What all requests of a node share. */
 struct requests {
     struct node *node;
-    const struct request_door *const *doors;
-    struct arguments arguments;
+    char why[ARGUMENT_WHY_MAX];
     struct codec_writer writer;
     struct codec_arena arena;
     struct request *first, *last; /* unanswered, oldest first */
@@ -203,8 +179,7 @@ struct requests {
     struct worker worker;
 };
 
-/* `doors` end with NULL and are static. */
-void requests_init(struct requests *rs, struct node *node, const struct request_door *const *doors);
+void requests_init(struct requests *rs, struct node *node);
 void requests_close(struct requests *rs);
 
 /* A leader may be known now: try the held ones again. */
@@ -212,22 +187,19 @@ void requests_wake(struct requests *rs);
 /* Answer every request that waits for a leader or for an answer: the node stops. */
 void requests_shutdown(struct requests *rs);
 
-/* Take a request; `done` fires when response is complete, then `idle`. */
-void request_start(struct request *r, struct node *node, const struct request_input *input,
-                   request_done_cb done, request_idle_cb idle);
-
-/* ---- for doors that speak no HTTP ---- */
-
-/* Make it ready for `face`, which is static.  Name the first step with request_step(), and begin. */
+/* Make it ready for `face`, which is static, or NULL when `format` is set afterwards.  Name
+ * the first step with request_step(), and begin. */
 void request_prepare(struct request *r, struct node *node, const struct request_face *face, void *door,
                      request_done_cb done, request_idle_cb idle);
 void request_begin(struct request *r);
+/* End a request that has not begun: with an error, or with the response that it holds (ASSENT_OK). */
+void request_end(struct request *r, int code, struct assent_bytes detail);
 
 /* ---- for faces ---- */
 
 /* Name the next step: a ROUTE_COMMAND or ROUTE_QUERY as encoded bytes (copied).  A command's secrets are
- * sealed when the node has keys.  ASSENT_NOMEM, and what seal_command() says, with a sentence in the
- * arguments' `why`. */
+ * sealed when the node has keys.  ASSENT_NOMEM, and what seal_command() says, with a message in
+ * `tools.why`. */
 int request_step(struct request *r, enum route_kind kind, struct assent_bytes bytes);
 /* The same for a query that this node answers from what it has applied, asking no other one: the face knows
  * that what it looks for is there, because an event of this node said so. */
@@ -241,12 +213,5 @@ void request_seen(struct event_watch *w, bool lost);
 /* Free what decoding left behind, `data`, by `free_it`: for a large request on the worker, since
  * a tree of a million values takes long to free. */
 void request_discard(struct request *r, void *data, void (*free_it)(void *data));
-
-/* The answer in the native envelope: fills the response, which is TOO_LARGE when the data do
- * not fit. */
-void request_answer(struct request *r, const struct codec_node *data);
-
-/* The error body, for doors that refuse by themselves. */
-void response_error(struct response *response, int code, struct assent_bytes detail);
 
 #endif /* NODE_REQUEST_H */

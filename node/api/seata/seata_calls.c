@@ -503,7 +503,7 @@ static void go(struct seata_call *call)
     const int status = request_step(r, (enum route_kind)call->operation->kind,
                                     (struct assent_bytes){call->bytes, call->bytes_size});
     if (status != ASSENT_OK) {
-        (void)failed(call, status, bytes_of(r->tools.arguments->why));
+        (void)failed(call, status, bytes_of(r->tools.why));
         answered(call);
         return;
     }

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "node/api/request/request.h"
+#include "node/api/http/request_http.h"
 #include "node/replica/turns.h"
 #include "nodes.h"
 

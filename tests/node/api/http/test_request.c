@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "node/api/request/request.h"
+#include "node/api/http/request_http.h"
 #include "node/leader/forward.h"
 #include "nodes.h"
 

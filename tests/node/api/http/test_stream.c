@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
+#include "node/api/http/request_http.h"
 #include "node/api/http/stream.h"
-#include "node/api/request/request.h"
 #include "node/node_app.h"
 #include "nodes.h"
 
@@ -275,7 +275,7 @@ static void ready(void *data)
 
 static struct stream *open_directly(void)
 {
-    struct arguments *a = &h.node[0].requests->arguments;
+    struct arguments *a = &h.node[0].http_requests->arguments;
     struct argument_source source = {.use_body = false};
     struct stream *s;
     assert_int_equal(arguments_read(a, stream_fields, &source), ASSENT_OK);
