@@ -18,6 +18,7 @@
 #include "assent/error.h"
 #include "assent/limits.h"
 #include "assent/types.h"
+#include "raftlog/format/types.h"
 
 struct raftlog;
 
@@ -47,8 +48,6 @@ struct raftlog_snapshot {
     uint32_t crc;    /* CRC32C of the whole file; filled by raftlog */
     char path[1024]; /* the file */
 };
-
-enum raftlog_role { RAFTLOG_FOLLOWER, RAFTLOG_CANDIDATE, RAFTLOG_LEADER, RAFTLOG_STOPPED };
 
 /* The only interface between the log and its application.  A callback that finds the replica
  * broken does not return. */
@@ -94,12 +93,6 @@ struct raftlog_app {
 };
 
 /* ---- configuration ---- */
-
-struct raftlog_server {
-    uint64_t id;       /* 1.. */
-    char address[128]; /* host:port of its raft listener */
-    bool voter;
-};
 
 struct tls_identity;
 
@@ -232,8 +225,6 @@ int raftlog_post(struct raftlog *log, uint64_t to, struct assent_bytes message);
 
 /* ---- membership (leader only) ---- */
 
-enum raftlog_change { RAFTLOG_ADD, RAFTLOG_PROMOTE, RAFTLOG_DEMOTE, RAFTLOG_REMOVE, RAFTLOG_TRANSFER };
-
 struct raftlog_member;
 typedef void (*raftlog_member_cb)(struct raftlog_member *req, int status, const char *detail);
 struct raftlog_member {
@@ -296,35 +287,6 @@ uint32_t raftlog_level(const struct raftlog *log);
 
 /* ---- looking ---- */
 
-struct raftlog_status {
-    enum raftlog_role role;
-    bool ready; /* leader with a committed entry of its term */
-    /* A leader is known, and this node has applied everything that the leader had committed a
-     * second ago.  False from the start, and again while no leader is known. */
-    bool current;
-    bool removed; /* this node is no member of the cluster any more, says its leader */
-    uint64_t cluster_id, incarnation;
-    uint64_t id, term, leader;
-    uint64_t first_index; /* oldest entry in the log */
-    uint64_t last_index, stored_index, commit_index, applied_index;
-    uint64_t snapshot_index; /* newest durable snapshot */
-    uint64_t snapshot_size;
-    uint32_t snapshot_failures; /* in a row; 0: the last one succeeded */
-    /* Entries that are kept until a snapshot is taken.  At the limit nothing more is taken while
-     * snapshots fail; while they do not, at a few times as much. */
-    uint64_t memory_bytes, memory_limit;
-    bool memory_full;        /* nothing more is taken */
-    uint64_t resident_bytes; /* of these entries, in memory */
-    uint64_t free_bytes;     /* on the disk */
-    bool no_space;           /* it has less than min_free_bytes */
-    uint64_t configuration_index;
-    bool installing;                      /* a snapshot is being installed */
-    uint64_t install_bytes, install_size; /* progress of the pull */
-    uint32_t servers_n;
-    uint64_t queued_bytes;
-    /* Newest accepted stamp minus our own clock; 0 on the leader.  Positive: the leader's clock is ahead. */
-    int64_t leader_ahead_us;
-};
 void raftlog_status(const struct raftlog *log, struct raftlog_status *out);
 /* status.removed alone: cheap enough for every request. */
 bool raftlog_removed(const struct raftlog *log);
@@ -345,26 +307,6 @@ bool raftlog_member_at(const struct raftlog *log, uint32_t i, struct raftlog_pee
 /* Look a member up by its id.  False if there is none. */
 bool raftlog_peer(const struct raftlog *log, uint64_t id, struct raftlog_peer *out);
 
-/* Counters since start and histograms, for metrics.  An event counts in one bucket: the first
- * whose bound its duration does not exceed. */
-#define RAFTLOG_BUCKETS 16
-/* Upper bounds of the buckets in microseconds; the last is UINT32_MAX. */
-extern const uint32_t raftlog_bucket_us[RAFTLOG_BUCKETS];
-struct raftlog_histogram {
-    uint64_t count, sum_us, bucket[RAFTLOG_BUCKETS];
-};
-struct raftlog_metrics {
-    struct raftlog_histogram disk_commit;   /* group commit: LMDB transaction with sync */
-    struct raftlog_histogram quorum_commit; /* propose -> applied, on the leader */
-    struct raftlog_histogram read_round;    /* probe rounds */
-    uint64_t entries_appended, commands_proposed, commands_applied, bytes_appended, disk_commits;
-    uint64_t entries_recalled; /* read from the disk for followers that were far behind */
-    uint64_t elections_started, leader_changes, messages_sent, messages_received, messages_refused,
-        bytes_sent, bytes_received;
-    uint64_t reads, read_rounds, snapshots_taken, snapshots_installed, snapshot_chunks_sent,
-        entries_refused_skew, snapshots_failed;
-    uint64_t guard[17]; /* times guard Gn acted, by number (1..16), see guard.h */
-};
 const struct raftlog_metrics *raftlog_metrics(const struct raftlog *log);
 
 /* Take a snapshot; `cb` fires with its description (borrowed until return) or an error.

@@ -19,7 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raftlog/raftlog.h"
+#include "raftlog/format/types.h"
 
 struct core;
 

@@ -15,7 +15,7 @@
 
 #include "raftlog/format/entry.h"
 #include "raftlog/format/message.h"
-#include "raftlog/raftlog.h"
+#include "raftlog/format/types.h"
 
 struct disk;
 

@@ -16,7 +16,7 @@
 #include <uv.h>
 
 #include "raftlog/format/message.h"
-#include "raftlog/raftlog.h"
+#include "raftlog/format/types.h"
 
 struct transport;
 
