@@ -31,7 +31,7 @@ add_library(assent_databases STATIC
     databases/run.c
     databases/script.c)
 target_link_libraries(assent_databases PUBLIC assent_statemachine assent_json PkgConfig::LIBUV
-                      PRIVATE assent_at assent_guard_static PkgConfig::JANSSON Threads::Threads)
+                      PRIVATE assent_at PkgConfig::JANSSON Threads::Threads)
 
 # AUTO: built if pkg-config finds the client; ON: an error if it does not; OFF: not built.  Further sources follow.
 function(assent_databases_kind name option module debian)

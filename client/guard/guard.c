@@ -11,7 +11,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/hex.h"
 #include "common/planted.h"
+#include "common/sql_name.h"
 
 /* ---- the call ---- */
 
@@ -45,17 +47,6 @@ int assent_guard_call_init(struct assent_guard_call *call, const char *trans_typ
     return rc;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F')
-        return c - 'A' + 10;
-    return -1;
-}
-
 /* Decode one value of a form.  Longer than `to`: ASSENT_TOO_LARGE. */
 static int form_decode(char *to, size_t size, const char *from, size_t n)
 {
@@ -63,8 +54,8 @@ static int form_decode(char *to, size_t size, const char *from, size_t n)
     for (size_t i = 0; i < n; i++) {
         char c = from[i] == '+' ? ' ' : from[i];
         if (c == '%') {
-            int high = n - i > 2 ? hex_digit(from[i + 1]) : -1;
-            int low = n - i > 2 ? hex_digit(from[i + 2]) : -1;
+            int high = n - i > 2 ? hex_decode_digit(from[i + 1]) : -1;
+            int low = n - i > 2 ? hex_decode_digit(from[i + 2]) : -1;
             if (high < 0 || low < 0 || (high | low) == 0)
                 return ASSENT_MALFORMED;
             c = (char)(high * 16 + low);
@@ -168,17 +159,7 @@ int assent_guard_call_headers(struct assent_guard_call *call,
 
 bool assent_guard_table_ok(const char *table)
 {
-    size_t n = strlen(table), dots = 0;
-    for (size_t i = 0; i < n; i++) {
-        bool letter =
-            (table[i] >= 'a' && table[i] <= 'z') || (table[i] >= 'A' && table[i] <= 'Z') || table[i] == '_';
-        bool first = i == 0 || table[i - 1] == '.';
-        if (table[i] == '.' && !first)
-            dots++;
-        else if (!letter && (first || table[i] < '0' || table[i] > '9'))
-            return false;
-    }
-    return n > 0 && n <= ASSENT_GUARD_TABLE_MAX && dots <= 1 && table[n - 1] != '.';
+    return sql_check_table_name(table);
 }
 
 /* ---- answers ---- */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/hex.h"
 
 static void add(struct sha256_ctx *sha, struct assent_bytes value)
 {
@@ -54,17 +55,12 @@ void chain_text(const struct chain_hash *hash, char out[CHAIN_TEXT_BYTES])
     }
 }
 
-static int digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 bool chain_read(struct assent_bytes text, struct chain_hash *out)
 {
     if (text.size != CHAIN_TEXT_BYTES)
         return false;
     for (size_t i = 0; i < CHAIN_HASH_BYTES; i++) {
-        int high = digit(text.base[2 * i]), low = digit(text.base[2 * i + 1]);
+        int high = hex_decode_lowercase(text.base[2 * i]), low = hex_decode_lowercase(text.base[2 * i + 1]);
         if (high < 0 || low < 0)
             return false;
         out->bytes[i] = (uint8_t)(high << 4 | low);

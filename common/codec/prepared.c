@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/hex.h"
+
 #define TAG_MASK   ((UINT64_C(1) << PREPARED_TAG_BITS) - 1)
 #define TAG_DIGITS (PREPARED_TAG_BITS / 4)
 
@@ -91,8 +93,7 @@ static bool take_tag(struct assent_bytes *in, uint64_t *tag)
         return false;
     *tag = 0;
     for (size_t i = sizeof(prefix) - 1; i < fixed - 1; i++) {
-        uint8_t b = in->base[i];
-        int value = b >= 'a' && b <= 'f' ? b - 'a' + 10 : b >= '0' && b <= '9' ? b - '0' : -1;
+        int value = hex_decode_lowercase(in->base[i]);
         if (value < 0)
             return false;
         *tag = *tag << 4 | (uint64_t)value;

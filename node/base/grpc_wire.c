@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "common/hex.h"
+
 static const char *const names[GRPC_STATUS_NR] = {
     [GRPC_OK] = "OK",
     [GRPC_CANCELLED] = "CANCELLED",
@@ -127,21 +129,13 @@ size_t grpc_message_write(struct assent_bytes text, char *out, size_t size)
     return n;
 }
 
-static int hex_digit(uint8_t b)
-{
-    return b >= '0' && b <= '9'   ? b - '0'
-           : b >= 'a' && b <= 'f' ? b - 'a' + 10
-           : b >= 'A' && b <= 'F' ? b - 'A' + 10
-                                  : -1;
-}
-
 size_t grpc_message_read(struct assent_bytes value, char *out, size_t size)
 {
     size_t n = 0;
     for (size_t i = 0; i < value.size && n + 1 < size; i++) {
         uint8_t b = value.base[i];
         if (b == '%' && i + 2 < value.size) {
-            const int high = hex_digit(value.base[i + 1]), low = hex_digit(value.base[i + 2]);
+            const int high = hex_decode_digit(value.base[i + 1]), low = hex_decode_digit(value.base[i + 2]);
             if (high >= 0 && low >= 0) {
                 b = (uint8_t)(high << 4 | low);
                 i += 2;

@@ -8,6 +8,7 @@
 
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
+#include "common/sql_name.h"
 #include "node/databases/at/at.h"
 #include "node/databases/payload.h"
 
@@ -55,7 +56,7 @@ static bool traces_read(struct task_call *c)
     payload_text(c->payload, "guard", table, sizeof table);
     c->guarded = table[0] != 0 || c->statements.size > 0;
     snprintf(c->table, sizeof c->table, "%s", table[0] != 0 ? table : ASSENT_GUARD_BRANCH_TABLE);
-    return assent_guard_table_ok(c->table);
+    return sql_check_table_name(c->table);
 }
 
 static void call_start(struct databases_request *r, const struct sm_work *work)

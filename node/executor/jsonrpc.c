@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/hex.h"
 
 bool jsonrpc_wanted(struct assent_bytes url)
 {
@@ -17,14 +18,6 @@ bool jsonrpc_wanted(struct assent_bytes url)
 }
 
 /* ---- the request ---- */
-
-static int hex_digit(uint8_t b)
-{
-    return b >= '0' && b <= '9'   ? b - '0'
-           : b >= 'a' && b <= 'f' ? b - 'a' + 10
-           : b >= 'A' && b <= 'F' ? b - 'A' + 10
-                                  : -1;
-}
 
 /* A byte of a query string, as written to `*at`. */
 static uint8_t query_byte(struct assent_bytes text, size_t *at)
@@ -34,7 +27,7 @@ static uint8_t query_byte(struct assent_bytes text, size_t *at)
         return ' ';
     if (b != '%' || *at + 2 > text.size)
         return b;
-    int high = hex_digit(text.base[*at]), low = hex_digit(text.base[*at + 1]);
+    int high = hex_decode_digit(text.base[*at]), low = hex_decode_digit(text.base[*at + 1]);
     if (high < 0 || low < 0)
         return b;
     *at += 2;

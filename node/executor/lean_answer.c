@@ -12,6 +12,7 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
+#include "common/hex.h"
 #include "node/executor/caller_private.h"
 
 #define PIECE_BYTES 16384 /* of a compressed answer, decoded at once */
@@ -49,14 +50,6 @@ static bool line_keep(struct lean_answer *a, const char *data, size_t size)
     memcpy(a->line + a->line_size, data, size);
     a->line_size += size;
     return true;
-}
-
-static int hex_value(char b)
-{
-    return b >= '0' && b <= '9'   ? b - '0'
-           : b >= 'a' && b <= 'f' ? b - 'a' + 10
-           : b >= 'A' && b <= 'F' ? b - 'A' + 10
-                                  : -1;
 }
 
 static bool is_http(const char *at, size_t size)
@@ -314,9 +307,9 @@ static void read_chunk_size(struct lean_answer *a, struct text line)
 {
     size_t n = 0;
     a->left = 0;
-    for (; n < line.size && n < 16 && hex_value(line.at[n]) >= 0; n++)
-        a->left = a->left * 16 + (uint64_t)hex_value(line.at[n]);
-    if (a->left > INT64_MAX || (n < line.size && hex_value(line.at[n]) >= 0))
+    for (; n < line.size && n < 16 && hex_decode_digit(line.at[n]) >= 0; n++)
+        a->left = a->left * 16 + (uint64_t)hex_decode_digit(line.at[n]);
+    if (a->left > INT64_MAX || (n < line.size && hex_decode_digit(line.at[n]) >= 0))
         broken(a, "Too long hexadecimal number");
     a->state = a->left > 0 ? CHUNK : TRAILERS;
 }
@@ -347,7 +340,7 @@ static void step(struct lean_answer *a, const char **data, const char *end)
         *data += read_body(a, *data, (size_t)(end - *data));
         return;
     case CHUNK_SIZE:
-        if (a->line_size == 0 && hex_value(**data) < 0)
+        if (a->line_size == 0 && hex_decode_digit(**data) < 0)
             broken(a, "Illegal or missing hexadecimal sequence in chunked-encoding");
         else if (line_next(a, data, end, &line))
             read_chunk_size(a, line);

@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "common/codec/trace.h"
+#include "common/hex.h"
 
 /* No id is all zeros: that means none. */
 static void id_of(uint64_t hash, uint8_t out[8])
@@ -18,15 +19,10 @@ static void id_of(uint64_t hash, uint8_t out[8])
         out[i] = (uint8_t)(hash >> (56 - 8 * i));
 }
 
-static uint8_t digit(uint8_t c)
-{
-    return (uint8_t)(c <= '9' ? c - '0' : c - 'a' + 10);
-}
-
 static void from_hex(const uint8_t *text, uint8_t *out, size_t size)
 {
     for (size_t i = 0; i < size; i++)
-        out[i] = (uint8_t)(digit(text[2 * i]) << 4 | digit(text[2 * i + 1]));
+        out[i] = (uint8_t)(hex_decode_lowercase(text[2 * i]) << 4 | hex_decode_lowercase(text[2 * i + 1]));
 }
 
 static void to_hex(const uint8_t *bytes, size_t size, char *out)

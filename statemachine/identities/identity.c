@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/codec/text.h"
+#include "common/hex.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"
 
@@ -168,11 +169,6 @@ static int read_grants(struct apply *a, struct sm_identity *id)
     return ASSENT_OK;
 }
 
-static int digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* One more token; the hash may be there already. */
 static int read_token(struct apply *a, struct sm_identity *id, uint8_t hash[SM_TOKEN_HASH_BYTES])
 {
@@ -181,7 +177,7 @@ static int read_token(struct apply *a, struct sm_identity *id, uint8_t hash[SM_T
         return ASSENT_OK;
     bool good = text.size == 2 * SM_TOKEN_HASH_BYTES;
     for (size_t i = 0; good && i < SM_TOKEN_HASH_BYTES; i++) {
-        int high = digit(text.base[2 * i]), low = digit(text.base[2 * i + 1]);
+        int high = hex_decode_lowercase(text.base[2 * i]), low = hex_decode_lowercase(text.base[2 * i + 1]);
         good = high >= 0 && low >= 0;
         hash[i] = (uint8_t)(good ? high << 4 | low : 0);
     }

@@ -6,14 +6,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
-
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
+#include "common/hex.h"
 
 bool route_unescape(struct assent_bytes in, bool plus, char *out, size_t out_size, size_t *size)
 {
@@ -23,9 +16,10 @@ bool route_unescape(struct assent_bytes in, bool plus, char *out, size_t out_siz
             return false;
         uint8_t c = in.base[i];
         if (c == '%') {
-            if (in.size - i < 3 || hex_digit(in.base[i + 1]) < 0 || hex_digit(in.base[i + 2]) < 0)
+            if (in.size - i < 3 || hex_decode_digit(in.base[i + 1]) < 0 ||
+                hex_decode_digit(in.base[i + 2]) < 0)
                 return false;
-            c = (uint8_t)(hex_digit(in.base[i + 1]) << 4 | hex_digit(in.base[i + 2]));
+            c = (uint8_t)(hex_decode_digit(in.base[i + 1]) << 4 | hex_decode_digit(in.base[i + 2]));
             i += 2;
         } else if (c == '+' && plus) {
             c = ' ';
