@@ -52,7 +52,7 @@ END
     "$root/static"
     foreign=$(nm -D --defined-only "$lib/libassent-$part.so" |
         awk '$3 !~ /^(assent_|tx_|__asan|__odr_asan|_init$|_fini$|__gcov|mangle_path)/ { print $3 }')
-    if [ -n "$foreign" ] && [ -z "$sanitize" ]; then
+    if [ -n "$foreign" ]; then
         echo "libassent-$part.so shows names that are not its own: $foreign" >&2
         exit 1
     fi

@@ -12,7 +12,7 @@ cmake --install "$build" --component library --prefix "$root" >/dev/null
 library=$(find "$root" -name libassent.so)
 foreign=$(nm -D --defined-only "$library" |
     awk '$3 !~ /^(assent_|__asan|__odr_asan|_init$|_fini$|__gcov|mangle_path)/ { print $3 }')
-if [ -n "$foreign" ] && [ -z "$instrument" ]; then
+if [ -n "$foreign" ]; then
     echo "libassent.so shows names that are not its own: $foreign" >&2
     exit 1
 fi

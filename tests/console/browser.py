@@ -3,7 +3,7 @@
 
 usage: browser.py BUILD_DIR        exit status 77: the browser is not installed
 
-Three nodes and two banks run on free ports of 127.0.0.1, and are stopped at the end.
+Three nodes, two banks and the browser run in a network namespace with loopback only, and are stopped at the end.
 """
 import http.client
 import json
@@ -25,6 +25,7 @@ except ImportError:
     webdriver = None  # type: ignore
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from isolation import isolate_network  # noqa: E402
 from processes import free_ports  # noqa: E402
 
 PATIENCE_S = 40
@@ -46,10 +47,12 @@ class World:
         self.bank_a = self.bank("alice=100000")
         self.bank_b = self.bank("bob=0")
         options = webdriver.ChromeOptions()
-        for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en",
-                     "--ignore-certificate-errors",
-                     "--window-size=1280,1000"):
+        for flag in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
+                     "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
+                     "--disable-sync", "--window-size=1280,1000", f"--user-data-dir={self.dir}/browser"):
             options.add_argument(flag)
+        if os.geteuid() == 0:  # Chromium's sandbox refuses root
+            options.add_argument("--no-sandbox")
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.browser = webdriver.Chrome(service=Service(str(shutil.which("chromedriver"))), options=options)
 
@@ -345,6 +348,7 @@ def main() -> int:
     if webdriver is None or not shutil.which("chromium") or not shutil.which("chromedriver"):
         print(f"SKIPPED: the console is not tried in a browser, which is missing: {NEEDED}")
         return 77
+    isolate_network()
     world = World(os.path.abspath(sys.argv[1]))
     try:
         for test in TESTS:

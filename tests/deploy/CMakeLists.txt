@@ -1,6 +1,5 @@
 # What is deployed around a cluster: alerts, dashboard, images, charts.
 find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
-find_program(PROMTOOL promtool)
 
 # assent_deploy_test(NAME SCRIPT [PROPERTY VALUE...]): SCRIPT gets the sources and the build; it ends with 77 when a program
 # that it needs is missing.
@@ -16,9 +15,7 @@ assent_deploy_test(deploy_broker broker.py)
 
 add_test(NAME deploy_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.sh ${CMAKE_SOURCE_DIR})
 
-if(PROMTOOL)
-    add_test(NAME deploy_alerts COMMAND ${PROMTOOL} test rules ${CMAKE_CURRENT_SOURCE_DIR}/alerts.yaml)
-else()
-    add_test(NAME deploy_alerts COMMAND sh -c "echo 'SKIPPED: promtool is not installed (apt-get install prometheus)'; exit 77")
-endif()
+add_test(NAME deploy_alerts COMMAND sh -c
+    "command -v promtool >/dev/null || { echo 'SKIPPED: promtool is not installed (prometheus)' && exit 77; }
+     promtool test rules '${CMAKE_CURRENT_SOURCE_DIR}/alerts.yaml'")
 set_tests_properties(deploy_alerts deploy_chart PROPERTIES LABELS deploy TIMEOUT 60 SKIP_RETURN_CODE 77)

@@ -15,6 +15,7 @@ import time
 from typing import Any, Dict, Iterable, List, Optional
 
 from cluster import PATIENCE_S, Cluster, free_ports, until
+from isolation import isolate_network
 
 try:
     import pika
@@ -122,8 +123,9 @@ def check(events: List[Dict[str, Any]], xids: Iterable[str]) -> None:
 
 def main() -> None:
     if not os.path.exists(SERVER) or pika is None:
-        print("SKIPPED: rabbitmq-server and python3-pika are not installed, so nobody tried events to a broker.")
+        print("SKIPPED: RabbitMQ is not installed (rabbitmq-server, python3-pika)")
         sys.exit(77)
+    isolate_network()
     rabbit = Rabbit()
     try:
         rabbit.start()

@@ -14,6 +14,7 @@ import urllib.request
 from typing import Any, Dict
 
 from cluster import Cluster, free_ports, until
+from isolation import isolate_network
 
 ALERT = "AssentParticipantDown"
 
@@ -50,6 +51,7 @@ def main(sources: str, build: str) -> int:
     if shutil.which("prometheus") is None:
         print("SKIPPED: Prometheus is not installed (apt-get install prometheus)")
         return 77
+    isolate_network()
     with Cluster(build) as cluster:
         bank, at = cluster.bank("alice=1000")
         watch = prometheus(cluster, sources)

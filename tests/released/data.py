@@ -6,11 +6,9 @@ Three nodes of today start on what three nodes of the first release left: after 
 restored from a back-up.  1e1f2d0/check then compares every answer with what it was.  Addresses stand in the data,
 so this runs in a network of its own; where there is none to have, the exit status is 77, which ctest shows as
 skipped."""
-import fcntl
 import json
 import lzma
 import os
-import socket
 import struct
 import subprocess
 import sys
@@ -19,24 +17,12 @@ import time
 import urllib.error
 import urllib.request
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from isolation import isolate_network  # noqa: E402
+
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "1e1f2d0")
 MEMBERS = "1=127.0.0.1:28921,2=127.0.0.1:28922,3=127.0.0.1:28923"
 PATIENCE_S = 60
-
-
-def own_network():
-    """Go on in a network namespace of our own whose loopback is up."""
-    if "ASSENT_ALONE" not in os.environ:
-        unshare = ["unshare", "--map-root-user", "--net"]
-        if subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL, check=False).returncode != 0:
-            print("SKIPPED: this machine gives no network namespace, so nobody tried the data of the first release.")
-            sys.exit(77)
-        os.environ["ASSENT_ALONE"] = "1"
-        sys.stdout.flush()
-        os.execvp("unshare", [*unshare, sys.executable, *sys.argv])
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-        request = struct.pack("16sH14x", b"lo", 1)  # SIOCSIFFLAGS, IFF_UP
-        fcntl.ioctl(s, 0x8914, request)
 
 
 def ready(port):
@@ -86,7 +72,7 @@ def lay_out(program, form, folder):
 
 
 def main():
-    own_network()
+    isolate_network()
     program = os.path.join(sys.argv[1], "node", "assentd")
     bad = 0
     for form in ("killed", "stopped", "backup"):

@@ -1,5 +1,4 @@
-# Seata's own client with a cluster of ours as its coordinator: the newest one; `make seata` has older ones too.  Java and
-# Maven are no packages of deploy/packages.txt: without them the tests are skipped and say so.
+# Seata's own client with a cluster of ours as its coordinator: the newest one; `make seata` has older ones too.
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET assentd)
     add_test(NAME seata_client

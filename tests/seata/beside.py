@@ -9,10 +9,13 @@ import subprocess
 import sys
 import tempfile
 
-from seata import HERE, Cluster
+from seata import CLIENT, HERE, Cluster, fetch
+from isolation import isolate_network
 
 
 def main(build, cache):
+    fetch(cache, CLIENT)
+    isolate_network()
     folder = tempfile.mkdtemp(prefix="assent-beside-")
     peer = Cluster(build, folder, 1)
     address = peer.addresses()[0]

@@ -32,11 +32,14 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "lib"))
 import held  # noqa: E402
 import processes  # noqa: E402
+from isolation import isolate_network  # noqa: E402
 from processes import free_ports  # noqa: E402
 from third import Third  # noqa: E402
 
 PATIENCE_S = 120
 until = functools.partial(processes.until, patience_s=PATIENCE_S)
+CLIENT = "org.apache.seata:2.6.0"
+MARIADB = ("mariadbd", "mariadb-install-db", "mariadb")
 GROUP = "test_group"
 SCHEMA = """
 create database {0}; use {0};
@@ -50,8 +53,14 @@ insert into account select seq, 1000 from seq_1_to_100;
 
 
 def skip(why):
-    print(f"SKIPPED: {why}, so nobody tried Seata's own client.")
+    print(f"SKIPPED: {why}")
     sys.exit(77)
+
+
+def require(*programs):
+    for program in programs:
+        if shutil.which(program) is None:
+            skip(f"{program} is not installed")
 
 
 def read(path):
@@ -64,6 +73,7 @@ def read(path):
 
 def fetch(cache, client, program="Client.java"):
     """The client with what it needs, and our program compiled against it: a class path.  pom.xml lies beside the program."""
+    require("java", "javac", "mvn")
     group, version = client.split(":")
     program, name = f"{HERE}/{program}", os.path.basename(program)
     pom = f"{os.path.dirname(program)}/pom.xml"
@@ -418,17 +428,18 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("build")
     parser.add_argument("cache")
-    parser.add_argument("--client", default="org.apache.seata:2.6.0")
+    parser.add_argument("--client", default=CLIENT)
     parser.add_argument("--load", type=int)
     parser.add_argument("--figures", type=int)
     parser.add_argument("--beside")
     parser.add_argument("--seconds", type=int, default=5, help="of each of the 3 runs behind --figures")
     options = parser.parse_args()
     databases = None
-    for program in ("java", "javac", "mvn", *(() if options.figures else ("mariadbd", "mariadb-install-db"))):
-        if shutil.which(program) is None:
-            skip(f"{program} is not installed")
+    if not options.figures:
+        require(*MARIADB)
     classes = fetch(os.path.abspath(options.cache), options.client)
+    if not options.beside:  # that server is outside
+        isolate_network()
     with stage("seata") as (folder, parts):
         if not options.figures:
             parts.append(databases := Databases(folder))

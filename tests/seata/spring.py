@@ -4,7 +4,6 @@ that changes.  That is one address, as a load balancer has it.  Nodes are killed
 
     spring.py BUILD CACHE"""
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -14,11 +13,10 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from seata import HERE, PATIENCE_S, Cluster, Databases, fetch, replace, skip, stage, until
+from seata import HERE, MARIADB, PATIENCE_S, Cluster, Databases, fetch, replace, require, stage, until
+from isolation import isolate_network
 from processes import free_ports
 from third import Third
-
-PROGRAMS = ("java", "javac", "mvn", "mariadbd", "mariadb-install-db")
 
 
 def pump(source, sink):
@@ -116,10 +114,9 @@ def payments(cluster, balancer, third, shop, stock):
 
 
 def main(build, cache):
-    for program in PROGRAMS:
-        if shutil.which(program) is None:
-            skip(f"{program} is not installed")
+    require(*MARIADB)
     classes = fetch(cache, "org.apache.seata:2.5.0", "spring/Shop.java")
+    isolate_network()
     with stage("spring") as (folder, parts):
         parts.append(databases := Databases(folder))
         parts.append(cluster := Cluster(build, folder))
