@@ -48,7 +48,7 @@ class Rabbit:
         with open(f"{self.dir}/out", "a", encoding="utf-8") as out:
             self.process = subprocess.Popen([SERVER], env=self.env, cwd=self.dir, stdout=out, stderr=out,
                                             start_new_session=True)
-        until("RabbitMQ listens", self.listens)
+        until("RabbitMQ listens", self.listens, 3 * PATIENCE_S)  # its start takes ten seconds of processor time
 
     def listens(self) -> bool:
         with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S):

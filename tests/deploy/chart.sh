@@ -14,7 +14,7 @@ helm template assent deploy/helm/assent 2>/dev/null | sed '/^# Source: /d' >>"$o
 if [ "${2:-}" = write ]; then
     cat "$out" >deploy/kubernetes/assent.yaml
 fi
-diff -u deploy/kubernetes/assent.yaml "$out"
+diff -u -B deploy/kubernetes/assent.yaml "$out" # versions of helm differ in empty lines
 for values in insecure=true monitoring=true doors.seata=8091,doors.dtm-grpc=36790 \
     replicas=5,antiAffinity=preferred,storage.class=fast,options.alert-url=http://a; do
     helm lint --strict --quiet --set "$values" deploy/helm/assent

@@ -18,9 +18,9 @@ PATIENCE_S = 60
 PORTS_APART = 10
 
 
-def until(what: str, holds: Callable[[], Any]) -> Any:
+def until(what: str, holds: Callable[[], Any], patience_s: int = PATIENCE_S) -> Any:
     """The first true value of `holds`.  While it raises, it does not hold."""
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + patience_s
     why: object = "it did not come true"
     while time.monotonic() < end:
         try:
@@ -30,7 +30,7 @@ def until(what: str, holds: Callable[[], Any]) -> Any:
         except (OSError, ValueError, LookupError) as error:
             why = error
         time.sleep(0.05)
-    raise AssertionError(f"not within {PATIENCE_S} s: {what}: {why}")
+    raise AssertionError(f"not within {patience_s} s: {what}: {why}")
 
 
 class Cluster:
