@@ -159,7 +159,7 @@ static void count(struct tally *t, enum tx_verdict verdict, int rc)
         *(committed == (verdict == TX_VERDICT_COMMIT) ? &t->followed : &t->contrary) = true;
     else if (rc == XA_HEURMIX)
         t->mixed = true;
-    else if (rc == XA_HEURHAZ)
+    else if (rc == XA_HEURHAZ || (verdict == TX_VERDICT_COMMIT && rc != XA_OK)) /* XAER_NOTA is no proof */
         t->hazard = true;
     else
         t->followed = true;
@@ -183,7 +183,7 @@ int assent_tx_finish(struct tx_branches *b, int rmid, XID *xid, enum tx_verdict 
     bool commit = verdict == TX_VERDICT_COMMIT;
     int rc = commit ? sw(b, rmid)->xa_commit_entry(xid, rmid, TMNOFLAGS)
                     : sw(b, rmid)->xa_rollback_entry(xid, rmid, TMNOFLAGS);
-    if (rc != XA_OK && rc != XAER_NOTA && !(rolled_back(rc) && !commit))
+    if (rc != XA_OK && (commit || (rc != XAER_NOTA && !rolled_back(rc))))
         (void)assent_tx_complain(b, rmid, commit ? "xa_commit" : "xa_rollback", rc);
     if (rc >= XA_HEURMIX && rc <= XA_HEURHAZ)
         (void)sw(b, rmid)->xa_forget_entry(xid, rmid, TMNOFLAGS);
@@ -276,7 +276,7 @@ static bool follow_one(struct tx_branches *b, int rmid, int tries, struct tally 
         int rc = assent_tx_finish(b, rmid, &xid, TX_VERDICT_COMMIT);
         if (rc != XA_RETRY && rc != XAER_RMFAIL) {
             count(tally, TX_VERDICT_COMMIT, rc);
-            return true;
+            return rc >= XA_OK || rc == XAER_NOTA; /* after another error it may still be prepared */
         }
     }
     tally->followed = true; /* recovery sees to it */

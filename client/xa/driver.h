@@ -26,7 +26,7 @@ enum xa_act {
     XA_ACT_READ,      /* end a branch that wrote nothing */
     XA_ACT_ONE_PHASE, /* commit without having prepared */
     XA_ACT_PREPARE,
-    XA_ACT_COMMIT,            /* what is prepared.  It is no error if somebody else has done it */
+    XA_ACT_COMMIT,            /* what is prepared.  ASSENT_NOT_FOUND: it has ended, in either way */
     XA_ACT_ROLLBACK_PREPARED, /* likewise */
     XA_ACT_ROLLBACK,          /* what is not prepared, also after an error */
     XA_ACT_NR
@@ -46,10 +46,11 @@ struct xa_branch {
     bool table_required;           /* fail if the table is missing */
     bool guarded;                  /* set by ready(): the guard row is written, or goes with the prepare */
     char number[24];               /* PostgreSQL's number of the transaction; "": none */
+    char began[64];                /* PostgreSQL: when its server and the transaction began */
     uint64_t written;              /* MariaDB: what the session had written at the start */
     bool counted;                  /* `written` is known */
     struct xa_kept kept;
-    bool late;     /* the guard row goes with the prepare, on MariaDB also XA END */
+    bool late;     /* the guard row goes with the next act, on MariaDB also XA END */
     int reconnect; /* MariaDB: how the connection was set */
     struct assent_guard_result said;
 };

@@ -234,7 +234,7 @@ static int mariadb_result(struct xa_branch *b, enum xa_act act)
     int rc = assent_guard_mariadb_error(b->conn, &b->said);
     /* MySQL lets others finish a branch while this session lives. */
     if (b->said.native == ER_XAER_NOTA && (act == XA_ACT_COMMIT || act == XA_ACT_ROLLBACK_PREPARED))
-        return ASSENT_OK;
+        return ASSENT_NOT_FOUND;
     return rc;
 }
 

@@ -19,6 +19,8 @@
  * is looked at: together 2 s. */
 #define LOOKS   100
 #define LOOK_NS (20 * 1000 * 1000)
+/* How long the guard row of such a transaction is waited for. */
+#define OUTCOME_WAIT_MS 2000
 
 static const struct {
     const char *sql, *tag;
@@ -75,12 +77,13 @@ static int ended_if_serializable(struct xa_branch *b, const char *isolation, enu
 
 /* Columns: number of the transaction, null without writes; level of isolation; whether a guard row can be
  * written (a refused insert would cost the branch, so the rights are asked for before); what tells the
- * first one without a statement. */
+ * first one without a statement; the start of the server and of the transaction. */
 static const char vote_sql[] =
     "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
     "coalesce(has_table_privilege(to_regclass($1), 'select') and has_table_privilege(to_regclass($1), "
     "'insert') and has_table_privilege(to_regclass($1), 'update'), false), "
-    "'pg_catalog.pg_current_xact_id_if_assigned()'::regprocedure::oid";
+    "'pg_catalog.pg_current_xact_id_if_assigned()'::regprocedure::oid, "
+    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now()))";
 
 static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
 {
@@ -91,6 +94,7 @@ static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
         rc = ended_if_serializable(b, PQgetvalue(answer, 0, 1), vote);
     } else if (rc == ASSENT_OK) {
         snprintf(b->number, sizeof b->number, "%s", PQgetvalue(answer, 0, 0));
+        snprintf(b->began, sizeof b->began, "%s", PQgetvalue(answer, 0, 4));
         b->guarded = PQgetvalue(answer, 0, 2)[0] == 't';
         b->kept.function = (uint32_t)strtoul(PQgetvalue(answer, 0, 3), NULL, 10);
     }
@@ -125,19 +129,23 @@ static int pq_vote(struct xa_branch *b, enum xa_vote *vote)
     return ASSENT_OK;
 }
 
-/* In one phase the number of the transaction tells the outcome; no row is needed. */
+/* In one phase the number of the transaction replaces a missing row, though not after a crash. */
 static int pq_ready(struct xa_branch *b, enum xa_act next)
 {
     if (next == XA_ACT_PREPARE && !b->guarded && b->table_required)
         return refused(b, ASSENT_NOT_FOUND,
                        "the table of guard rows does not exist, or the role may not write to it");
-    b->guarded &= next == XA_ACT_PREPARE;
     b->late = b->guarded;
     return ASSENT_OK;
 }
 
-/* The xid is new, so only a tombstone can be there before.  The text ends where PREPARE
- * TRANSACTION begins. */
+static bool writes_row(const struct xa_branch *b, enum xa_act act)
+{
+    return b->late && (act == XA_ACT_PREPARE || act == XA_ACT_ONE_PHASE);
+}
+
+/* The xid is new, so only a tombstone can be there before.  The text ends where the statement of the act
+ * begins. */
 static int row_write(struct xa_branch *b, char *sql, size_t size)
 {
     char *xid = PQescapeLiteral(b->conn, b->call.gid, strlen(b->call.gid));
@@ -167,20 +175,21 @@ static int pq_send(struct xa_branch *b, enum xa_act act)
     memset(&b->said, 0, sizeof b->said);
     if (act == XA_ACT_ROLLBACK && PQtransactionStatus(b->conn) == PQTRANS_IDLE)
         return ASSENT_OK; /* a refused PREPARE or COMMIT has done it */
-    if (act == XA_ACT_PREPARE && b->late && (row = row_write(b, sql, sizeof sql)) < 0)
+    if (writes_row(b, act) && (row = row_write(b, sql, sizeof sql)) < 0)
         return assent_guard_pq_error(b->conn, NULL, &b->said);
     if (acts[act].named)
         snprintf(sql + row, sizeof sql - (size_t)row, "%s '%s'", acts[act].sql, b->name.gid);
     else
-        snprintf(sql, sizeof sql, "%s", acts[act].sql);
+        snprintf(sql + row, sizeof sql - (size_t)row, "%s", acts[act].sql);
     return PQsendQuery(b->conn, sql) == 1 ? ASSENT_OK : assent_guard_pq_error(b->conn, NULL, &b->said);
 }
 
-/* Somebody else may finish a prepared branch at the same time: the leader of the cluster. */
+/* The leader of the cluster may finish a prepared branch at the same time.  A failover that has lost the
+ * branch gives the same error, so it is the leader that tells how it ended. */
 static int finished_elsewhere(int rc, const char *sqlstate)
 {
     if (strcmp(sqlstate, "42704") == 0) /* no such prepared transaction */
-        return ASSENT_OK;
+        return ASSENT_NOT_FOUND;
     return strcmp(sqlstate, "55000") == 0 ? ASSENT_BUSY : rc; /* it is being finished */
 }
 
@@ -190,7 +199,7 @@ static int pq_result(struct xa_branch *b, enum xa_act act)
     int rc = ASSENT_OK;
     if (answer == NULL && act == XA_ACT_ROLLBACK)
         return ASSENT_OK;
-    bool row = act == XA_ACT_PREPARE && b->late; /* it has an answer of its own, the first */
+    bool row = writes_row(b, act); /* it has an answer of its own, the first */
     if (row && PQresultStatus(answer) == PGRES_COMMAND_OK) {
         PQclear(answer);
         answer = PQgetResult(b->conn);
@@ -212,14 +221,22 @@ static int pq_result(struct xa_branch *b, enum xa_act act)
     return rc;
 }
 
+/* Crash recovery and a promoted standby give the numbers of lost transactions to others.  So "committed"
+ * counts only on the same server, and only if no recovery has reset its statistics since. */
+static const char status_sql[] =
+    "select case when status = 'committed' and "
+    "(extract(epoch from pg_postmaster_start_time())::text <> split_part($2, ' ', 1) or "
+    "(select extract(epoch from stats_reset) from pg_stat_archiver) > split_part($2, ' ', 2)::float8) "
+    "then 'reused' else coalesce(status, 'forgotten') end from pg_xact_status($1::xid8) as status";
+
 /* While the server has not noticed that the connection is gone, the transaction goes on. */
-static int pq_outcome(struct xa_branch *b, bool *committed)
+static int ask_by_number(struct xa_branch *b, bool *committed)
 {
     for (int i = 0; i < LOOKS; i++) {
         PGresult *answer;
         char status[16];
-        const char *number = b->number;
-        int rc = run(b, "select coalesce(pg_xact_status($1::xid8), 'forgotten')", 1, &number, &answer);
+        const char *const values[] = {b->number, b->began};
+        int rc = run(b, status_sql, 2, values, &answer);
         snprintf(status, sizeof status, "%s", rc == ASSENT_OK ? PQgetvalue(answer, 0, 0) : "");
         PQclear(answer);
         if (rc != ASSENT_OK)
@@ -227,11 +244,25 @@ static int pq_outcome(struct xa_branch *b, bool *committed)
         *committed = strcmp(status, "committed") == 0;
         if (*committed || strcmp(status, "aborted") == 0)
             return ASSENT_OK;
+        if (strcmp(status, "reused") == 0)
+            return refused(b, ASSENT_UNKNOWN_OUTCOME,
+                           "after a restart or failover only a table of guard rows could tell the outcome");
         if (strcmp(status, "in progress") != 0)
             return refused(b, ASSENT_UNKNOWN_OUTCOME, "the server has forgotten the transaction");
         nanosleep(&(struct timespec){.tv_nsec = LOOK_NS}, NULL);
     }
     return refused(b, ASSENT_UNKNOWN_OUTCOME, "the server is still at work on the commit");
+}
+
+static int pq_outcome(struct xa_branch *b, bool *committed)
+{
+    if (!b->guarded)
+        return ask_by_number(b, committed);
+    int rc = assent_guard_pq_outcome(b->conn, &b->call, OUTCOME_WAIT_MS, &b->said);
+    if (rc != ASSENT_OK || b->said.outcome == ASSENT_GUARD_UNDECIDED)
+        return ASSENT_UNKNOWN_OUTCOME;
+    *committed = b->said.outcome == ASSENT_GUARD_COMMITTED;
+    return ASSENT_OK;
 }
 
 static void pq_leave(struct xa_branch *b)

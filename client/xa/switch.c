@@ -239,6 +239,29 @@ static int commit_one_phase(struct place *p)
     return rc == ASSENT_OK ? XA_OK : said(&p->branch.said, XAER_RMFAIL);
 }
 
+struct search {
+    const struct prepared_name *name;
+    bool found;
+};
+
+static void match_name(void *data, const char *gtrid, size_t gtrid_size, const char *bqual, size_t bqual_size)
+{
+    struct search *s = data;
+    s->found |= gtrid_size == s->name->gtrid_size && gtrid_size + 1 + bqual_size == s->name->size &&
+                memcmp(gtrid, s->name->gid, gtrid_size) == 0 &&
+                memcmp(bqual, prepared_bqual(s->name), bqual_size) == 0;
+}
+
+/* MariaDB also calls a branch unknown while the session that prepared it lives: then ASSENT_BUSY. */
+static int confirm_absence(const struct place *p, struct xa_branch *b)
+{
+    struct search search = {.name = &b->name};
+    int rc = p->kind->prepared(b->conn, &b->said, match_name, &search);
+    if (rc != ASSENT_OK)
+        return ASSENT_UNREACHABLE;
+    return search.found ? ASSENT_BUSY : ASSENT_NOT_FOUND;
+}
+
 /* End a branch that the database holds prepared, whoever prepared it. */
 static int end_prepared(const XID *xid, int rmid, enum xa_act what)
 {
@@ -248,8 +271,15 @@ static int end_prepared(const XID *xid, int rmid, enum xa_act what)
     struct xa_branch b = {.conn = p->branch.conn};
     if (!name_of(xid, &b.name))
         return XAER_INVAL;
-    int rc = act(&b, p->kind->driver, what);
-    return rc == ASSENT_OK ? XA_OK : said(&b.said, rc == ASSENT_BUSY ? XA_RETRY : XAER_RMFAIL);
+    bool own = strcmp(b.name.gid, p->branch.name.gid) == 0; /* this session has prepared it */
+    int rc = own || p->kind->await_detach == NULL ? ASSENT_OK : p->kind->await_detach(b.conn, &b.said);
+    if (rc == ASSENT_OK)
+        rc = act(&b, p->kind->driver, what);
+    if (rc == ASSENT_NOT_FOUND)
+        rc = confirm_absence(p, &b);
+    if (rc == ASSENT_OK)
+        return XA_OK;
+    return said(&b.said, rc == ASSENT_BUSY ? XA_RETRY : rc == ASSENT_NOT_FOUND ? XAER_NOTA : XAER_RMFAIL);
 }
 
 int assent_xa_switch_commit(XID *xid, int rmid, long flags)

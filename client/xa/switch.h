@@ -22,6 +22,8 @@ struct xa_kind {
                     void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,
                                   size_t bqual_size),
                     void *data);
+    /* Wait until the branch of another session can be finished safely; ASSENT_BUSY: not yet.  May be NULL. */
+    int (*await_detach)(void *conn, struct assent_guard_result *said);
 };
 
 int assent_xa_switch_open(const struct xa_kind *kind, const char *info, int rmid, long flags);

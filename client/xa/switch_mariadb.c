@@ -10,6 +10,7 @@
 
 #include "assent/tx.h"
 #include "client/xa/switch.h"
+#include "common/mariadb_detach.h"
 
 enum { HOST, PORT, SOCKET, USER, PASSWORD, DATABASE, DEFAULTS, KEY_NR };
 static const char *const keys[KEY_NR] = {"host",     "port",     "socket",  "user",
@@ -86,11 +87,33 @@ static int maria_prepared(void *conn, struct assent_guard_result *said,
     return ASSENT_OK;
 }
 
+/* The processes of an application share an account, so they see each other's sessions. */
+static int await_detach(void *conn, struct assent_guard_result *said)
+{
+    int quiet = 0;
+    for (int i = 0; i < MARIADB_DETACH_POLLS_MAX; i++) {
+        bool sent =
+            mysql_query(conn, MARIADB_DETACH_PAUSE) == 0 && mysql_query(conn, MARIADB_DETACH_POLL) == 0;
+        MYSQL_RES *answer = sent ? mysql_store_result(conn) : NULL;
+        if (answer == NULL)
+            return assent_guard_mariadb_error(conn, said);
+        MYSQL_ROW row = mysql_fetch_row(answer);
+        bool detached = row != NULL && strcmp(row[1], "1") == 0;
+        quiet = row != NULL && strcmp(row[0], "0") == 0 ? quiet + 1 : 0;
+        mysql_free_result(answer);
+        if (detached || quiet == MARIADB_DETACH_QUIET_POLLS)
+            return ASSENT_OK;
+    }
+    snprintf(said->detail, sizeof said->detail, "a session that may hold the branch is still closing");
+    return ASSENT_BUSY;
+}
+
 static const struct xa_kind mariadb_kind = {
     .driver = &assent_xa_mariadb_driver,
     .connect = maria_connect,
     .disconnect = maria_disconnect,
     .prepared = maria_prepared,
+    .await_detach = await_detach,
 };
 
 static int mariadb_open(char *info, int rmid, long flags)

@@ -188,6 +188,12 @@ static void resource_managers_are_called_in_order(void **state)
          {.commit = XA_HEURHAZ},
          TX_HAZARD,
          "end1 end2 prepare1 prepare2 decide commit1 commit2 forget2 forgotten"},
+        /* a branch that is gone may have been lost; after another error recovery needs the decision */
+        {{.commit = XAER_NOTA},
+         {0},
+         TX_HAZARD,
+         "end1 end2 prepare1 prepare2 decide commit1 commit2 forgotten"},
+        {{.commit = XAER_RMERR}, {0}, TX_HAZARD, "end1 end2 prepare1 prepare2 decide commit1 commit2"},
         /* after the decision a lost connection is opened anew */
         {{.commit = XAER_RMFAIL},
          {.commit = XA_RETRY},

@@ -145,6 +145,44 @@ static void a_lost_connection_is_replaced(void **state)
     assert_balances(990, 1010);
 }
 
+/* The server frees the variables of a closing session between the two steps that detach its branch. */
+static void add_variables(MYSQL *conn)
+{
+    char *sql = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&sql, &size);
+    assert_non_null(out);
+    fputs("set @v = 0", out);
+    for (int i = 0; i < 100000; i++)
+        fprintf(out, ", @v%d = 'some text of this session'", i);
+    assert_int_equal(fclose(out), 0);
+    (void)my_number(conn, sql);
+    free(sql);
+}
+
+static void the_branch_of_another_session_is_committed_once_that_has_ended(void **state)
+{
+    extern const struct xa_switch_t assent_xa_mariadb_switch;
+    XID xid = {.formatID = 1634956148, .gtrid_length = 17, .bqual_length = 2, .data = "assent-tx:other:102"};
+    (void)state;
+    assert_int_equal(tx_open(), TX_OK);
+    const int rmid = assent_tx_rmid("bank-b");
+    MYSQL *other = my_open(&my_server, "bank");
+    add_variables(other);
+    (void)my_number(other, "xa start 'assent-tx:other:1', '02', 1634956148");
+    (void)my_number(other, "update account set balance = 5");
+    (void)my_number(other, "xa end 'assent-tx:other:1', '02', 1634956148");
+    (void)my_number(other, "xa prepare 'assent-tx:other:1', '02', 1634956148");
+    int rc = assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS);
+    assert_int_equal(rc, XA_RETRY);
+    mysql_close(other);
+    for (int i = 0; i < 1000 && rc == XA_RETRY; i++)
+        rc = assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS);
+    assert_int_equal(rc, XA_OK);
+    assert_balances(1000, 5);
+    assert_int_equal(assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS), XAER_NOTA);
+}
+
 static void configure(const char *mariadb)
 {
     char text[1024];
@@ -226,6 +264,7 @@ int main(void)
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(the_next_open_ends_what_was_left),
         CLAIM(a_lost_connection_is_replaced),
+        CLAIM(the_branch_of_another_session_is_committed_once_that_has_ended),
         CLAIM(a_wrong_open_string_is_named),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,6 +16,7 @@
 #include "assent/guard.h"
 #include "assent/xa.h"
 #include "client/servers/guard_server.h"
+#include "client/servers/postgresql_pair.h"
 #include "own_my.h"
 #include "own_pq.h"
 #include "xa_cluster.h"
@@ -361,6 +362,7 @@ static void a_branch_that_the_leader_has_committed_is_no_error(void **state)
     cluster.at_commit = leader_is_faster;
     move_money();
     assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_int_equal(cluster.finished, 0); /* a failover may as well have lost it: the leader has to verify */
     assert_balances(990, 1010);
     assert_free();
 }
@@ -409,10 +411,9 @@ static void a_prepare_whose_answer_is_lost_rolls_everything_back(void **state)
     assert_balances(1000, 1000);
 }
 
-/* The server committed, and nobody heard of it: its number of the transaction tells. */
-static void a_commit_whose_answer_is_lost_is_asked_for(void **state)
+/* The server committed, and nobody heard of it. */
+static void lose_answer_of_commit(void)
 {
-    (void)state;
     join_both();
     (void)pq_number(pg, "update account set balance = balance - 5");
     cut = "commit";
@@ -426,6 +427,63 @@ static void a_commit_whose_answer_is_lost_is_asked_for(void **state)
         rc = assent_xa_commit(xa);
     assert_int_equal(rc, ASSENT_OK);
     assert_balances(995, 1000);
+}
+
+static void a_commit_whose_answer_is_lost_is_known_by_its_row(void **state)
+{
+    (void)state;
+    lose_answer_of_commit();
+}
+
+static void a_commit_whose_answer_is_lost_is_known_by_its_number(void **state)
+{
+    (void)state;
+    assert_int_equal(assent_xa_set_guard(xa, ""), ASSENT_OK);
+    lose_answer_of_commit();
+}
+
+/* The standby has not received the commit, and gives its number to another transaction. */
+static void a_commit_that_a_failover_has_lost_is_not_reported_as_committed(void **state)
+{
+    static const struct {
+        const char *guard;
+        int rc;
+    } rows[] = {{"assent_branch", ASSENT_UNREACHABLE}, {"", ASSENT_UNKNOWN_OUTCOME}};
+    struct postgresql_pair pair;
+    struct assent_guard_result result;
+    struct assent_xa *handles[2];
+    (void)state;
+    postgresql_pair_start(&pair, NULL);
+    PGconn *conn = pq_open(&pair.server[0]);
+    assert_int_equal(assent_guard_pq_create(conn, NULL, NULL, &result), ASSENT_OK);
+    (void)pq_number(conn, "create table work (n int)");
+    postgresql_pair_follow(&pair, false);
+    postgresql_pair_cut(&pair);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(assent_xa_open(&handles[i], NULL), ASSENT_OK);
+        assert_int_equal(assent_xa_set_guard(handles[i], rows[i].guard), ASSENT_OK);
+        assert_int_equal(assent_xa_begin(handles[i]), ASSENT_OK);
+        assert_int_equal(assent_xa_pq_join(handles[i], "bank-a", NULL, conn), ASSENT_OK);
+        (void)pq_number(conn, "insert into work values (1)");
+        cut = "commit";
+        assert_int_equal(assent_xa_commit(handles[i]), ASSENT_UNKNOWN_OUTCOME);
+        PQreset(conn);
+    }
+    PQfinish(conn);
+    postgresql_pair_fail_over(&pair);
+    conn = pq_open(&pair.server[1]);
+    for (int i = 0; i < 8; i++)
+        (void)pq_number(conn, "insert into work values (0)");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(assent_xa_pq_replace(handles[i], conn), ASSENT_OK);
+        assert_int_equal(assent_xa_commit(handles[i]), rows[i].rc);
+    }
+    assert_non_null(strstr(assent_xa_detail(handles[1]), "failover"));
+    assert_int_equal(pq_number(conn, "select sum(n) from work"), 0);
+    for (int i = 0; i < 2; i++)
+        assent_xa_close(handles[i]);
+    PQfinish(conn);
+    postgresql_pair_stop(&pair);
 }
 
 static void a_commit_that_never_came_is_rolled_back(void **state)
@@ -575,7 +633,9 @@ int main(void)
         CLAIM(who_waits_for_the_decision_leaves_postgresql_to_the_leader),
         CLAIM(a_session_that_dies_in_prepare_rolls_everything_back),
         CLAIM(a_prepare_whose_answer_is_lost_rolls_everything_back),
-        CLAIM(a_commit_whose_answer_is_lost_is_asked_for),
+        CLAIM(a_commit_whose_answer_is_lost_is_known_by_its_row),
+        CLAIM(a_commit_whose_answer_is_lost_is_known_by_its_number),
+        CLAIM(a_commit_that_a_failover_has_lost_is_not_reported_as_committed),
         CLAIM(a_commit_that_never_came_is_rolled_back),
         CLAIM(rollback_undoes_all_branches),
         CLAIM(what_cannot_join_says_why),
