@@ -221,7 +221,7 @@ static uint64_t in_status(const struct codec_node *counts, const char *status)
     return n;
 }
 
-/* What an operator should look at, of all namespaces; none of it has a label. */
+/* What an operator should look at, of all namespaces. */
 static void put_attention(const struct codec_node *data, struct text *out)
 {
     const struct codec_node *counts = codec_get(data, "counts");
@@ -231,6 +231,14 @@ static void put_attention(const struct codec_node *data, struct text *out)
           in_status(counts, "SUSPENDED"));
     gauge(out, "transactions_stopped", "Transactions an operator gave up, until they are removed.",
           in_status(counts, "STOPPED"));
+    head(out, "transactions_unresolved", "gauge",
+         "Transactions that are in doubt, or whose heuristic or unverified outcome has not been reviewed.");
+    const struct codec_node *outcomes = codec_get(data, "outcomes");
+    for (uint32_t i = 0; i < codec_size(outcomes); i++) {
+        const struct assent_bytes name = codec_as_bytes(codec_key_at(outcomes, i));
+        text_printf(out, "assent_transactions_unresolved{outcome=\"%.*s\"} %llu\n", (int)name.size,
+                    (const char *)name.base, (unsigned long long)codec_as_uint(codec_value_at(outcomes, i)));
+    }
     head(out, "transaction_oldest_unfinished_seconds", "gauge",
          "Age of the oldest transaction that has not ended; 0: all have.");
     text_printf(out, "assent_transaction_oldest_unfinished_seconds %.3f\n",

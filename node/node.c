@@ -111,13 +111,14 @@ static void tell_role(struct node *node)
         forward_abandon(node->forward, true);
     if (node->calls_ending && node->role != RAFTLOG_LEADER)
         executor_stop(node->executor);
+    const bool calls = node->role == RAFTLOG_LEADER && node->ready && !upgrade_holds_calls(&node->upgrade);
     if (node->executor != NULL && node->state == NODE_RUNNING) {
-        if (node->role == RAFTLOG_LEADER && node->ready)
+        if (calls)
             executor_start(node->executor);
         else
             executor_stop(node->executor);
     }
-    orphans_role(node->orphans, node->role == RAFTLOG_LEADER && node->ready && node->state == NODE_RUNNING);
+    orphans_role(node->orphans, calls && node->state == NODE_RUNNING);
     requests_wake(node->requests);
 }
 

@@ -132,6 +132,23 @@ groups:
           description: >-
             They do nothing until somebody resumes, corrects or ends them: `assentctl txn list status=SUSPENDED`.
           runbook: docs/operations.md#acting-on-them
+      - alert: AssentTransactionsInDoubt
+        expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Transactions whose decision a restore may have lost: {{ $value }}."
+          description: >-
+            They hold their locks until you settle them: `assentctl txn list outcome=IN_DOUBT`.
+          runbook: docs/operations.md#after-a-restore-or-recover
+      - alert: AssentOutcomesNotReviewed
+        expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Transactions with the outcome {{ $labels.outcome }}: {{ $value }}."
+          description: >-
+            Their data may disagree with their status. Check those of `assentctl txn list
+            outcome={{ $labels.outcome }}`, then run `assentctl txn settle XID --decision reviewed`.
+          runbook: docs/databases.md#heuristic-outcomes
       - alert: AssentTransactionHangs
         expr: max by (job, namespace) (assent_transaction_oldest_unfinished_seconds) > 3600
         for: 5m

@@ -1,6 +1,6 @@
 /* Branches that are prepared in a database and that nobody comes for.
  *
- *   timer -> for each resource: SCAN -> for each row that needs it: ASK (do I lead?) -> FINISH
+ *   timer -> for each resource: SCAN -> for each row that needs it: ASK (read or resolve) -> FINISH
  *            and the same for its branches in AT mode, where that is installed
  *
  * One thing at a time.  Callbacks store what they got and go on with row(), which ends in place(),
@@ -150,13 +150,20 @@ static uint64_t seen_ms(const struct orphans *o, const struct orphan *r)
     return uv_now(o->node->loop) - r->first_ms;
 }
 
+/* Has a restore left it without a decision? */
+static bool is_lost(const struct orphan *r)
+{
+    return r->row.fate == SM_FATE_LOST ||
+           (r->row.fate == SM_FATE_OPERATOR && strcmp(r->row.status, "STOPPED") != 0);
+}
+
 static void count(struct orphans *o, const struct orphan *r)
 {
     uint64_t ms = seen_ms(o, r);
     if (r->row.aged && r->row.age_ms > ms)
         ms = r->row.age_ms;
     o->round.prepared++;
-    o->round.orphans += r->row.fate == SM_FATE_UNKNOWN || r->row.fate == SM_FATE_LOST;
+    o->round.orphans += r->row.fate == SM_FATE_UNKNOWN || is_lost(r);
     if (ms > o->round.oldest_ms)
         o->round.oldest_ms = ms;
 }
@@ -176,7 +183,7 @@ static void tell(struct orphans *o, enum log_level level, const char *event, con
 static void alert(struct orphans *o, struct orphan *r)
 {
     uint64_t after_ms = o->node->config->orphan_after_ms, ms = seen_ms(o, r);
-    bool lost = r->row.fate == SM_FATE_LOST;
+    bool lost = is_lost(r);
     if (r->told || ms < (lost ? after_ms : ALERT_TIMES * after_ms))
         return;
     char text[256], url[8 + PREPARED_PART_BYTES_MAX];
@@ -270,9 +277,8 @@ static void finish(struct orphans *o, const struct orphan *r)
 }
 
 /* What this node knows is as new as anybody's: does it still say the same? */
-static void on_read(struct read_wait *wait, int status)
+static void on_current(struct orphans *o, int status)
 {
-    struct orphans *o = wait->data;
     struct node *node = o->node;
     o->asking = false;
     if (!o->leads) {
@@ -292,6 +298,45 @@ static void on_read(struct read_wait *wait, int status)
         finish(o, r);
     else
         row(o);
+}
+
+static void on_read(struct read_wait *wait, int status)
+{
+    on_current(wait->data, status);
+}
+
+/* The state now holds the answer. */
+static void on_resolved(struct raftlog_propose *req, int status, struct assent_bytes result)
+{
+    (void)result;
+    on_current(req->data, status);
+}
+
+/* Log a resolve for a branch of an unknown xid.  False: none is needed or possible. */
+static bool resolve(struct orphans *o, const struct orphan *r)
+{
+    const bool lost = r->row.fate == SM_FATE_LOST && r->again;
+    if (!lost && !(r->row.fate == SM_FATE_UNKNOWN && is_due(o, r)))
+        return false;
+    struct command_session session = {.kind = SESSION_NONE};
+    struct command command;
+    struct codec_arena arena;
+    struct codec_writer w;
+    char why[128];
+    (void)scoped_name(prepared_row_xid(&r->row), &session.ns);
+    codec_arena_init(&arena);
+    codec_writer_init(&w);
+    command_begin(&w, COMMAND_TXN_RESOLVE, &session, 1);
+    codec_text(&w, r->row.name);
+    o->resolve = (struct raftlog_propose){.data = o};
+    /* Anybody with access to the database may have chosen the name, so it is checked as a request is. */
+    o->asking =
+        command_decode(&arena, codec_written(&w), false, true, &command, why, sizeof why) == ASSENT_OK &&
+        command.level <= upgrade_level(&o->node->upgrade) &&
+        raftlog_propose(o->node->log, &o->resolve, codec_written(&w), on_resolved) == ASSENT_OK;
+    codec_writer_close(&w);
+    codec_arena_close(&arena);
+    return o->asking;
 }
 
 /* ---- the round ---- */
@@ -324,6 +369,8 @@ static void row(struct orphans *o)
     while (o->next < found(o)->n) {
         struct orphan *r = &found(o)->rows[o->next++];
         count(o, r);
+        if (resolve(o, r))
+            return;
         if (is_due(o, r)) {
             o->asking = true;
             read_gate_wait(o->node->reads, &o->read, on_read);

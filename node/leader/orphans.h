@@ -6,9 +6,11 @@
  *   the transaction is       the leader
  *   undecided, or called     leaves the branch alone: the time limit or the executor comes for it
  *   ended                    finishes the branch likewise; rolls it back if it is not its own
- *   unknown                  rolls it back, `orphan-after-ms` after it saw it first: what is not
- *                            decided is not committed
- *   maybe forgotten          only tells (sm_fate(): the cluster was restored or recovered)
+ *   unknown                  logs a resolve `orphan-after-ms` after it saw it first, and rolls it back
+ *   maybe lost in a restore  logs a resolve, which puts the xid in doubt
+ *   in doubt, or stopped     only tells
+ *
+ * The rule itself is the state machine's (statemachine/transactions/fate.c).
  *
  * A branch in AT mode has committed: to finish it means to clear or to restore its undo rows.  Before
  * the leader finishes a branch it makes sure that it still leads.  Everything here is known to one
@@ -45,12 +47,13 @@ struct orphans {
     /* private */
     uv_timer_t timer;
     bool leads;
-    bool asking; /* the read gate has `read` */
+    bool asking; /* the read gate has `read`, or the log has `resolve` */
     bool again;  /* leads anew, and begins when that has come back */
     struct orphans_place *places, *at;
     int mode;                          /* which branches of `at` are looked at */
     struct databases_request *request; /* a scan, or a branch that is being finished */
     struct read_wait read;
+    struct raftlog_propose resolve;
     uint32_t next;                /* row of `at` that is looked at next */
     struct orphans_metrics round; /* counts of the round under way */
 };

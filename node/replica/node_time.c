@@ -31,7 +31,8 @@ static void propose_tick(struct node *node)
 
 static bool may_tick(const struct node *node)
 {
-    return node->role == RAFTLOG_LEADER && node->ready && node->state <= NODE_DRAINING && !node->tick_pending;
+    return node->role == RAFTLOG_LEADER && node->ready && node->state <= NODE_DRAINING &&
+           !node->tick_pending && !upgrade_holds_commands(&node->upgrade);
 }
 
 /* A node that starts again goes on from the newest entry and loses the time since.  While something waits for

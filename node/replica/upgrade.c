@@ -37,6 +37,8 @@ int upgrade_check(struct upgrade *u, struct assent_bytes bytes)
     struct command command;
     char why[128];
     uint32_t level = upgrade_level(u);
+    if (upgrade_holds_commands(u))
+        return ASSENT_BUSY;
     if (level >= LEVEL_NEWEST)
         return ASSENT_OK; /* nobody here can ask for more */
     int status = command_decode(&u->arena, bytes, false, false, &command, why, sizeof why);
@@ -54,7 +56,7 @@ static bool is_new_cluster(const struct node *node)
 /* The member that keeps the cluster from `level`; false: none does. */
 static bool hindrance(const struct upgrade *u, uint32_t level, struct raftlog_peer *out)
 {
-    const bool begins = is_new_cluster(u->node);
+    const bool begins = is_new_cluster(u->node) || u->restoring;
     for (uint32_t i = 0; raftlog_member_at(u->node->log, i, out); i++) {
         const bool heard = out->level_newest != 0;
         if (out->self || (heard && out->connected && out->level_newest >= level) || (begins && !heard))
@@ -73,6 +75,11 @@ static void on_raised(struct raftlog_propose *req, int status, struct assent_byt
     u->pending = false;
     if (status != ASSENT_OK)
         u->proposed = 0;
+    if (status == ASSENT_OK && u->restoring) {
+        u->restoring = false;
+        u->node->role_changed = true; /* the executor starts now */
+        node_wake(u->node);
+    }
     const uint32_t before = u->holds;
     upgrade_applied(u);
     if (u->holds > before)
@@ -125,8 +132,8 @@ static void look(struct upgrade *u)
     if (u->pending || node->role != RAFTLOG_LEADER || !node->ready)
         return;
     const uint32_t level = upgrade_level(u) + 1;
-    if (level - 1 > LEVEL_WITHOUT_NAMES && !is_named(node)) {
-        propose(u, level - 1); /* restored or recovered: its names must differ from those given before */
+    if (u->restoring) { /* new names, and the newest rules before any timeout can fire */
+        propose(u, hindrance(u, LEVEL_NEWEST, &peer) ? level - 1 : LEVEL_NEWEST);
         return;
     }
     if (level > LEVEL_NEWEST) {
@@ -152,9 +159,12 @@ static void on_timer(uv_timer_t *timer)
 void upgrade_role(struct upgrade *u)
 {
     const struct node *node = u->node;
-    if (node->role == RAFTLOG_LEADER && node->ready) {
+    const bool leads = node->role == RAFTLOG_LEADER && node->ready;
+    u->restoring = leads && sm_level(node->sm) > LEVEL_WITHOUT_NAMES && !is_named(node);
+    if (leads) {
+        upgrade_applied(u);
         uv_timer_start(&u->timer, on_timer, LOOK_MS, LOOK_MS);
-        if (is_new_cluster(node) || (u->holds > LEVEL_WITHOUT_NAMES && !is_named(node)))
+        if (is_new_cluster(node) || u->restoring)
             look(u);
         return;
     }

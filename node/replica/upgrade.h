@@ -22,6 +22,7 @@ struct upgrade {
     uv_timer_t timer;
     struct raftlog_propose propose;
     bool pending;      /* `propose` is under way */
+    bool restoring;    /* it leads a restored or recovered cluster whose first command is not applied yet */
     uint32_t proposed; /* by this leadership; 0: nothing */
     uint32_t holds;    /* sm_level(), which may not be asked while a snapshot is restored */
     uint64_t waiting;  /* the member that was named as the one that keeps the level down; 0: none */
@@ -35,10 +36,21 @@ void upgrade_role(struct upgrade *u);
 void upgrade_applied(struct upgrade *u);
 void upgrade_close(struct upgrade *u);
 
+/* The first command of a restored or recovered cluster puts undecided transactions in doubt.  No branch
+ * may be called until it is applied, and nothing else may be proposed before it. */
+static inline bool upgrade_holds_calls(const struct upgrade *u)
+{
+    return u->restoring;
+}
+static inline bool upgrade_holds_commands(const struct upgrade *u)
+{
+    return u->restoring && !u->pending;
+}
+
 /* The level that holds for what is proposed now. */
 uint32_t upgrade_level(const struct upgrade *u);
 /* May `command` (valid bytes) be proposed, or sent to the leader for that?  UPGRADE_PENDING: a
- * node of the cluster might not understand it. */
+ * node of the cluster might not understand it.  BUSY: upgrade_holds_commands(). */
 int upgrade_check(struct upgrade *u, struct assent_bytes command);
 
 #endif /* NODE_UPGRADE_H */

@@ -102,6 +102,15 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 10m}
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentTransactionsSuspended"}', value: 1}]}
+  - name: a restore leaves transactions in doubt, and later an outcome is unverified
+    interval: 1m
+    input_series:
+      - {series: 'assent_transactions_unresolved{job="assent", instance="a", outcome="IN_DOUBT"}', values: 0x2 3x2 0x5}
+      - {series: 'assent_transactions_unresolved{job="assent", instance="a", outcome="UNVERIFIED"}', values: 0x7 1x3}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m}
+      - {expr: *firing, eval_time: 4m, exp_samples: [{labels: '{alertname="AssentTransactionsInDoubt"}', value: 1}]}
+      - {expr: *firing, eval_time: 9m, exp_samples: [{labels: '{alertname="AssentOutcomesNotReviewed"}', value: 1}]}
   - name: a transaction does not end
     interval: 1m
     input_series:
