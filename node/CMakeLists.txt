@@ -17,7 +17,9 @@ add_library(assent_databases STATIC
     databases/call_clear.c
     databases/call_resolve.c
     databases/call_try.c
+    databases/check.c
     databases/databases.c
+    databases/dial.c
     databases/dialect.c
     databases/conn.c
     databases/conn_missing.c
@@ -31,7 +33,7 @@ add_library(assent_databases STATIC
     databases/run.c
     databases/script.c)
 target_link_libraries(assent_databases PUBLIC assent_statemachine assent_json PkgConfig::LIBUV
-                      PRIVATE assent_at PkgConfig::JANSSON Threads::Threads)
+                      PRIVATE assent_at PkgConfig::JANSSON PkgConfig::NETTLE Threads::Threads)
 
 # AUTO: built if pkg-config finds the client; ON: an error if it does not; OFF: not built.  Further sources follow.
 function(assent_databases_kind name option module debian)

@@ -368,11 +368,21 @@ static uint64_t tag_of(void *data)
     return tag;
 }
 
+static void list_statements(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data)
+{
+    struct node *node = data;
+    if (!node_sm_enter(node))
+        return;
+    sm_resource_statements(node->sm, resource, cb, cb_data);
+    node_sm_leave(node);
+}
+
 struct databases_config node_app_databases(struct node *node)
 {
     return (struct databases_config){.loop = node->loop,
                                      .ca_file = node->config->tls_ca_file,
                                      .data = node,
                                      .resource = resource_of,
-                                     .tag = tag_of};
+                                     .tag = tag_of,
+                                     .statements = list_statements};
 }

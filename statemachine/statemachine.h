@@ -110,6 +110,16 @@ struct sm_resource {
 bool sm_resource(struct sm *sm, struct assent_bytes name, struct sm_resource *out);
 /* In order of names: the first one behind `after` (empty: the first).  False: none is left. */
 bool sm_resource_next(struct sm *sm, struct assent_bytes after, struct sm_resource *out);
+/* A statement of a business type; all borrowed until the callback returns. */
+struct sm_statement {
+    struct assent_bytes ns, type, branch, sql;
+};
+typedef void (*sm_statement_cb)(void *data, const struct sm_statement *statement);
+/* Call `cb` for each statement that business types of any namespace run at the resource. */
+void sm_resource_statements(struct sm *sm, struct assent_bytes resource, sm_statement_cb cb, void *data);
+/* The encoded list of parameters that a business type declares (codec/parameters.h), borrowed until the next
+ * sm_apply(), and their digest.  Empty: it declares none.  `type`: with its namespace. */
+struct assent_bytes sm_business_parameters(struct sm *sm, struct assent_bytes type, uint64_t *digest);
 /* What names of prepared branches begin with (codec/prepared.h); 0 before the first resource.  It
  * stays the same when the cluster is restored or recovered. */
 uint64_t sm_resources_tag(struct sm *sm);
@@ -223,6 +233,8 @@ struct sm_work {
     /* Of a branch at a registered database, whose URL is "xa://RESOURCE" or "at://RESOURCE": what its try
      * executes there, whatever the operation; walk with sm_work_statement().  Empty: somebody else tries. */
     struct assent_bytes statements;
+    /* Of a branch at a database: the payload is the businessData of an execution; a service does its try. */
+    bool business_data, service_tries;
     /* Of a branch at a resource manager of Seata's clients: when a database that does not know the branch
      * (any more) has certainly finished it. */
     int64_t forgotten_us;

@@ -18,20 +18,52 @@ static json_t *row_of(const json_t *node, const struct answer *a)
 {
     json_t *row = json_object();
     const json_t *took = json_object_get(a->data, "tookUs");
+    const json_t *warnings = json_object_get(a->data, "warnings");
     (void)json_object_set(row, "node", json_object_get(node, "id"));
     (void)json_object_set(row, "name", json_object_get(node, "name"));
     (void)json_object_set_new(row, "result", json_string(a->code == EXIT_DONE ? "OK" : a->error));
     (void)json_object_set_new(row, "says", a->code == EXIT_DONE ? says(a->data) : json_string(a->message));
     (void)json_object_set_new(row, "tookUs", took != NULL ? json_deep_copy(took) : json_null());
+    if (json_object_get(a->data, "advice") != NULL)
+        (void)json_object_set(row, "advice", json_object_get(a->data, "advice"));
+    (void)json_object_set_new(row, "warnings", warnings != NULL ? json_deep_copy(warnings) : json_array());
     return row;
+}
+
+/* Print the message unless another node has given the same. */
+static void show_once(json_t *shown, const char *kind, const json_t *message)
+{
+    const char *text = json_string_value(message);
+    if (text == NULL || json_object_get(shown, text) != NULL)
+        return;
+    show_line("%s: %s", kind, text);
+    (void)json_object_set_new(shown, text, json_true());
+}
+
+/* The table cuts long cells, so errors, advice and warnings follow it in full. */
+static void show_messages(const json_t *rows)
+{
+    json_t *shown = json_object();
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i), *warnings = json_object_get(row, "warnings");
+        const char *result = json_string_value(json_object_get(row, "result"));
+        if (result != NULL && strcmp(result, "OK") != 0)
+            show_once(shown, "error", json_object_get(row, "says"));
+        show_once(shown, "warning", json_object_get(row, "advice"));
+        for (size_t k = 0; k < json_array_size(warnings); k++)
+            show_once(shown, "warning", json_array_get(warnings, k));
+    }
+    json_decref(shown);
 }
 
 static enum exit_code show_rows(const struct ctl *ctl, const json_t *rows, enum exit_code code)
 {
-    if (ctl->json)
+    if (ctl->json) {
         show_json(rows);
-    else
-        show_value(rows, "node name result tookUs says");
+        return code;
+    }
+    show_value(rows, "node name result tookUs says");
+    show_messages(rows);
     return code;
 }
 

@@ -117,7 +117,8 @@ static const char *statement_write(struct databases_request *r, struct assent_by
     struct named named;
     struct conn *conn = r->slot->conn;
     const struct named_rules rules = {.postgresql = r->slot->kind == DIALECT_POSTGRESQL,
-                                      .backslashes = conn->driver->backslashes(conn)};
+                                      .backslashes = conn->driver->backslashes(conn),
+                                      .pooled = conn->pooled};
     const char *error = named_parse(&r->script.text, &named, sql, &rules);
     for (uint32_t i = 0; error == NULL && i < named.n; i++) {
         struct conn_value value;

@@ -18,6 +18,7 @@
 #include "node/databases/rows.h"
 
 #define CONN_ERROR_BYTES_MAX 256
+#define CONN_READ_ONLY_ERROR "the server is read-only: it is a standby or a former primary"
 
 /* What became of a statement, or of connecting. */
 enum conn_class {
@@ -39,14 +40,21 @@ struct conn_answer {
     uint32_t at;       /* which statement of a list says so, from 0: the one that ended it, or the last */
     int64_t changed;   /* rows that it changed or returned; -1: it is none that counts */
     bool rolled_back;  /* PostgreSQL: a COMMIT or PREPARE that "succeeded" by rolling back */
+    bool read_only;    /* LOST because the server refuses writes: it is not the primary any more */
     struct rows *rows; /* of the last statement that returned any; borrowed until return */
 };
 typedef void (*conn_cb)(void *data, const struct conn_answer *answer);
 
+struct conn_server {
+    char host[256];   /* a name, an address, or a path that begins with '/' */
+    char port[8];     /* decimal; "" with a path */
+    char address[64]; /* numeric, one of the host's; "" with a path, and see `verifies_by_name` */
+};
+
 /* Where to connect, and as whom. */
 struct conn_target {
-    char host[256]; /* a name, an address, or a path that begins with '/' */
-    char port[8];   /* decimal; "" with a path */
+    char servers[320];         /* the resource's address, for dial.h */
+    struct conn_server server; /* the one that a driver connects to */
     char database[256], user[256];
     char password_file[512];     /* a file of one line; "": none */
     char password_variable[256]; /* of the environment; "": none */
@@ -83,9 +91,15 @@ struct conn {
     void *data;
     void (*gone)(void *owner);
     void *owner;
+    bool read_only; /* the server was, when the connection was made */
+    /* A pooler may give each transaction another server session, which other clients use too.  So nothing
+     * may be left in the session, and nothing in it may be reset. */
+    bool pooled;
     bool leaving; /* the process ends: close() need not end what runs at the server */
 };
 struct conn_driver {
+    /* With tls "verify" it takes no address: its library checks the certificate against what it resolves. */
+    bool verifies_by_name;
     /* Start to connect; copies `target`.  `gone` fires once, later: close() was called and
      * no handle is left. NULL: no memory. */
     struct conn *(*connect)(uv_loop_t *loop, const struct conn_target *target, conn_cb cb, void *data,
@@ -94,7 +108,7 @@ struct conn_driver {
      * runs only if all before it were as they should be; those may go out together, without ';' in them. */
     void (*run)(struct conn *conn, const struct conn_statement *list, uint32_t n, conn_cb cb, void *data);
     /* Make the session as it was at its start: an open transaction is rolled back, locks and
-     * settings end. Not after an XA PREPARE of MariaDB: the session cannot use InnoDB any
+     * settings end (`pooled`: see there). Not after an XA PREPARE of MariaDB: the session cannot use InnoDB any
      * more (1031) and has to be closed. */
     void (*reset)(struct conn *conn, conn_cb cb, void *data);
     /* Is it idle and, as far as one can tell without asking the server, alive? */

@@ -20,6 +20,13 @@
 #include <string.h>
 #include <sys/socket.h>
 
+/* Is the server read-only, and which process is it?  The upper bits of uuid_short() are its id and start
+ * time.  Proxies that split reads from writes send a transaction to the primary. */
+#define PROBE                                                                                                \
+    "start transaction; select concat(@@global.read_only) not in ('0', 'OFF') or "                           \
+    "@@global.innodb_read_only, "                                                                            \
+    "concat_ws(' ', uuid_short() >> 24, @@hostname, @@port, @@socket); commit"
+
 #define STACK_BYTES (1024 * 1024) /* name services and TLS need some */
 
 /* ---- in the thread: connecting ---- */
@@ -49,10 +56,21 @@ static void plugins_set(struct mariadb *m)
                        "mysql_native_password,client_ed25519,caching_sha2_password,parsec");
 }
 
+static bool run_probe(struct mariadb *m)
+{
+    struct conn_statement probe = {.sql = {(const uint8_t *)PROBE, sizeof PROBE - 1}, .rows_max = 1};
+    m->statement = &probe;
+    bool answered = maria_run_text(m);
+    m->statement = NULL;
+    snprintf(m->instance, sizeof m->instance, "%s", rows_text(&m->rows, 0, 1));
+    return answered;
+}
+
 static bool connect_try(struct mariadb *m, const char *password)
 {
     const struct conn_target *t = &m->target;
-    bool path = t->host[0] == '/';
+    const char *host = t->server.address[0] != 0 ? t->server.address : t->server.host;
+    bool path = host[0] == '/';
     unsigned seconds = t->connect_ms / 1000 + (t->connect_ms % 1000 != 0);
     const unsigned none = 0;
     unsigned protocol = path ? MYSQL_PROTOCOL_SOCKET : MYSQL_PROTOCOL_TCP; /* also for "localhost" */
@@ -67,13 +85,17 @@ static bool connect_try(struct mariadb *m, const char *password)
     plugins_set(m);
     /* An UPDATE counts the rows it finds, also those that were so already. */
     unsigned long flags = CLIENT_FOUND_ROWS | CLIENT_MULTI_STATEMENTS | CLIENT_MULTI_RESULTS;
-    if (mysql_real_connect(m->handle, path ? NULL : t->host, t->user, password,
-                           t->database[0] != 0 ? t->database : NULL, (unsigned)strtoul(t->port, NULL, 10),
-                           path ? t->host : NULL, flags) == NULL)
+    if (mysql_real_connect(m->handle, path ? NULL : host, t->user, password,
+                           t->database[0] != 0 ? t->database : NULL,
+                           (unsigned)strtoul(t->server.port, NULL, 10), path ? host : NULL, flags) == NULL)
         return maria_fail_conn(m);
     if (strcmp(t->tls, "require") == 0 && mysql_get_ssl_cipher(m->handle) == NULL)
         return maria_fail(m, CONN_FAULT, "the server has no TLS, and the resource requires it");
-    return true;
+    pthread_mutex_lock(&m->lock);
+    bool closed = m->closed;
+    m->fd = m->job == JOB_CONNECT ? mysql_get_socket(m->handle) : -1; /* closing interrupts the probe */
+    pthread_mutex_unlock(&m->lock);
+    return (closed && !m->abandoned) || run_probe(m);
 }
 
 static void connect_run(struct mariadb *m)
@@ -85,11 +107,7 @@ static void connect_run(struct mariadb *m)
     }
     bool connected = connect_try(m, password);
     explicit_bzero(password, sizeof password);
-    if (!connected)
-        return;
-    pthread_mutex_lock(&m->lock);
-    m->fd = mysql_get_socket(m->handle);
-    pthread_mutex_unlock(&m->lock);
+    m->conn.read_only = connected && strcmp(rows_text(&m->rows, 0, 0), "1") == 0;
 }
 
 /* ---- the thread ---- */
@@ -104,14 +122,17 @@ static void job_run(struct mariadb *m, enum job job)
         maria_run_list(m);
 }
 
-/* The server notices only after the statement that nobody waits for it any more. */
+/* The server notices only after the statement that nobody waits for it any more.  After a restart or a
+ * failover the same id is another client's session. */
 static void statement_end(struct mariadb *m, unsigned long id)
 {
     char password[CONN_PASSWORD_BYTES_MAX], error[CONN_ERROR_BYTES_MAX], sql[64];
+    char instance[sizeof m->instance];
+    memcpy(instance, m->instance, sizeof instance);
     if (!conn_password(&m->target, password, sizeof password, error))
         return;
     snprintf(sql, sizeof sql, "kill query %lu", id);
-    if (connect_try(m, password))
+    if (connect_try(m, password) && strcmp(instance, m->instance) == 0)
         (void)mysql_query(m->handle, sql);
     explicit_bzero(password, sizeof password);
     mysql_close(m->handle);
@@ -339,6 +360,7 @@ static bool maria_answers(struct conn *conn)
 }
 
 static const struct conn_driver driver = {
+    .verifies_by_name = true,
     .connect = maria_connect,
     .run = maria_execute,
     .reset = maria_reset,

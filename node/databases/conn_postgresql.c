@@ -1,7 +1,6 @@
 /* A connection to PostgreSQL: libpq, asynchronous on the loop.
  *
- *   connect   password and addresses first (libpq would look up names itself, and block), then
- *             PQconnectPoll() as the socket becomes ready
+ *   connect   the password first, then PQconnectPoll() as the socket becomes ready, then PROBE
  *   run       send; read results until there is none.  Of a list all but the last statement go out
  *             together (libpq's pipeline mode), the last one after their results
  *
@@ -11,7 +10,6 @@
 #include <libpq-fe.h>
 
 #include <assert.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +17,10 @@
 #include "node/databases/conn.h"
 #include "node/databases/names.h"
 
-#define ADDRESSES_MAX 8
+/* A pooler makes up the process id that it reports at login.  It also replays the parameters of an earlier
+ * login, so libpq's target_session_attrs would take a promoted server for a standby.  Load balancers send
+ * several statements to the primary. */
+#define PROBE "begin; select pg_backend_pid(), current_setting('transaction_read_only'); commit"
 
 /* The socket of one moment; it outlives the connection until its handle is closed. */
 struct watch {
@@ -31,13 +32,9 @@ struct watch {
 /* What has to be found out before, without waiting for it on the loop. */
 struct look_up {
     uv_work_t work;
-    uv_getaddrinfo_t resolve;
     struct postgresql *pg;
     struct conn_target target;
     char password[CONN_PASSWORD_BYTES_MAX];
-    char names[ADDRESSES_MAX * (sizeof(((struct conn_target *)NULL)->host) + 1)]; /* host,host,... */
-    char addresses[ADDRESSES_MAX * (NI_MAXHOST + 1)];                             /* one for each */
-    enum conn_class class;
     char error[CONN_ERROR_BYTES_MAX];
 };
 
@@ -47,7 +44,7 @@ struct postgresql {
     PGconn *handle;
     struct watch *watch;
     uv_timer_t later; /* fires what must not fire inside a call */
-    bool connecting, rolling_back, in_rows, closed;
+    bool connecting, probing, rolling_back, in_rows, closed;
     bool piped;   /* a pipeline is under way */
     bool stopped; /* in it, a statement was not as it should be: the results of the others do not count */
     uint32_t must_change, sent; /* of it: a bit for each statement that must; how many there are */
@@ -63,17 +60,36 @@ struct postgresql {
 
 /* ---- errors ---- */
 
+#define READ_ONLY_STATE "25006"
+
 /* By SQLSTATE; the longest prefix first. */
 static const struct {
     const char *prefix;
     enum conn_class class;
 } states[] = {
-    {"42704", CONN_UNKNOWN}, {"42710", CONN_EXISTS},  {"42P01", CONN_NO_TABLE}, {"3F000", CONN_NO_TABLE},
-    {"42501", CONN_FAULT},   {"40002", CONN_REFUSED}, {"40", CONN_AGAIN},       {"55P03", CONN_AGAIN},
-    {"57014", CONN_AGAIN},   {"53", CONN_AGAIN},      {"08", CONN_LOST},        {"57P", CONN_LOST},
-    {"25P03", CONN_LOST},    {"0A", CONN_REFUSED},    {"21", CONN_REFUSED},     {"22", CONN_REFUSED},
-    {"23", CONN_REFUSED},    {"27", CONN_REFUSED},    {"42", CONN_REFUSED},     {"44", CONN_REFUSED},
-    {"54", CONN_REFUSED},    {"P0", CONN_REFUSED},
+    {"42704", CONN_UNKNOWN},
+    {"42710", CONN_EXISTS},
+    {"42P01", CONN_NO_TABLE},
+    {"3F000", CONN_NO_TABLE},
+    {"42501", CONN_FAULT},
+    {"40002", CONN_REFUSED},
+    {"40", CONN_AGAIN},
+    {"55P03", CONN_AGAIN},
+    {"57014", CONN_AGAIN},
+    {"53", CONN_AGAIN},
+    {"08", CONN_LOST},
+    {"57P", CONN_LOST},
+    {"25P03", CONN_LOST},
+    {"0A", CONN_REFUSED},
+    {"21", CONN_REFUSED},
+    {"22", CONN_REFUSED},
+    {"23", CONN_REFUSED},
+    {"27", CONN_REFUSED},
+    {"42", CONN_REFUSED},
+    {"44", CONN_REFUSED},
+    {"54", CONN_REFUSED},
+    {"P0", CONN_REFUSED},
+    {READ_ONLY_STATE, CONN_LOST},
 };
 
 static enum conn_class class_of(const PGconn *handle, const char *sqlstate)
@@ -103,6 +119,7 @@ static void fail_result(struct postgresql *pg, const PGresult *result)
     char line[2 * CONN_ERROR_BYTES_MAX];
     if (sqlstate != NULL && pg->answer.class == CONN_DONE)
         snprintf(pg->answer.sqlstate, sizeof pg->answer.sqlstate, "%s", sqlstate);
+    pg->answer.read_only = strcmp(pg->answer.sqlstate, READ_ONLY_STATE) == 0;
     snprintf(line, sizeof line, "%s%s%s%s%s%s", text != NULL ? text : PQresultErrorMessage(result),
              hint != NULL ? ": " : "", hint != NULL ? hint : "", sqlstate != NULL ? " (" : "",
              sqlstate != NULL ? sqlstate : "", sqlstate != NULL ? ")" : "");
@@ -215,13 +232,13 @@ static void ignore_notice(void *data, const PGresult *notice)
 static void connect_start(struct postgresql *pg, const struct look_up *l)
 {
     const struct conn_target *t = &l->target;
-    bool path = t->host[0] == '/', verify = strcmp(t->tls, "verify") == 0;
+    bool path = t->server.host[0] == '/', verify = strcmp(t->tls, "verify") == 0;
     const struct {
         const char *key, *value; /* NULL: left out */
     } options[] = {
-        {"host", path ? t->host : l->names},
-        {"hostaddr", path ? NULL : l->addresses},
-        {"port", t->port[0] != 0 ? t->port : NULL},
+        {"host", t->server.host},
+        {"hostaddr", path ? NULL : t->server.address},
+        {"port", path ? NULL : t->server.port},
         {"dbname", t->database},
         {"user", t->user},
         {"password", l->password[0] != 0 ? l->password : NULL},
@@ -233,7 +250,7 @@ static void connect_start(struct postgresql *pg, const struct look_up *l)
         {"require_auth", PQlibVersion() >= 160000 && !verify ? "!password" : NULL},
         {"client_encoding", "UTF8"},
         {"application_name", "assent"},
-        {"target_session_attrs", "read-write"}, /* of several addresses the primary's */
+        {"target_session_attrs", "any"},
         {"keepalives_idle", "30"},
         {"keepalives_interval", "10"},
         {"keepalives_count", "3"},
@@ -262,12 +279,24 @@ static void connect_failed(struct postgresql *pg)
     answer(pg);
 }
 
+static void query(struct postgresql *pg, const char *sql);
+
+static void read_probe(struct postgresql *pg)
+{
+    pg->conn.pooled = strtol(rows_text(&pg->rows, 0, 0), NULL, 10) != PQbackendPID(pg->handle);
+    pg->conn.read_only = strcmp(rows_text(&pg->rows, 0, 1), "on") == 0;
+    pg->names.off = pg->conn.pooled;
+    pg->probing = false;
+}
+
 static void connect_go_on(struct postgresql *pg, PostgresPollingStatusType status)
 {
     if (status == PGRES_POLLING_OK) {
         pg->connecting = false;
+        pg->probing = true;
+        pg->rows_max = 1;
         PQsetnonblocking(pg->handle, 1);
-        answer(pg);
+        query(pg, PROBE);
     } else if (status == PGRES_POLLING_FAILED ||
                !watch(pg, status == PGRES_POLLING_READING ? UV_READABLE : UV_WRITABLE)) {
         connect_failed(pg);
@@ -275,11 +304,13 @@ static void connect_go_on(struct postgresql *pg, PostgresPollingStatusType statu
 }
 
 /* Everything is known, or `error` says what is not. */
-static void looked_up(struct look_up *l)
+static void on_password(uv_work_t *work, int status)
 {
+    struct look_up *l = work->data;
     struct postgresql *pg = l->pg;
+    (void)status;
     if (!pg->closed && l->error[0] != 0) {
-        fail(pg, l->class, l->error);
+        fail(pg, CONN_FAULT, l->error);
         answer(pg);
     } else if (!pg->closed) {
         connect_start(pg, l);
@@ -291,55 +322,11 @@ static void looked_up(struct look_up *l)
     unref(pg);
 }
 
-/* libpq wants one name for each address. */
-static void addresses_put(struct look_up *l, const struct addrinfo *found)
-{
-    size_t names = 0, addresses = 0;
-    int n = 0;
-    for (const struct addrinfo *a = found; a != NULL && n < ADDRESSES_MAX; a = a->ai_next) {
-        char text[NI_MAXHOST];
-        if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) != 0)
-            continue;
-        const char *comma = n++ > 0 ? "," : "";
-        names += (size_t)snprintf(l->names + names, sizeof l->names - names, "%s%s", comma, l->target.host);
-        addresses +=
-            (size_t)snprintf(l->addresses + addresses, sizeof l->addresses - addresses, "%s%s", comma, text);
-    }
-}
-
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct look_up *l = request->data;
-    l->class = CONN_LOST;
-    addresses_put(l, found);
-    uv_freeaddrinfo(found);
-    if (l->addresses[0] == 0)
-        snprintf(l->error, sizeof l->error, "%.128s has no address: %s", l->target.host, uv_strerror(status));
-    looked_up(l);
-}
-
 /* In a worker thread. */
 static void password_run(uv_work_t *work)
 {
     struct look_up *l = work->data;
-    if (!conn_password(&l->target, l->password, sizeof l->password, l->error))
-        l->class = CONN_FAULT;
-}
-
-/* libuv keeps threads free from look-ups, which may take long; the worker above does not. */
-static void on_password(uv_work_t *work, int status)
-{
-    struct look_up *l = work->data;
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    (void)status;
-    if (l->pg->closed || l->error[0] != 0 || l->target.host[0] == '/') {
-        looked_up(l);
-        return;
-    }
-    l->resolve.data = l;
-    int rv = uv_getaddrinfo(l->pg->loop, &l->resolve, on_resolved, l->target.host, l->target.port, &hints);
-    if (rv != 0)
-        on_resolved(&l->resolve, rv, NULL);
+    (void)conn_password(&l->target, l->password, sizeof l->password, l->error);
 }
 
 static struct conn *postgresql_connect(uv_loop_t *loop, const struct conn_target *target, conn_cb cb,
@@ -420,8 +407,6 @@ static bool result_take(struct postgresql *pg, PGresult *result)
     }
 }
 
-static void query(struct postgresql *pg, const char *sql);
-
 static void run_ended(struct postgresql *pg)
 {
     free(pg->last);
@@ -430,6 +415,8 @@ static void run_ended(struct postgresql *pg)
         watch_drop(pg); /* its number may be somebody else's now */
         fail(pg, CONN_LOST, PQerrorMessage(pg->handle));
     }
+    if (pg->probing)
+        read_probe(pg);
     if (pg->rolling_back && pg->answer.class == CONN_DONE) {
         pg->rolling_back = false;
         query(pg, "discard all");
@@ -585,9 +572,7 @@ static int send_prepared(struct postgresql *pg, const char *sql, const struct co
         if (st->values[i].type != CONN_NULL)
             whole = (values[i] = copy(st->values[i].text)) != NULL;
     int place = named ? names_place(&pg->names, sql) : -1, ok = whole;
-    char name[NAME_BYTES_MAX];
-    if (place >= 0)
-        names_write(place, name);
+    const char *name = place >= 0 ? pg->names.name[place] : NULL;
     if (ok && place >= 0 && pg->names.state[place] == NAME_NEW) {
         *parsed = (int8_t)place;
         pg->names.state[place] = NAME_SENT;
@@ -650,9 +635,15 @@ static void postgresql_reset(struct conn *conn, conn_cb cb, void *data)
 {
     struct postgresql *pg = (struct postgresql *)conn;
     begin(pg, cb, data, 0);
-    pg->rolling_back = PQtransactionStatus(pg->handle) != PQTRANS_IDLE;
+    bool open = PQtransactionStatus(pg->handle) != PQTRANS_IDLE;
+    pg->rolling_back = open && !conn->pooled;
     names_forget(&pg->names);
-    query(pg, pg->rolling_back ? "rollback" : "discard all");
+    if (!conn->pooled)
+        query(pg, open ? "rollback" : "discard all");
+    else if (open) /* one message, because the session is another client's after it */
+        query(pg, "rollback; select pg_advisory_unlock_all()");
+    else
+        answer_later(pg);
 }
 
 static bool postgresql_alive(struct conn *conn)

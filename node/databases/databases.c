@@ -7,8 +7,9 @@
 #include "assent/error.h"
 #include "common/codec/bytes.h"
 
-#define CONNECT_MS 5000
-#define IDLE_MS    60000
+#define CONNECT_MS  5000
+#define IDLE_MS     60000
+#define LIFETIME_MS 60000
 
 bool databases_has(struct assent_bytes kind)
 {
@@ -47,6 +48,7 @@ int databases_open(struct databases **out, const struct databases_config *config
     db->config = *config;
     db->config.connect_ms = config->connect_ms != 0 ? config->connect_ms : CONNECT_MS;
     db->config.idle_ms = config->idle_ms != 0 ? config->idle_ms : IDLE_MS;
+    db->config.lifetime_ms = config->lifetime_ms != 0 ? config->lifetime_ms : LIFETIME_MS;
     TAILQ_INIT(&db->pools);
     TAILQ_INIT(&db->requests);
     uv_timer_init(config->loop, &db->sweep);

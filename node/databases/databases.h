@@ -53,6 +53,8 @@ struct databases_config {
     uv_loop_t *loop;
     uint32_t connect_ms; /* until a connection stands; 0: 5,000 */
     uint32_t idle_ms;    /* an idle connection is closed after so long; 0: 60,000 */
+    /* A connection is not reused after so long, since its address may lead elsewhere by now; 0: 60,000. */
+    uint32_t lifetime_ms;
     /* PEM; trusted in place of the system's certificates where the TLS of a resource is
      * `verify`.  NULL: the system's.  Borrowed. */
     const char *ca_file;
@@ -60,6 +62,8 @@ struct databases_config {
     /* The definition of a resource, as sm_resource() gives it. */
     bool (*resource)(void *data, struct assent_bytes name, struct sm_resource *out);
     uint64_t (*tag)(void *data); /* sm_resources_tag() */
+    /* sm_resource_statements(); NULL: databases_test() checks no statements. */
+    void (*statements)(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data);
 };
 
 /* Copies `config`.  ASSENT_NOMEM. */
@@ -97,9 +101,9 @@ struct databases_request *databases_run(struct databases *db, struct assent_byte
                                         const struct assent_bytes *args, uint32_t n_args, uint32_t rows_max,
                                         uint32_t timeout_ms, databases_cb cb, void *data);
 
-/* Connect, and say whether two-phase commit is possible there: on success one row with the
- * server's version and, or NULL, what an administrator should do for the table of guard rows, which could
- * not be made; otherwise `error` says what to set. */
+/* Log in on a new connection, and say whether two-phase commit is possible there; if not, `error` says what
+ * to set.  On success rows of one column: the server's version; NULL, or what an administrator should do for
+ * the table of guard rows; then warnings about unsafe settings and missing privileges. */
 struct databases_request *databases_test(struct databases *db, struct assent_bytes resource,
                                          uint32_t timeout_ms, databases_cb cb, void *data);
 

@@ -8,9 +8,11 @@
  *   call_try.c          try of xa://
  *   call_at.c           at://
  *   call_clear.c        confirm of at://, for many at a time
- *   run.c               scan, run, test
+ *   run.c               scan, run
+ *   check.c             test
  *   dialect.c           the statements for each kind of server
  *   script.c            several statements, while they are written
+ *   dial.c              finds the writable server among the addresses
  *   conn_*.c            one connection
  *
  * A request is a chain of functions: each gets the answer to its statements, runs the next
@@ -22,6 +24,7 @@
 
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
+#include "node/databases/dial.h"
 #include "node/databases/dialect.h"
 #include "node/databases/script.h"
 
@@ -34,12 +37,13 @@ TAILQ_HEAD(requests, databases_request);
 struct slot {
     TAILQ_ENTRY(slot) next;
     struct pool *pool;
-    struct conn *conn;
+    struct dial *dial;
+    struct conn *conn;              /* the dial's; NULL until it is connected */
     struct databases_request *user; /* NULL: idle, or being cleaned */
     uint64_t revision;              /* of the resource when it was opened */
     enum dialect_kind kind;
-    uint64_t idle_since_ms; /* loop time */
-    bool used;              /* by an earlier request: the server may have ended it since */
+    uint64_t opened_ms, idle_since_ms; /* loop time */
+    bool used;                         /* by an earlier request: the server may have ended it since */
     bool cleaning, closed;
     bool clears; /* it has cleared branches last */
     bool holds;  /* MariaDB: it has prepared this branch, and only this connection can finish it */
@@ -127,14 +131,17 @@ struct databases_request {
     uint32_t timeout_ms; /* of the whole */
     task_step begin;     /* on a fresh connection; `a` is NULL */
     task_step next;
-    bool patient;    /* may wait for locks of other branches, so it leaves connections to others */
-    bool repeatable; /* may begin again when a kept connection was dead */
-    bool dirty;      /* the session has to be reset before somebody else uses it */
-    bool asked;      /* a statement was answered on this connection */
-    bool several;    /* a list of statements runs */
-    bool broken;     /* the connection is lost */
+    bool patient;           /* may wait for locks of other branches, so it leaves connections to others */
+    bool repeatable;        /* may begin again when a kept connection was dead */
+    bool fresh;             /* wants a new connection, for its login */
+    bool accepts_read_only; /* runs on a read-only server too, if there is no other */
+    bool dirty;             /* the session has to be reset before somebody else uses it */
+    bool asked;             /* a statement was answered on this connection */
+    bool several;           /* a list of statements runs */
+    bool broken;            /* the connection is lost */
     uint32_t rows_max;
-    struct rows out; /* rows that are made here */
+    struct rows out;       /* rows that are made here */
+    struct rows catalogue; /* check.c: where a statement is from, and its text */
     struct script script;
     struct databases_answer answer;
     char error[DATABASES_ERROR_BYTES_MAX];
@@ -157,6 +164,8 @@ void pool_enter(struct databases_request *r);
 void pool_leave(struct databases_request *r, bool broken);
 /* Try once more on a new connection. */
 void pool_renew(struct databases_request *r);
+/* Close the connections that no request has. */
+void pool_close_unused(struct pool *pool);
 void pool_close(struct pool *pool);
 /* Close what was idle for long, and free the pool if nobody needs it.  True: look again
  * soon. */
@@ -176,7 +185,7 @@ void task_refuse(struct databases_request *r, enum sm_outcome outcome, const cha
     __attribute__((format(printf, 3, 4)));
 /* Limit what its state waits for. */
 void task_limit(struct databases_request *r);
-/* The connection stands (`a` NULL: it stood before), or could not be made. */
+/* The connection stands (`a` NULL), or could not be made. */
 void task_connected(struct databases_request *r, const struct conn_answer *a);
 void task_run(struct databases_request *r, const struct conn_statement *list, uint32_t n, task_step next);
 /* Write a text to the script, a statement a line. */
@@ -188,6 +197,8 @@ void task_sql(struct databases_request *r, enum dialect_text text, task_step nex
 void task_reset(struct databases_request *r, task_step next);
 /* Answer, give back the connection, free. */
 void task_end(struct databases_request *r, enum sm_outcome outcome);
+/* The same with rows: SUCCESS. */
+void task_end_with_rows(struct databases_request *r, struct rows *rows);
 /* The same with the error of a statement: ERROR. */
 void task_fail(struct databases_request *r, const struct conn_answer *a);
 void task_drop(struct databases_request *r);

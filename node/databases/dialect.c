@@ -26,19 +26,21 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "select {xid}, {branch}, " #state ", {token} " condition                                                 \
     "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
 #define POSTGRESQL_BEGIN                                                                                     \
-    "begin isolation level read committed read write; set local lock_timeout = {wait_ms}; "                  \
+    "begin isolation level read committed; set local lock_timeout = {wait_ms}; "                             \
     "set local statement_timeout = {limit_ms}"
 /* The same without a statement for each.  {$...} is a value beside the statement, so that its text is always
  * the same.  A name that is prepared already gives an error (22012). */
 #define POSTGRESQL_LIMITS                                                                                    \
     "set_config('lock_timeout', {$wait_ms}, true), set_config('statement_timeout', {$limit_ms}, true)"
 #define POSTGRESQL_FIRST                                                                                     \
-    "begin isolation level read committed read write\n"                                                      \
+    "begin isolation level read committed\n"                                                                 \
     "insert into {table} (xid, branch, state, token) select {$xid}, {$branch}, "                             \
     "1 / (not exists (select from pg_prepared_xact() where gid = {$name}))::int, {$token}::bigint "          \
     "where (" POSTGRESQL_LIMITS ") is not null"
 /* What statements of a user may leave in the session. */
-#define POSTGRESQL_CLEAN "; set session authorization default; reset all; select pg_advisory_unlock_all()"
+#define POSTGRESQL_CLEAN "{reset}; select pg_advisory_unlock_all()"
+/* Not behind a pooler: it would undo the client's encoding and the pooler's own settings, for all clients. */
+#define POSTGRESQL_RESET "; set session authorization default; reset all"
 #define POSTGRESQL_TABLE                                                                                     \
     "create table if not exists {table} (xid varchar(128), branch varchar(128), state smallint not null, "   \
     "token bigint not null, calls integer not null default 1, "                                              \
@@ -48,9 +50,13 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "begin; set local lock_timeout = {wait_ms}; select pg_advisory_xact_lock(hashtext('assent "              \
     "guard')); " POSTGRESQL_TABLE "; commit"
 
+/* Administrators may write to a read-only server, which a former primary is.  This gives them an error too,
+ * without a round trip; maria_error.c knows it. */
+#define MARIADB_WRITABLE                                                                                     \
+    "set autocommit = if(concat(@@global.read_only) in ('0', 'OFF'), 'ON', '--read-only')"
 /* The columns of client/guard/mariadb.c.  MySQL has no RETURNING, and another name for the
  * collation in which "a" and "a " differ. */
-#define MARIADB_SET  "set autocommit = 1, innodb_lock_wait_timeout = {wait_s}; "
+#define MARIADB_SET  MARIADB_WRITABLE ", innodb_lock_wait_timeout = {wait_s}; "
 #define MARIADB_READ "select state, token, calls from {table} where xid = {xid} and branch = {branch}"
 #define MARIADB_PUT(state)                                                                                   \
     "insert into {table} (xid, branch, state, token) values ({xid}, {branch}, " #state ", {token}) "         \
@@ -74,10 +80,10 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
                      MARIADB_SET "xa start {name}; " MARIADB_PUT(1)},
     [DIALECT_PREPARE] = {"prepare transaction {name}" POSTGRESQL_CLEAN, "xa end {name}; xa prepare {name}"},
     /* Nobody would hear what at/postgresql.sql watches for. */
-    [DIALECT_AT_BEGIN] = {"begin isolation level read committed read write\nselect " POSTGRESQL_LIMITS
+    [DIALECT_AT_BEGIN] = {"begin isolation level read committed\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",
                           MARIADB_SET "set {seen}; start transaction"},
-    [DIALECT_AT_COMMIT] = {"commit" POSTGRESQL_CLEAN,
+    [DIALECT_AT_COMMIT] = {"commit; discard temp" POSTGRESQL_CLEAN,
                            "commit; select concat(@assent_at_second, @assent_at_seen)"},
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
@@ -186,6 +192,8 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
         }
     if (key_is(key, size, "seen"))
         seen_put(out, b->seen);
+    else if (key_is(key, size, "reset"))
+        text_cstr(out, b->pooled ? "" : POSTGRESQL_RESET);
     else if (key_is(key, size, "name"))
         name_put(out, kind, b->name);
     else if (key_is(key, size, "xid"))

@@ -24,6 +24,7 @@ struct mariadb {
     /* The thread's, while there is a job; else the loop's. */
     struct conn_target target;
     MYSQL *handle;
+    char instance[512];               /* identifies the server process that `handle` is connected to */
     struct conn_statement *statement; /* that runs, of `list` */
     struct conn_statement *list;      /* with all that it needs behind it */
     uint32_t n;
@@ -44,6 +45,8 @@ bool maria_fail_stmt(struct mariadb *m, MYSQL_STMT *stmt);
 /* ---- maria_run.c: for the thread ---- */
 
 void maria_reset_session(struct mariadb *m);
+/* Run m->statement, a text without values.  False: the answer has the error. */
+bool maria_run_text(struct mariadb *m);
 /* Run m->list. */
 void maria_run_list(struct mariadb *m);
 

@@ -38,7 +38,7 @@ static const struct {
     {ER_COLUMNACCESS_DENIED_ERROR, CONN_FAULT},
     {ER_SPECIFIC_ACCESS_DENIED_ERROR, CONN_FAULT},
     {ER_PROCACCESS_DENIED_ERROR, CONN_FAULT},
-    {ER_OPTION_PREVENTS_STATEMENT, CONN_FAULT}, /* --read-only */
+    {ER_OPTION_PREVENTS_STATEMENT, CONN_FAULT},
     {ER_BAD_DB_ERROR, CONN_FAULT},
     {ER_NO_DB_ERROR, CONN_FAULT},
     {ER_XAER_RMFAIL, CONN_FAULT},
@@ -68,11 +68,22 @@ bool maria_fail(struct mariadb *m, enum conn_class class, const char *text)
     return false;
 }
 
+/* Messages are translated, but not the names in them.  The wrong value is that of MARIADB_SET (dialect.c). */
+static bool is_read_only(unsigned number, const char *text)
+{
+    return number == ER_READ_ONLY_MODE || number == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION ||
+           ((number == ER_OPTION_PREVENTS_STATEMENT || number == ER_WRONG_VALUE_FOR_VAR) &&
+            strstr(text, "-read-only") != NULL);
+}
+
 static bool fail_number(struct mariadb *m, unsigned number, const char *sqlstate, const char *text)
 {
     char line[2 * CONN_ERROR_BYTES_MAX];
     m->deadlocked |= number == ER_LOCK_DEADLOCK || number == ER_XA_RBDEADLOCK;
     snprintf(m->answer.sqlstate, sizeof m->answer.sqlstate, "%s", sqlstate);
+    m->answer.read_only = is_read_only(number, text);
+    if (m->answer.read_only)
+        return maria_fail(m, CONN_LOST, CONN_READ_ONLY_ERROR);
     snprintf(line, sizeof line, "%s (%u)", text, number);
     return maria_fail(m, class_of(number), line);
 }

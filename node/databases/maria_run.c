@@ -46,7 +46,7 @@ static bool answer_take(struct mariadb *m)
 }
 
 /* Of several statements each has a result, up to the first that fails. */
-static bool text_run(struct mariadb *m)
+bool maria_run_text(struct mariadb *m)
 {
     int rv = mysql_real_query(m->handle, (const char *)m->statement->sql.base, m->statement->sql.size);
     while (rv == 0) {
@@ -220,7 +220,7 @@ static void single_run(struct mariadb *m)
         else if (m->statement->prepared)
             prepared_run(m);
         else
-            (void)text_run(m);
+            (void)maria_run_text(m);
         m->answers = m->answer.class != CONN_LOST;
         if (m->answer.class != CONN_DONE || (m->statement->must_change && m->answer.changed == 0))
             break;

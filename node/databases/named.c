@@ -132,6 +132,36 @@ static bool ends_transaction(const char *word, size_t size)
     return false;
 }
 
+/* Step over white space and comments, and over the next word if it is `word`. */
+static bool take_word(struct scan *s, const char *word)
+{
+    const size_t size = strlen(word);
+    while (s->at < s->end)
+        if ((unsigned char)*s->at <= ' ')
+            s->at++;
+        else if ((*s->at != '-' && *s->at != '/') || !skip(s))
+            break;
+    if ((size_t)(s->end - s->at) < size || strncasecmp(s->at, word, size) != 0 || is_word(peek(s, size)) ||
+        peek(s, size) == '.')
+        return false;
+    s->at += size;
+    return true;
+}
+
+/* After the keyword SET: limit the setting to the transaction. */
+static void localize_set(struct scan *s, struct text *out)
+{
+    struct scan ahead = *s;
+    if (take_word(&ahead, "local") || take_word(&ahead, "constraints"))
+        return;
+    text_cstr(out, " local ");
+    if (!take_word(&ahead, "session"))
+        return;
+    const char *after_session = ahead.at;
+    if (!take_word(&ahead, "authorization") && !take_word(&ahead, "characteristics"))
+        s->at = after_session;
+}
+
 static void placeholder_put(struct text *out, struct named *named, const struct scan *s)
 {
     if (is_word(before(s, 1))) /* or it would become a part of that word */
@@ -177,9 +207,11 @@ const char *named_parse(struct text *out, struct named *named, struct assent_byt
                 s.at++;
             if (first && ends_transaction(from, (size_t)(s.at - from)))
                 error = "a statement may not begin or end a transaction";
-            first = false;
             /* a letter before a quote is a part of it, as in E'...' */
             text_put(out, from, (size_t)(s.at - from));
+            if (first && rules->pooled && s.at - from == 3 && strncasecmp(from, "set", 3) == 0)
+                localize_set(&s, out);
+            first = false;
         } else if (*s.at == ':') {
             error = colon_take(&s, out, named);
         } else if (*s.at == (rules->postgresql ? '$' : '?')) {

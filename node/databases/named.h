@@ -22,6 +22,7 @@ struct named {
 struct named_rules {
     bool postgresql;  /* else MariaDB or MySQL */
     bool backslashes; /* escape quotes in texts */
+    bool pooled;      /* the session is shared with other clients: SET becomes SET LOCAL */
 };
 
 /* Write the statement with placeholders to `out`.  NULL, or a sentence that says what is

@@ -1,7 +1,8 @@
 /* Finds a statement by its text. */
 #include "node/databases/names.h"
 
-#include <stdio.h>
+#include <nettle/base16.h>
+#include <nettle/sha2.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,19 @@ static uint32_t hash_of(const char *sql)
     return h;
 }
 
+static void write_name(char name[NAME_BYTES_MAX], const char *sql)
+{
+    static const char prefix[] = "assent_";
+    uint8_t digest[(NAME_BYTES_MAX - sizeof prefix) / 2];
+    struct sha256_ctx sha;
+    sha256_init(&sha);
+    sha256_update(&sha, strlen(sql), (const uint8_t *)sql);
+    sha256_digest(&sha, sizeof digest, digest);
+    memcpy(name, prefix, sizeof prefix);
+    base16_encode_update(name + sizeof prefix - 1, sizeof digest, digest);
+    name[NAME_BYTES_MAX - 1] = 0;
+}
+
 int names_place(struct names *names, const char *sql)
 {
     uint32_t hash = hash_of(sql), i = 0;
@@ -22,15 +36,11 @@ int names_place(struct names *names, const char *sql)
         return (int)i;
     if (i == NAMES_MAX || (names->sql[i] = strdup(sql)) == NULL)
         return -1;
+    write_name(names->name[i], sql);
     names->hash[i] = hash;
     names->state[i] = NAME_NEW;
     names->n++;
     return (int)i;
-}
-
-void names_write(int place, char name[NAME_BYTES_MAX])
-{
-    snprintf(name, NAME_BYTES_MAX, "assent%d", place);
 }
 
 void names_settle(struct names *names)

@@ -1,5 +1,8 @@
 /* Statements that a session of PostgreSQL has prepared under names, so that the server parses and plans
- * them once: a small transaction costs it half the time then. */
+ * them once: a small transaction costs it half the time then.
+ *
+ * A name is a hash of the statement's text.  In another session, which an undetected pooler may lend, it is
+ * therefore the same statement or an error. */
 #ifndef NODE_NAMES_H
 #define NODE_NAMES_H
 
@@ -7,10 +10,11 @@
 #include <stdint.h>
 
 #define NAMES_MAX      64
-#define NAME_BYTES_MAX 16
+#define NAME_BYTES_MAX 40
 
 struct names {
     char *sql[NAMES_MAX];
+    char name[NAMES_MAX][NAME_BYTES_MAX]; /* what the server calls it */
     uint32_t hash[NAMES_MAX];
     enum name_state { NAME_NEW, NAME_SENT, NAME_KNOWN } state[NAMES_MAX]; /* to the server */
     uint32_t n;
@@ -19,8 +23,6 @@ struct names {
 
 /* The place of a statement, new or not.  -1: there is no room, or no memory. */
 int names_place(struct names *names, const char *sql);
-/* What the server calls it. */
-void names_write(int place, char name[NAME_BYTES_MAX]);
 /* What was sent and not confirmed is new again. */
 void names_settle(struct names *names);
 /* The session has forgotten all of them. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/base/json.h"
 
 /* Zeros that an exponent may stand for. */
@@ -150,7 +151,13 @@ bool payload_value(struct assent_bytes payload, struct assent_bytes name, struct
 {
     struct assent_bytes raw;
     *out = (struct conn_value){.type = CONN_NULL};
-    if (!member(payload, name, &raw) || raw.size == 0) {
+    bool found = member(payload, name, &raw);
+    if (found && !text_is_json(raw)) { /* a payload may be any text, and joined.c puts numbers into SQL */
+        snprintf(error, CONN_ERROR_BYTES_MAX, "the payload's member \"%.*s\" is not valid JSON",
+                 (int)name.size, (const char *)name.base);
+        return false;
+    }
+    if (!found) {
         snprintf(error, CONN_ERROR_BYTES_MAX, "the payload has no member \"%.*s\"", (int)name.size,
                  (const char *)name.base);
         return false;

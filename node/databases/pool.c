@@ -29,24 +29,6 @@ static bool text_set(char *out, size_t size, struct assent_bytes text)
     return true;
 }
 
-/* host:port, [v6]:port, or the path of a unix socket. */
-static bool address_set(struct conn_target *t, struct assent_bytes address)
-{
-    size_t host = address.size;
-    t->port[0] = 0;
-    if (address.size == 0 || address.base[0] == '/')
-        return address.size > 0 && text_set(t->host, sizeof t->host, address);
-    while (host > 0 && address.base[host - 1] != ':')
-        host--;
-    if (host < 2 ||
-        !text_set(t->port, sizeof t->port, (struct assent_bytes){address.base + host, address.size - host}))
-        return false;
-    struct assent_bytes name = {address.base, host - 1};
-    if (name.size > 2 && name.base[0] == '[' && name.base[name.size - 1] == ']')
-        name = (struct assent_bytes){name.base + 1, name.size - 2};
-    return text_set(t->host, sizeof t->host, name);
-}
-
 static bool define(struct pool *pool, const struct sm_resource *def, char error[DATABASES_ERROR_BYTES_MAX])
 {
     struct conn_target *t = &pool->target;
@@ -63,7 +45,8 @@ static bool define(struct pool *pool, const struct sm_resource *def, char error[
         return false;
     }
     struct assent_bytes tls = def->tls.size > 0 ? def->tls : bytes_of("prefer");
-    bool set = address_set(t, def->address) && text_set(t->database, sizeof t->database, def->database) &&
+    bool set = text_set(t->servers, sizeof t->servers, def->address) && dial_validate(t->servers) &&
+               text_set(t->database, sizeof t->database, def->database) &&
                text_set(t->user, sizeof t->user, def->user) &&
                text_set(t->password_file, sizeof t->password_file, def->password_file) &&
                text_set(t->password_variable, sizeof t->password_variable, def->password_variable) &&
@@ -151,13 +134,13 @@ static void slot_close(struct slot *slot)
     slot->closed = true;
     slot->user = NULL;
     slot->pool->open--;
-    slot->conn->leaving = slot->pool->db->closing;
-    slot->conn->driver->close(slot->conn);
+    dial_close(slot->dial, slot->pool->db->closing);
 }
 
-static void on_connected(void *data, const struct conn_answer *a)
+static void on_connected(void *data, struct conn *conn, const struct conn_answer *a)
 {
     struct slot *slot = data;
+    slot->conn = conn;
     task_connected(slot->user, a);
 }
 
@@ -170,9 +153,10 @@ static struct slot *slot_open(struct pool *pool, struct databases_request *r)
     slot->user = r;
     slot->revision = pool->revision;
     slot->kind = pool->kind;
-    slot->conn = (*dialects[pool->kind].driver)
-                     ->connect(pool->db->config.loop, &pool->target, on_connected, slot, on_gone, slot);
-    if (slot->conn == NULL) {
+    slot->opened_ms = uv_now(pool->db->config.loop);
+    slot->dial = dial_start(pool->db->config.loop, *dialects[pool->kind].driver, &pool->target, on_connected,
+                            on_gone, slot);
+    if (slot->dial == NULL) {
         free(slot);
         return NULL;
     }
@@ -185,6 +169,14 @@ static struct slot *slot_open(struct pool *pool, struct databases_request *r)
 static bool is_idle(const struct slot *slot)
 {
     return !slot->closed && slot->user == NULL && !slot->cleaning;
+}
+
+/* Its server may not be the one that the resource's address leads to now. */
+static bool is_outdated(const struct slot *slot)
+{
+    const struct pool *pool = slot->pool;
+    return slot->revision != pool->revision ||
+           uv_now(pool->db->config.loop) - slot->opened_ms >= pool->db->config.lifetime_ms;
 }
 
 /* The connection that has prepared the branch, if it still holds it. */
@@ -211,7 +203,7 @@ static struct slot *idle_last(struct pool *pool, bool clearing)
     TAILQ_FOREACH (slot, &pool->slots, next) {
         if (!is_idle(slot) || slot->holds)
             continue;
-        if (slot->revision != pool->revision)
+        if (is_outdated(slot))
             slot_close(slot);
         else if (best == NULL || (slot->clears == best->clears ? slot->idle_since_ms >= best->idle_since_ms
                                                                : slot->clears == clearing))
@@ -274,8 +266,14 @@ static bool serve(struct pool *pool, struct databases_request *r)
     struct slot *slot = r->patient ? NULL : holder_find(pool, r);
     if (slot == NULL)
         slot = idle_find(pool, clears(r));
+    if (slot != NULL && r->fresh) {
+        if (pool->open >= pool->max)
+            slot_close(slot);
+        slot = NULL;
+    }
     bool idle = slot != NULL;
-    if (!idle && enough_come(pool)) { /* or a server that is gone lets them hang: then look again */
+    if (!idle && !r->fresh &&
+        enough_come(pool)) { /* or a server that is gone lets them hang: then look again */
         databases_sweep(pool->db, true);
         return false;
     }
@@ -337,7 +335,7 @@ static void slot_leave(struct databases_request *r, bool broken)
     slot->clears = clears(r);
     slot->used = true;
     slot->idle_since_ms = uv_now(r->db->config.loop);
-    if (broken || slot->closed || slot->revision != r->pool->revision) {
+    if (broken || slot->closed || slot->revision != r->pool->revision || slot->conn->read_only) {
         slot_close(slot);
     } else if (slot->holds && r->patient) {
         databases_sweep(r->db, true);
@@ -362,13 +360,18 @@ void pool_leave(struct databases_request *r, bool broken)
         serve_all(r->pool);
 }
 
-void pool_renew(struct databases_request *r)
+void pool_close_unused(struct pool *pool)
 {
     struct slot *slot;
-    slot_leave(r, true);
-    TAILQ_FOREACH (slot, &r->pool->slots, next) /* what ended one has ended them all */
-        if (slot->user == NULL && !slot->cleaning)
+    TAILQ_FOREACH (slot, &pool->slots, next)
+        if (slot->user == NULL)
             slot_close(slot);
+}
+
+void pool_renew(struct databases_request *r)
+{
+    slot_leave(r, true);
+    pool_close_unused(r->pool); /* what ended one has ended them all */
     pool_enter(r);
 }
 

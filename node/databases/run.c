@@ -1,4 +1,4 @@
-/* Requests that are about no branch: list what is prepared, run statements, test the server. */
+/* Requests that are about no branch: list what is prepared, run statements. */
 #include "node/databases/databases_private.h"
 
 #include <assert.h>
@@ -6,17 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "assent/guard.h"
 #include "common/codec/bytes.h"
-
-static void rows_answer(struct databases_request *r, struct rows *rows)
-{
-    r->answer.rows = rows->n;
-    r->answer.columns = rows->columns;
-    r->answer.cells = rows_cells(rows);
-    r->answer.more = rows->more;
-    task_end(r, SM_OUTCOME_SUCCESS);
-}
 
 /* ---- scan ---- */
 
@@ -41,7 +31,7 @@ static void on_scanned(struct databases_request *r, const struct conn_answer *a)
             rows_put(&r->out, text, text != NULL ? strlen(text) : 0);
         }
     }
-    rows_answer(r, &r->out);
+    task_end_with_rows(r, &r->out);
 }
 
 static void scan_begin(struct databases_request *r, const struct conn_answer *a)
@@ -62,92 +52,6 @@ struct databases_request *databases_scan(struct databases *db, struct assent_byt
     return r;
 }
 
-/* ---- test ---- */
-
-/* The row has its version already. */
-static void test_answer(struct databases_request *r, const char *advice, size_t size)
-{
-    rows_put(&r->out, advice, size);
-    rows_answer(r, &r->out);
-}
-
-/* Commits do without guard rows, so it is no failure. */
-static void advise(struct databases_request *r)
-{
-    struct text advice;
-    text_init(&advice, 2048);
-    text_cstr(&advice, "after a failover commits may be reported as heuristic, because the account cannot "
-                       "write to the table assent_branch. Run as an administrator: ");
-    script_reset(&r->script);
-    task_write(r, DIALECT_GUARD_TABLE);
-    text_put(&advice, r->script.text.base, r->script.text.size);
-    text_cstr(&advice, "; grant select, insert, update, delete on assent_branch to ");
-    text_cstr(&advice, r->pool->target.user);
-    test_answer(r, advice.base, advice.size);
-    text_close(&advice);
-}
-
-static void on_table_made(struct databases_request *r, const struct conn_answer *a)
-{
-    if (a->class == CONN_LOST)
-        task_fail(r, a);
-    else if (a->class != CONN_DONE)
-        advise(r);
-    else
-        test_answer(r, NULL, 0);
-}
-
-static void on_probed(struct databases_request *r, const struct conn_answer *a)
-{
-    r->dirty |= a->class != CONN_DONE;
-    if (a->class == CONN_NO_TABLE)
-        task_sql(r, DIALECT_GUARD_CREATE, on_table_made);
-    else
-        on_table_made(r, a);
-}
-
-static void on_tested(struct databases_request *r, const struct conn_answer *a)
-{
-    bool postgresql = r->slot->kind == DIALECT_POSTGRESQL;
-    if (a->class != CONN_DONE) {
-        task_fail(r, a);
-        return;
-    }
-    const char *version = rows_text(a->rows, 0, 0);
-    if (strcmp(rows_text(a->rows, 0, 1), "0") == 0) {
-        task_say(r,
-                 "two-phase commit is switched off: set max_prepared_transactions to the number of branches "
-                 "that are open at a time (for example 200) and restart PostgreSQL");
-        task_end(r, SM_OUTCOME_FAILURE);
-    } else if (strcmp(rows_text(a->rows, 0, 2), "0") != 0) {
-        task_say(r, "the server is read-only%s", postgresql ? ": it is a standby" : " (read_only)");
-        task_end(r, SM_OUTCOME_FAILURE);
-    } else {
-        rows_reset(&r->out, 2, 1);
-        if (rows_add(&r->out))
-            rows_put(&r->out, version, strlen(version));
-        task_sql(r, DIALECT_GUARD_PROBE, on_probed);
-    }
-}
-
-static void test_begin(struct databases_request *r, const struct conn_answer *a)
-{
-    assert(a == NULL);
-    task_sql(r, DIALECT_TEST, on_tested);
-}
-
-struct databases_request *databases_test(struct databases *db, struct assent_bytes resource,
-                                         uint32_t timeout_ms, databases_cb cb, void *data)
-{
-    struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
-    if (r == NULL)
-        return NULL;
-    r->repeatable = true;
-    snprintf(r->call.table, sizeof r->call.table, "%s", ASSENT_GUARD_BRANCH_TABLE);
-    task_start(r, test_begin);
-    return r;
-}
-
 /* ---- run ---- */
 
 static void run_next(struct databases_request *r, const struct conn_answer *a)
@@ -160,7 +64,7 @@ static void run_next(struct databases_request *r, const struct conn_answer *a)
         r->answer.unreachable = a->class == CONN_LOST;
         task_end(r, a->class == CONN_REFUSED ? SM_OUTCOME_FAILURE : SM_OUTCOME_ERROR);
     } else if (a != NULL && r->run_at == r->run_n) {
-        rows_answer(r, a->rows);
+        task_end_with_rows(r, a->rows);
     } else {
         task_run(r, &r->run[r->run_at++], 1, run_next);
     }
@@ -210,6 +114,7 @@ struct databases_request *databases_run(struct databases *db, struct assent_byte
     if (r == NULL)
         return NULL;
     r->rows_max = rows_max;
+    r->accepts_read_only = true;
     if (run_copy(r, statements, n, args, n_args))
         task_start(r, run_begin);
     else

@@ -32,6 +32,7 @@ static void on_closed(uv_handle_t *handle)
     struct databases_request *r = handle->data;
     struct databases *db = r->db;
     rows_close(&r->out);
+    rows_close(&r->catalogue);
     script_close(&r->script);
     free(r->copies);
     free(r);
@@ -61,6 +62,15 @@ void task_end(struct databases_request *r, enum sm_outcome outcome)
     r->db->metrics.heuristics += r->answer.heuristic != DATABASES_AS_DECIDED;
     r->cb(r->data, &r->answer);
     leave(r);
+}
+
+void task_end_with_rows(struct databases_request *r, struct rows *rows)
+{
+    r->answer.rows = rows->n;
+    r->answer.columns = rows->columns;
+    r->answer.cells = rows_cells(rows);
+    r->answer.more = rows->more;
+    task_end(r, SM_OUTCOME_SUCCESS);
 }
 
 void task_drop(struct databases_request *r)
@@ -100,7 +110,6 @@ void task_fail(struct databases_request *r, const struct conn_answer *a)
 static void on_timeout(uv_timer_t *timer)
 {
     struct databases_request *r = timer->data;
-    const struct conn_target *t = &r->pool->target;
     if (r->state == TASK_GATHERED && left_ms(r) > 0) {
         clear_lead(r);
         return;
@@ -109,7 +118,9 @@ static void on_timeout(uv_timer_t *timer)
         task_say(r, "all connections of the resource %s were in use for %u ms: enlarge its pool",
                  r->pool->name, r->timeout_ms);
     else if (r->state == TASK_CONNECTING)
-        task_say(r, "%s%s%s does not answer", t->host, t->port[0] != 0 ? ":" : "", t->port);
+        task_say(r, "%s does not answer%s%s", r->pool->target.servers,
+                 *dial_error(r->slot->dial) != 0 ? " on all addresses; another one: " : "",
+                 dial_error(r->slot->dial));
     else
         task_say(r, "the database did not finish within %u ms", r->timeout_ms);
     /* after a first answer it is a lock, or much work */
@@ -150,6 +161,7 @@ struct databases_request *task_new(struct databases *db, struct assent_bytes res
     r->timeout_ms = timeout_ms;
     TAILQ_INIT(&r->carried);
     rows_init(&r->out);
+    rows_init(&r->catalogue);
     script_init(&r->script, SQL_BYTES_MAX);
     uv_timer_init(db->config.loop, &r->timer);
     r->timer.data = r;
@@ -193,7 +205,10 @@ void task_start(struct databases_request *r, task_step begin)
 
 void task_connected(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a != NULL && a->class != CONN_DONE) {
+    static const struct conn_answer read_only = {.class = CONN_LOST, .error = CONN_READ_ONLY_ERROR};
+    if (a == NULL && r->slot->conn->read_only && !r->accepts_read_only)
+        a = &read_only; /* what a replica knows of a branch may be out of date */
+    if (a != NULL) {
         r->broken = true;
         task_fail(r, a);
         return;
@@ -207,11 +222,11 @@ void task_connected(struct databases_request *r, const struct conn_answer *a)
 /* ---- statements ---- */
 
 /* A kept connection may have ended since it was last used: then nothing has happened yet.  In a list it may
- * as well have ended in the middle. */
+ * as well have ended in the middle.  A server that has become read-only has written nothing. */
 static void on_answer(void *data, const struct conn_answer *a)
 {
     struct databases_request *r = data;
-    bool first = !r->asked && !r->several;
+    bool first = !r->asked && (!r->several || a->read_only);
     r->asked = true;
     r->broken = a->class == CONN_LOST;
     if (r->broken && first && r->slot->used && r->repeatable) {
@@ -219,6 +234,8 @@ static void on_answer(void *data, const struct conn_answer *a)
         pool_renew(r);
         return;
     }
+    if (a->read_only)
+        pool_close_unused(r->pool);
     r->next(r, a);
 }
 
@@ -238,6 +255,7 @@ void task_write(struct databases_request *r, enum dialect_text text)
                                           .token = r->call.token,
                                           .table = r->call.table,
                                           .seen = r->pool->at_seen,
+                                          .pooled = r->slot->conn->pooled,
                                           .transaction = r->call.transaction,
                                           .wait_ms = r->patient || wait < WAIT_MS_MAX ? wait : WAIT_MS_MAX,
                                           /* so that the server says it, and not the clock here */

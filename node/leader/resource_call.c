@@ -82,13 +82,17 @@ static void on_tested(void *data, const struct databases_answer *answer)
     if (!succeeded(call, answer))
         return;
     const struct assent_bytes advice = cell_of(answer, 1);
-    open_result(&w, 4 + (advice.size > 0));
+    open_result(&w, 5 + (advice.size > 0));
     codec_pair_cstr(&w, "resource", call->name);
     codec_pair_uint(&w, "node", call->node->config->id);
     codec_pair_text(&w, "version", cell_of(answer, 0));
     codec_pair_uint(&w, "tookUs", uv_hrtime() / 1000 - call->started_us);
     if (advice.size > 0)
         codec_pair_text(&w, "advice", advice);
+    codec_cstr(&w, "warnings");
+    codec_list(&w, answer->rows - 2);
+    for (uint32_t i = 2; i < answer->rows; i++)
+        codec_text(&w, cell_of(answer, i));
     call->cb(call, ASSENT_OK, &w, NULL);
 }
 

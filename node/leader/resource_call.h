@@ -37,8 +37,8 @@ struct resource_call {
     uint32_t skipped; /* statements of the installation that need not run again */
 };
 
-/* Connect to it, and see whether it can prepare transactions: {resource, version, tookUs}, and perhaps
- * `advice`.
+/* Log in anew, and see whether it can prepare transactions: {resource, version, tookUs, warnings}, and
+ * perhaps `advice`.
  * Non-zero, with `cb` never called: NOT_FOUND, BUSY, NOMEM. */
 int resource_call_test(struct resource_call *call, struct node *node, struct assent_bytes resource,
                        resource_call_cb cb);

@@ -10,6 +10,7 @@
 
 #include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_begin.h"
 
@@ -329,43 +330,78 @@ int business_remove(struct apply *a)
 
 /* ---- who names a database ---- */
 
-static bool arguments_use(const struct codec_node *arguments, enum txn_mode mode,
-                          struct assent_bytes resource)
+static bool branch_uses(const struct codec_node *branch, struct assent_bytes resource)
 {
-    const struct codec_node *list = codec_at(arguments, TXN_BEGIN_BRANCHES);
-    for (uint32_t i = 0; txn_two_phase(mode) && i < codec_size(list); i++) {
-        const struct codec_node *branch = codec_at(list, i);
-        if (bytes_equal(codec_as_bytes(codec_at(branch, TXN_BRANCH_RESOURCE - TXN_BRANCH_BRANCH)),
-                        resource) ||
-            bytes_equal(
-                database_of(codec_as_bytes(codec_at(branch, TXN_BRANCH_CONFIRM_URL - TXN_BRANCH_BRANCH))),
-                resource))
-            return true;
-    }
-    return false;
+    return bytes_equal(codec_as_bytes(codec_at(branch, TXN_BRANCH_RESOURCE - TXN_BRANCH_BRANCH)), resource) ||
+           bytes_equal(
+               database_of(codec_as_bytes(codec_at(branch, TXN_BRANCH_CONFIRM_URL - TXN_BRANCH_BRANCH))),
+               resource);
 }
 
-/* Few rows hold the name at all, so few are taken apart. */
-bool business_uses(struct store_txn *store, struct assent_bytes resource, struct assent_bytes *type)
+/* `where` has the namespace and the type.  True: stop. */
+typedef bool (*branch_visitor)(void *data, struct sm_statement where, const struct codec_node *branch);
+
+/* Visit the branches at the resource until the visitor stops.  Few rows hold the name at all, so few are
+ * taken apart. */
+static bool visit_branches(struct store_txn *store, struct assent_bytes resource, branch_visitor visit,
+                           void *data)
 {
     struct codec_arena arena;
     struct store_cursor cursor;
     struct assent_bytes key, value;
-    bool found = false;
+    bool stopped = false;
     codec_arena_init(&arena);
     store_cursor_open(&cursor, store, STORE_BUSINESS);
     for (bool there = store_cursor_seek(&cursor, (struct assent_bytes){NULL, 0}, &key, &value);
-         there && !found; there = store_cursor_next(&cursor, &key, &value)) {
+         there && !stopped; there = store_cursor_next(&cursor, &key, &value)) {
         struct business b = business_decode(value);
-        if (memmem(b.arguments.base, b.arguments.size, resource.base, resource.size) == NULL)
+        if (!txn_two_phase(b.mode) ||
+            memmem(b.arguments.base, b.arguments.size, resource.base, resource.size) == NULL)
             continue;
-        found = arguments_use(codec_parse(&arena, b.arguments), b.mode, resource);
-        const uint8_t *name = (const uint8_t *)memchr(key.base, 0, key.size) + 1; /* behind its namespace */
-        *type = (struct assent_bytes){name, key.size - (size_t)(name - key.base)};
+        const struct codec_node *list = codec_at(codec_parse(&arena, b.arguments), TXN_BEGIN_BRANCHES);
+        struct sm_statement where = {.type = key};
+        bool taken = key_take_text(&where.type, &where.ns);
+        assert(taken);
+        for (uint32_t i = 0; i < codec_size(list) && !stopped; i++)
+            stopped = branch_uses(codec_at(list, i), resource) && visit(data, where, codec_at(list, i));
     }
     store_cursor_close(&cursor);
     codec_arena_close(&arena);
-    return found;
+    return stopped;
+}
+
+static bool keep_type(void *data, struct sm_statement where, const struct codec_node *branch)
+{
+    (void)branch;
+    *(struct assent_bytes *)data = where.type;
+    return true;
+}
+
+bool business_uses(struct store_txn *store, struct assent_bytes resource, struct assent_bytes *type)
+{
+    return visit_branches(store, resource, keep_type, type);
+}
+
+struct statement_reader {
+    sm_statement_cb cb;
+    void *data;
+};
+
+static bool report_statements(void *data, struct sm_statement where, const struct codec_node *branch)
+{
+    const struct statement_reader *reader = data;
+    const struct codec_node *list = codec_at(branch, TXN_BRANCH_STATEMENTS - TXN_BRANCH_BRANCH);
+    where.branch = codec_as_bytes(codec_at(branch, 0));
+    for (uint32_t i = 0; i < codec_size(list); i++) {
+        where.sql = codec_as_bytes(codec_at(codec_at(list, i), STATEMENT_SQL));
+        reader->cb(reader->data, &where);
+    }
+    return false;
+}
+
+void sm_resource_statements(struct sm *sm, struct assent_bytes resource, sm_statement_cb cb, void *data)
+{
+    (void)visit_branches(sm_read(sm), resource, report_statements, &(struct statement_reader){cb, data});
 }
 
 /* ---- execute ---- */

@@ -181,7 +181,7 @@ SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", "postgresql mariadb m
       WORD("tls", "prefer disable require verify"), UINT("pool"), UINT("revision"), TIME("changedUs"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
 SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
-      MAYBE(TEXT, "advice"));
+      MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));
 SHAPE(prepared_branch, "PreparedBranch", TEXT("preparedId"), OR_NULL(UINT, "ageMs"), TEXT("owner"),
       TEXT("database"), MAYBE(TEXT, "namespace"), MAYBE(TEXT, "xid"), MAYBE(TEXT, "branch"),
       MAYBE(TEXT, "status"), {"next", ANSWER_TEXT, ANSWER_MAYBE, "WAIT COMMIT ROLLBACK OPERATOR"});

@@ -12,6 +12,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/databases/named.h"
+#include "node/databases/names.h"
 #include "node/databases/payload.h"
 
 /* The statement with placeholders, then the names: "a = $1|x". */
@@ -161,6 +162,49 @@ static void a_missing_member_is_named(void **state)
     assert_string_equal(value("{\"a\": 1, \"\\u0061\": 2}", "a"), "number 2");
 }
 
+/* A payload may be any text, and numbers are written into MariaDB's statements as they are. */
+static void a_value_that_is_not_json_is_refused(void **state)
+{
+    (void)state;
+    static const char *const payloads[] = {"{\"a\": 1+1}", "{\"a\": 1;select/**/2}", "{\"a\": -}",
+                                           "{\"a\": tea}", "{\"a\": none}",          "{\"a\":"};
+    for (size_t i = 0; i < sizeof payloads / sizeof payloads[0]; i++)
+        assert_string_equal(value(payloads[i], "a"), "the payload's member \"a\" is not valid JSON");
+}
+
+static void behind_a_pooler_settings_are_local(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"set work_mem = 64", "set local  work_mem = 64"},
+        {"SET /* a */ SESSION role x", "SET local  role x"},
+        {"set session authorization x", "set local  session authorization x"},
+        {"set session.user_id = 1", "set local  session.user_id = 1"},
+        {"set localized = 1", "set local  localized = 1"},
+        {"set local a = 1", "set local a = 1"},
+        {"set constraints all deferred", "set constraints all deferred"},
+        {"update t set a = 1", "update t set a = 1"},
+        {"set", "set local "},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_string_equal(parsed(rows[i][0], (struct named_rules){.postgresql = true, .pooled = true}),
+                            rows[i][1]);
+        assert_string_equal(parsed(rows[i][0], (struct named_rules){.postgresql = true}), rows[i][0]);
+    }
+}
+
+static void the_name_of_a_statement_depends_on_its_text_only(void **state)
+{
+    (void)state;
+    static struct names a, b;
+    const int debit = names_place(&a, "debit"), credit = names_place(&a, "credit");
+    assert_string_equal(b.name[names_place(&b, "credit")], a.name[credit]);
+    assert_string_equal(b.name[names_place(&b, "debit")], a.name[debit]);
+    assert_string_not_equal(a.name[debit], a.name[credit]);
+    names_forget(&a);
+    names_forget(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -168,6 +212,9 @@ int main(void)
         cmocka_unit_test(any_order_of_pieces_has_its_parameters),
         cmocka_unit_test(values_keep_every_digit),
         cmocka_unit_test(a_missing_member_is_named),
+        cmocka_unit_test(a_value_that_is_not_json_is_refused),
+        cmocka_unit_test(behind_a_pooler_settings_are_local),
+        cmocka_unit_test(the_name_of_a_statement_depends_on_its_text_only),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -120,7 +120,7 @@ static bool find(void *data, struct assent_bytes name, struct sm_resource *out)
 {
     (void)data, (void)name;
     *out = (struct sm_resource){.kind = bytes_of("postgresql"),
-                                .address = bytes_of("localhost:1"),
+                                .address = bytes_of("/none"),
                                 .database = bytes_of("x"),
                                 .user = bytes_of("x"),
                                 .pool = 2,
@@ -134,10 +134,14 @@ static uint64_t tag(void *data)
     return 1;
 }
 
-static int open_with(uint32_t idle_ms)
+static int open_with(uint32_t idle_ms, uint32_t lifetime_ms)
 {
-    const struct databases_config config = {
-        .loop = &loop, .connect_ms = 50, .idle_ms = idle_ms, .resource = find, .tag = tag};
+    const struct databases_config config = {.loop = &loop,
+                                            .connect_ms = 50,
+                                            .idle_ms = idle_ms,
+                                            .lifetime_ms = lifetime_ms,
+                                            .resource = find,
+                                            .tag = tag};
     uv_loop_init(&loop);
     opened = resets = n_running = 0;
     mute = slow = false;
@@ -147,13 +151,19 @@ static int open_with(uint32_t idle_ms)
 static int open_wing(void **state)
 {
     (void)state;
-    return open_with(100);
+    return open_with(100, 0);
 }
 
 static int open_as_usual(void **state)
 {
     (void)state;
-    return open_with(0);
+    return open_with(0, 0);
+}
+
+static int open_short_lived(void **state)
+{
+    (void)state;
+    return open_with(0, 20);
 }
 
 static int close_wing(void **state)
@@ -240,6 +250,21 @@ static void who_waits_for_a_reset_does_so_for_a_moment(void **state)
     assert_int_equal(opened, 2);
 }
 
+/* Its address may lead to another server by then. */
+static void a_connection_in_constant_use_is_replaced(void **state)
+{
+    (void)state;
+    enum sm_outcome outcome;
+    const uint64_t from_ms = uv_now(&loop);
+    while (opened < 2) {
+        assert_true(uv_now(&loop) - from_ms < 30000);
+        run(&outcome);
+        wait_for(&outcome);
+        uv_run(&loop, UV_RUN_NOWAIT); /* its reset is answered */
+    }
+    assert_true(uv_now(&loop) - from_ms >= 20);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -247,6 +272,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(requests_above_the_pool_wait_in_line, open_wing, close_wing),
         cmocka_unit_test_setup_teardown(a_reset_without_an_answer_is_given_up, open_wing, close_wing),
         cmocka_unit_test_setup_teardown(who_waits_for_a_reset_does_so_for_a_moment, open_as_usual,
+                                        close_wing),
+        cmocka_unit_test_setup_teardown(a_connection_in_constant_use_is_replaced, open_short_lived,
                                         close_wing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

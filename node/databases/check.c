@@ -1,0 +1,330 @@
+/* `resource test`: logs in on a new connection and checks the server and the account.
+ *
+ *     two-phase commit, writable -> table of guard rows -> unsafe settings -> statements of the catalogue
+ *
+ * Only the first step can fail the test.  Apart from creating the table, nothing is changed. */
+#include "node/databases/databases_private.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "assent/guard.h"
+#include "common/codec/bytes.h"
+#include "node/databases/named.h"
+
+#define WARNINGS_MAX       20
+#define STATEMENTS_CHECKED 100 /* each takes a round trip */
+
+#define LOSES_COMMITS "a power failure can lose prepared and committed branches"
+
+static const char postgresql_warnings[] =
+    "select warning from (values "
+    "(current_setting('fsync') = 'off', 'fsync is off: " LOSES_COMMITS "'), "
+    "(current_setting('full_page_writes') = 'off', "
+    "'full_page_writes is off: a power failure can corrupt the database'), "
+    "(current_setting('synchronous_commit') = 'off', "
+    "'synchronous_commit is off: a crash can lose committed AT branches and guard rows'), "
+    "(exists (select from pg_stat_replication) and (current_setting('synchronous_standby_names') = '' or "
+    "current_setting('synchronous_commit') in ('off', 'local')), "
+    "'replication is asynchronous (synchronous_standby_names, synchronous_commit): a failover can lose "
+    "branches')) w (applies, warning) where applies "
+    "union select format('the role %I cannot finish the branches that %I has prepared', current_user, owner) "
+    "from pg_prepared_xacts where database = current_database() and gid like 'assent:%' and "
+    "owner <> current_user and current_setting('is_superuser') = 'off' order by 1";
+
+static const char mariadb_warnings[] =
+    "select warning from ("
+    "select @@innodb_flush_log_at_trx_commit in (0, 2) applies, concat('innodb_flush_log_at_trx_commit is ', "
+    "@@innodb_flush_log_at_trx_commit, ': " LOSES_COMMITS "') warning "
+    "union all select @@log_bin and @@sync_binlog <> 1, concat('sync_binlog is ', @@sync_binlog, "
+    "': after a power failure replicas can lack branches') "
+    "union all select @@log_bin and @@binlog_format <> 'ROW', concat('binlog_format is ', @@binlog_format, "
+    "': XA branches replicate safely only with ROW') "
+    "union all select concat(@@innodb_doublewrite) in ('0', 'OFF'), "
+    "'innodb_doublewrite is off: a power failure can corrupt the database') w where applies";
+
+/* PostgreSQL's error names the table but not the privilege.  $1: the error; $2: the statement. */
+static const char postgresql_missing[] =
+    "select string_agg(p, ', ') || ' on ' || c.oid::regclass from pg_class c, "
+    "unnest(array['SELECT', 'INSERT', 'UPDATE', 'DELETE']) p "
+    "where c.relname = any (regexp_split_to_array($1, '[ \"]')) and c.relkind in ('r', 'p', 'v', 'f') and "
+    "pg_table_is_visible(c.oid) and not has_table_privilege(c.oid, p) and "
+    "$2 ~* ('\\m' || case p when 'SELECT' then '(select|where|returning)' else p end || '\\M') "
+    "group by c.oid limit 1";
+
+/* What the coordinator does with guard rows.  Each statement needs only its own privilege. */
+static const struct {
+    const char *privilege, *sql; /* NULL: DIALECT_GUARD_PROBE */
+} guard_probes[] = {
+    {"SELECT", "select calls from " ASSENT_GUARD_BRANCH_TABLE " where false"},
+    {"INSERT", NULL},
+    {"UPDATE", "update " ASSENT_GUARD_BRANCH_TABLE " set calls = 1 where false"},
+    {"DELETE", "delete from " ASSENT_GUARD_BRANCH_TABLE " where false"},
+};
+#define GUARD_PROBES (sizeof guard_probes / sizeof guard_probes[0])
+
+static bool is_postgresql(const struct databases_request *r)
+{
+    return r->slot->kind == DIALECT_POSTGRESQL;
+}
+
+static void run_text(struct databases_request *r, const char *sql, task_step next)
+{
+    task_run(r, &(struct conn_statement){.sql = bytes_of(sql), .rows_max = WARNINGS_MAX}, 1, next);
+}
+
+/* NULL is SQL's NULL. */
+static void add_line(struct databases_request *r, const char *text)
+{
+    if (rows_add(&r->out))
+        rows_put(&r->out, text, text != NULL ? strlen(text) : 0);
+}
+
+/* ---- the statements of business types ---- */
+
+static void check_next_statement(struct databases_request *r);
+
+static void warn_of_statement(struct databases_request *r, const char *missing)
+{
+    char line[3 * DATABASES_ERROR_BYTES_MAX];
+    snprintf(line, sizeof line, "%s: %s%s%s", rows_text(&r->catalogue, r->run_at - 1, 0), r->error,
+             *missing != 0 ? "; the account lacks " : "", missing);
+    r->error[0] = 0;
+    add_line(r, line);
+    check_next_statement(r);
+}
+
+static void on_privileges_named(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST)
+        task_fail(r, a);
+    else
+        warn_of_statement(r, a->class == CONN_DONE ? rows_text(a->rows, 0, 0) : "");
+}
+
+/* Other errors may come from the values that are missing here. */
+static void on_statement_checked(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+        return;
+    }
+    if (a->class != CONN_FAULT && a->class != CONN_NO_TABLE) {
+        check_next_statement(r);
+        return;
+    }
+    task_say(r, "%s", a->error);
+    if (!is_postgresql(r) || a->class != CONN_FAULT) {
+        warn_of_statement(r, "");
+        return;
+    }
+    const struct conn_value values[] = {{CONN_TEXT, bytes_of(r->error)},
+                                        {CONN_TEXT, bytes_of(rows_text(&r->catalogue, r->run_at - 1, 1))}};
+    const struct conn_statement statement = {
+        .sql = bytes_of(postgresql_missing), .prepared = true, .values = values, .n = 2, .rows_max = 1};
+    task_run(r, &statement, 1, on_privileges_named);
+}
+
+/* Others cannot be explained, or could turn EXPLAIN into EXPLAIN ANALYZE. */
+static bool is_explainable(const char *sql)
+{
+    static const char *const verbs[] = {"select", "insert", "update", "delete", "merge", "with"};
+    sql += strspn(sql, " \t\r\n");
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++)
+        if (strncasecmp(sql, verbs[i], strlen(verbs[i])) == 0)
+            return true;
+    return false;
+}
+
+/* Write what makes the server check the privileges for `sql` without executing it: EXPLAIN on PostgreSQL,
+ * PREPARE on MariaDB, whose EXPLAIN may call functions.  False: it cannot be checked. */
+static bool write_check(struct databases_request *r, const char *sql)
+{
+    struct conn *conn = r->slot->conn;
+    const struct named_rules rules = {.postgresql = is_postgresql(r),
+                                      .backslashes = conn->driver->backslashes(conn)};
+    struct script *out = &r->script;
+    struct named named;
+    struct text text;
+    text_init(&text, 2 * (size_t)STATEMENT_BYTES_MAX);
+    bool valid = named_parse(&text, &named, bytes_of(sql), &rules) == NULL && !text.overflow;
+    script_reset(out);
+    if (rules.postgresql) {
+        text_cstr(&out->text, "explain ");
+        text_put(&out->text, text.base, text.size);
+        for (uint32_t i = 0; valid && i < named.n; i++)
+            valid = script_value(out, (struct conn_value){.type = CONN_NULL});
+    } else {
+        text_cstr(&out->text, "set @assent_check = _utf8mb4 X'");
+        for (size_t i = 0; i < text.size; i++)
+            text_printf(&out->text, "%02x", (uint8_t)text.base[i]);
+        text_cstr(&out->text, "'; prepare assent_check from @assent_check");
+    }
+    text_close(&text);
+    script_add(out, &(struct conn_statement){.prepared = rules.postgresql});
+    return valid && (!rules.postgresql || is_explainable(sql));
+}
+
+static void check_next_statement(struct databases_request *r)
+{
+    while (r->run_at < r->catalogue.n)
+        if (write_check(r, rows_text(&r->catalogue, r->run_at++, 1))) {
+            task_script(r, on_statement_checked);
+            return;
+        }
+    if (r->catalogue.more)
+        add_line(r, "only the first 100 statements of the catalogue were checked");
+    task_end_with_rows(r, &r->out);
+}
+
+static void collect_statement(void *data, const struct sm_statement *s)
+{
+    struct rows *rows = data;
+    char label[2 * ASSENT_NAME_BYTES_MAX + NAMESPACE_BYTES_MAX + 64];
+    snprintf(label, sizeof label, "business type %.*s%s%.*s, branch %.*s", (int)s->ns.size,
+             (const char *)s->ns.base, s->ns.size > 0 ? "/" : "", (int)s->type.size,
+             (const char *)s->type.base, (int)s->branch.size, (const char *)s->branch.base);
+    if (!rows_add(rows))
+        return;
+    rows_put(rows, label, strlen(label));
+    rows_put(rows, s->sql.base, s->sql.size);
+}
+
+/* ---- settings ---- */
+
+static void on_settings_read(struct databases_request *r, const struct conn_answer *a)
+{
+    const struct databases_config *config = &r->db->config;
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+        return;
+    }
+    if (a->class != CONN_DONE) {
+        char line[CONN_ERROR_BYTES_MAX + 48];
+        snprintf(line, sizeof line, "the server's settings cannot be read: %s", a->error);
+        add_line(r, line);
+    }
+    for (uint32_t i = 0; a->class == CONN_DONE && i < a->rows->n; i++)
+        add_line(r, rows_text(a->rows, i, 0));
+    rows_reset(&r->catalogue, 2, STATEMENTS_CHECKED);
+    r->run_at = 0;
+    if (config->statements != NULL)
+        config->statements(config->data, bytes_of(r->pool->name), collect_statement, &r->catalogue);
+    check_next_statement(r);
+}
+
+/* ---- the table of guard rows ---- */
+
+/* `missing`: the privileges that the account lacks; "": none.  Commits do without guard rows, so it is no
+ * failure. */
+static void advise(struct databases_request *r, const char *missing, const char *object)
+{
+    struct text advice;
+    text_init(&advice, 2048);
+    text_printf(&advice,
+                "the account lacks %s %s " ASSENT_GUARD_BRANCH_TABLE ", so business types cannot run and "
+                "commits may be reported as heuristic after a failover. Run as an administrator: ",
+                missing, object);
+    script_reset(&r->script);
+    task_write(r, DIALECT_GUARD_TABLE);
+    text_put(&advice, r->script.text.base, r->script.text.size);
+    text_printf(&advice, "; grant select, insert, update, delete on " ASSENT_GUARD_BRANCH_TABLE " to %s",
+                r->pool->target.user);
+    text_char(&advice, 0);
+    add_line(r, *missing != 0 && !advice.overflow ? advice.base : NULL);
+    text_close(&advice);
+    r->error[0] = 0;
+    run_text(r, is_postgresql(r) ? postgresql_warnings : mariadb_warnings, on_settings_read);
+}
+
+static void probe_guard_table(struct databases_request *r);
+
+static void on_creation_rolled_back(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE)
+        task_fail(r, a);
+    else
+        advise(r, "CREATE", "for the missing table");
+}
+
+static void on_table_created(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST)
+        task_fail(r, a);
+    else if (a->class != CONN_DONE)
+        task_reset(r, on_creation_rolled_back);
+    else
+        probe_guard_table(r);
+}
+
+/* The names of the missing privileges are collected in r->error. */
+static void on_probed(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+    } else if (a->class == CONN_NO_TABLE && !r->call.retried) {
+        r->call.retried = true;
+        task_sql(r, DIALECT_GUARD_CREATE, on_table_created);
+    } else {
+        if (a->class != CONN_DONE)
+            task_say(r, "%s%s%s", r->error, r->error[0] != 0 ? ", " : "", guard_probes[r->run_at].privilege);
+        r->run_at++;
+        probe_guard_table(r);
+    }
+}
+
+static void probe_guard_table(struct databases_request *r)
+{
+    if (r->run_at == GUARD_PROBES)
+        advise(r, r->error, "on the table");
+    else if (guard_probes[r->run_at].sql == NULL)
+        task_sql(r, DIALECT_GUARD_PROBE, on_probed);
+    else
+        run_text(r, guard_probes[r->run_at].sql, on_probed);
+}
+
+/* ---- the server ---- */
+
+static void on_tested(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE) {
+        task_fail(r, a);
+    } else if (strcmp(rows_text(a->rows, 0, 1), "0") == 0) {
+        task_say(r,
+                 "two-phase commit is switched off: set max_prepared_transactions to the number of branches "
+                 "that are open at a time (for example 200) and restart PostgreSQL");
+        task_end(r, SM_OUTCOME_FAILURE);
+    } else if (r->slot->conn->read_only) {
+        bool standby = strcmp(rows_text(a->rows, 0, 2), "1") == 0;
+        task_say(r, "the server is read-only%s",
+                 !is_postgresql(r) ? " (read_only)"
+                 : standby         ? ": it is a standby"
+                                   : " (default_transaction_read_only)");
+        task_end(r, SM_OUTCOME_FAILURE);
+    } else {
+        rows_reset(&r->out, 1, 2 + WARNINGS_MAX);
+        add_line(r, rows_text(a->rows, 0, 0));
+        r->dirty = true;
+        probe_guard_table(r);
+    }
+}
+
+static void begin_test(struct databases_request *r, const struct conn_answer *a)
+{
+    assert(a == NULL);
+    task_sql(r, DIALECT_TEST, on_tested);
+}
+
+struct databases_request *databases_test(struct databases *db, struct assent_bytes resource,
+                                         uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
+    if (r == NULL)
+        return NULL;
+    r->fresh = r->accepts_read_only = true;
+    snprintf(r->call.table, sizeof r->call.table, "%s", ASSENT_GUARD_BRANCH_TABLE);
+    task_start(r, begin_test);
+    return r;
+}
