@@ -174,6 +174,15 @@ void calls_pretend(struct executor *ex)
         wake_in(ex, next_ms - now_ms);
 }
 
+void call_set_certainty(struct call *c, enum sm_certainty certainty, const char *why)
+{
+    const struct executor_config *config = &c->ex->config;
+    struct executor_failure what = {call_xid(c), call_branch(c), sm_op_name(c->op), why, c->attempt, false};
+    c->certainty = certainty;
+    if (config->heuristic != NULL)
+        config->heuristic(config->data, &what);
+}
+
 void call_answered(struct call *c, enum sm_outcome outcome, const char *error)
 {
     if (c->fault != SIMULATE_NONE) {
@@ -321,6 +330,7 @@ void call_start(struct call *c, struct host *h, const struct sm_work *work)
 {
     struct executor *ex = c->ex;
     c->attempt = work->attempt;
+    c->certainty = SM_CERTAIN;
     c->style = work->style;
     c->urgent = work->urgent;
     c->host = h;

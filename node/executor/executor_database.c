@@ -28,15 +28,6 @@ void database_try_place(struct place *place)
     place->size = place->host_size = place->size + size;
 }
 
-/* Nobody will ever know better: it is told now, and written into the log with the report. */
-static void tell_heuristic(const struct call *c, const char *error)
-{
-    const struct executor_config *config = &c->ex->config;
-    struct executor_failure what = {call_xid(c), call_branch(c), sm_op_name(c->op), error, c->attempt, false};
-    if (config->heuristic != NULL)
-        config->heuristic(config->data, &what);
-}
-
 static void on_database(void *data, const struct databases_answer *answer)
 {
     struct call *c = data;
@@ -49,7 +40,8 @@ static void on_database(void *data, const struct databases_answer *answer)
     if (outcome != SM_OUTCOME_SUCCESS || answer->heuristic != DATABASES_AS_DECIDED)
         snprintf(error, sizeof(error), "%s", answer->error);
     if (outcome == SM_OUTCOME_SUCCESS && error[0] != 0)
-        tell_heuristic(c, error);
+        call_set_certainty(c, answer->heuristic == DATABASES_WITHOUT_TRACE ? SM_UNVERIFIED : SM_HEURISTIC,
+                           error);
     call_answered(c, outcome, error);
 }
 

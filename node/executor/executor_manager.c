@@ -6,7 +6,8 @@
  *   PhaseTwo_Committed, _Rollbacked        SUCCESS      SUCCESS
  *   ..._Unretryable                        FAILURE      FAILURE: an operator has to look at it
  *   ..._XAER_NOTA_Retryable                its database does not know the branch: not yet, or not any more.
- *                                          ERROR, and after a while SUCCESS
+ *                                          ERROR, and after a while SUCCESS.  That is unverified, except
+ *                                          for a rollback at the connection that registered the branch
  *   all else, or nothing                   ERROR        ERROR: it is asked again
  *
  * The engine of a saga knows better which way that went.  Asked to commit it may have turned back, and asked
@@ -77,24 +78,42 @@ static enum sm_outcome classify(const struct call *c, uint8_t branch_status)
     return SM_OUTCOME_ERROR;
 }
 
+/* Why the end of a branch that nobody knows is unverified; NULL: it is certain. */
+static const char *find_doubt(const struct call *c, bool registrant)
+{
+    if (!registrant)
+        return "the instance that registered the XA branch is not connected, and the others answered "
+               "XAER_NOTA: it may still be prepared";
+    return c->op == SM_OP_CONFIRM ? "the database does not know the XA branch (XAER_NOTA), and nothing tells "
+                                    "whether it committed"
+                                  : NULL;
+}
+
 static void on_manager(void *data, int status, uint8_t branch_status, const char *error)
 {
     struct call *c = data;
     char text[CALLER_ERROR_BYTES_MAX] = "";
     enum sm_outcome outcome = SM_OUTCOME_ERROR;
+    const bool nota = branch_status == COMMIT_UNKNOWN || branch_status == ROLLBACK_UNKNOWN;
+    const bool answered = status == ASSENT_OK || nota;
     c->manager = NULL;
-    if (status == ASSENT_OK) {
+    if (answered) {
         c->turn = turn_of(c, branch_status);
         outcome = classify(c, branch_status);
-        if (outcome != SM_OUTCOME_SUCCESS)
+        const char *doubt = outcome == SM_OUTCOME_SUCCESS && nota ? find_doubt(c, status == ASSENT_OK) : NULL;
+        if (doubt != NULL) {
+            snprintf(text, sizeof(text), "%s", doubt);
+            call_set_certainty(c, SM_UNVERIFIED, text);
+        } else if (outcome != SM_OUTCOME_SUCCESS) {
             snprintf(text, sizeof(text), "the resource manager answered %s",
                      branch_status < sizeof(status_names) / sizeof(status_names[0])
                          ? status_names[branch_status]
                          : "a status that nobody knows");
+        }
     } else {
         snprintf(text, sizeof(text), "%s", error != NULL ? error : assent_error_sentence(status));
     }
-    host_judge(c->ex, c, status == ASSENT_OK ? HOST_ANSWERS : HOST_IS_SILENT);
+    host_judge(c->ex, c, answered ? HOST_ANSWERS : HOST_IS_SILENT);
     call_answered(c, outcome, text);
 }
 

@@ -95,9 +95,10 @@ struct call {
     uint32_t rule;
     uint64_t until_ms; /* loop time at which a simulated time limit ends */
     enum sm_outcome outcome;
-    uint32_t retry_after_ms; /* what the participant asked for */
-    bool urgent;             /* somebody waits for the report */
-    bool ahead;              /* it was made before its row was there: call_go_on() */
+    enum sm_certainty certainty; /* of a SUCCESS */
+    uint32_t retry_after_ms;     /* what the participant asked for */
+    bool urgent;                 /* somebody waits for the report */
+    bool ahead;                  /* it was made before its row was there: call_go_on() */
     int64_t due_us;
     int64_t held_us; /* when what waits for the end of this call is due: another row of the branch; or
                       * INT64_MAX */
@@ -215,6 +216,8 @@ void call_start(struct call *c, struct host *h, const struct sm_work *work);
 void calls_pretend(struct executor *ex);
 /* The answer is there, and judged: report it.  `error` is copied. */
 void call_answered(struct call *c, enum sm_outcome outcome, const char *error);
+/* Before it: the branch has ended against the decision, or nothing proves how.  Logs `why`. */
+void call_set_certainty(struct call *c, enum sm_certainty certainty, const char *why);
 
 /* ---- executor_database.c: calls to branches that are databases ---- */
 

@@ -20,6 +20,7 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "common/codec/level.h"
 #include "common/mark.h"
 #include "node/executor/executor_private.h"
 
@@ -66,11 +67,15 @@ static size_t report_bytes(const struct call *c)
     return c->xid_size + c->branch_size + strlen(c->error) + REPORT_BYTES;
 }
 
-/* Nodes of an older version do not know what a participant asked for, and that a saga may turn. */
+/* Nodes of an older version do not know what a participant asked for, that a saga may turn, and how certain
+ * a success is. */
 static void put_report(struct codec_writer *w, const struct call *c)
 {
-    bool after = sm_level(c->ex->config.sm) >= 2, turns = c->turn != SM_TURN_NONE;
-    codec_list(w, turns   ? BRANCH_REPORT_TURN + 1
+    const uint32_t level = sm_level(c->ex->config.sm);
+    bool doubted = c->outcome == SM_OUTCOME_SUCCESS && c->certainty != SM_CERTAIN && level >= LEVEL_OUTCOMES;
+    bool after = level >= 2, turns = doubted || c->turn != SM_TURN_NONE;
+    codec_list(w, doubted ? BRANCH_REPORT_CERTAINTY + 1
+                  : turns ? BRANCH_REPORT_TURN + 1
                   : after ? BRANCH_REPORT_RETRY_AFTER_MS + 1
                           : BRANCH_REPORT_OUTCOME + 1);
     codec_text(w, scoped_name(call_xid(c), NULL));
@@ -84,6 +89,8 @@ static void put_report(struct codec_writer *w, const struct call *c)
         codec_uint(w, c->retry_after_ms);
     if (turns)
         codec_uint(w, c->turn);
+    if (doubted)
+        codec_uint(w, c->certainty);
 }
 
 static void batch_propose(struct batch *b, uint32_t n, struct assent_bytes ns)

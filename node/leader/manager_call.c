@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/level.h"
 #include "common/codec/seata_url.h"
 #include "node/leader/forward.h"
 #include "node/leader/leader_call.h"
@@ -15,6 +16,8 @@
 #define WAY_MS 1000u
 /* Where resource managers were last: a power of 2. */
 #define PLACES 256u
+/* Seata's branch statuses for XAER_NOTA. */
+enum { COMMIT_NOTA = 11, ROLLBACK_NOTA = 12 };
 
 /* Arguments of SPECIAL_MANAGER. */
 enum {
@@ -27,7 +30,9 @@ enum {
     ARG_TYPE,
     ARG_COMMIT,
     ARG_NEAR,
-    ARG_TIMEOUT_MS,
+    ARG_TIMEOUT_MS, /* the last one that older nodes send and read */
+    ARG_EXACT,
+    ARG_NTH,
     ARG_NR
 };
 
@@ -53,6 +58,7 @@ struct manager_call {
     bool away, none;              /* none: nobody has one */
     uint64_t last;                /* that had one before, and is asked first; 0: none */
     uint32_t turn;                /* 0: this node, 1: the last one, then the members */
+    uint8_t nota;                 /* the branch status of those that did not know the branch; 0: none yet */
     uint64_t deadline_ms;
     uint8_t room[];
 };
@@ -103,7 +109,9 @@ static void on_timer(uv_timer_t *timer)
     uint64_t now_ms = uv_now(all->node->loop), next_ms = UINT64_MAX;
     for (struct manager_call *call = all->first, *next; call != NULL; call = next) {
         next = call->next;
-        if (call->none)
+        if (call->none && call->nota != 0)
+            end(call, call->branch.exact ? ASSENT_OK : ASSENT_UNKNOWN_OUTCOME, call->nota, NULL);
+        else if (call->none)
             end(call, ASSENT_NOT_FOUND, 0, "no resource manager that serves it is connected");
         else if (call->deadline_ms <= now_ms)
             end(call, ASSENT_TIMEOUT, 0, NULL);
@@ -118,11 +126,37 @@ static void on_timer(uv_timer_t *timer)
 
 static void ask(struct manager_call *call);
 
+/* The next node begins with its first instance. */
+static void rewind_instances(struct manager_call *call)
+{
+    if (call->branch.nth > 0)
+        call->branch.nth = 1;
+}
+
+/* XAER_NOTA does not end the search. */
+static void take_answer(struct manager_call *call, int status, uint8_t branch_status, const char *error)
+{
+    if (status != ASSENT_OK || (branch_status != COMMIT_NOTA && branch_status != ROLLBACK_NOTA)) {
+        end(call, status, branch_status, error);
+        return;
+    }
+    call->nota = branch_status;
+    /* An older node would ask the same instance for ever. */
+    if (call->branch.nth > 0 &&
+        (call->turn == 1 || upgrade_level(&call->all->node->upgrade) >= LEVEL_OUTCOMES)) {
+        call->branch.nth++;
+        call->turn--;
+    } else {
+        rewind_instances(call);
+    }
+    ask(call);
+}
+
 static void on_here(void *data, int status, uint8_t branch_status, const char *error)
 {
     struct manager_call *call = data;
     call->here = NULL;
-    end(call, status, branch_status, error);
+    take_answer(call, status, branch_status, error);
 }
 
 /* Did another node ask somebody?  Otherwise it said why it did not. */
@@ -141,6 +175,7 @@ static void on_there(struct forward_wait *wait, int status, struct assent_bytes 
     (void)detail;
     call->away = false;
     if (!was_asked(status)) {
+        rewind_instances(call);
         ask(call);
         return;
     }
@@ -156,7 +191,7 @@ static void on_there(struct forward_wait *wait, int status, struct assent_bytes 
         status = ASSENT_MALFORMED;
     }
     codec_arena_close(&arena);
-    end(call, status, branch_status, text[0] != 0 ? text : NULL);
+    take_answer(call, status, branch_status, text[0] != 0 ? text : NULL);
 }
 
 static void encode(const struct manager_branch *b, struct codec_writer *w)
@@ -171,6 +206,8 @@ static void encode(const struct manager_branch *b, struct codec_writer *w)
     codec_bool(w, b->commit);
     codec_bool(w, b->near);
     codec_uint(w, b->timeout_ms);
+    codec_bool(w, b->exact);
+    codec_uint(w, b->nth);
 }
 
 static bool ask_node(struct manager_call *call, uint64_t id)
@@ -207,14 +244,16 @@ static void ask(struct manager_call *call)
 {
     bool over = false;
     while (!ask_next(call, &over)) {
+        rewind_instances(call);
         if (!over)
             continue;
-        if (!call->branch.near) {
+        if (!call->branch.exact || call->nota != 0) {
             call->none = true; /* the callback fires later */
             wake(call->all, 0);
             return;
         }
-        call->branch.near = over = false;
+        call->branch.near = call->branch.exact = over = false;
+        call->branch.nth = 1;
         call->turn = 0;
     }
 }
@@ -246,6 +285,7 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
     if (!seata_url_read(&url, work->url))
         return NULL;
     const bool saga = url.type == SEATA_URL_SAGA, commit = work->op == SM_OP_CONFIRM;
+    const bool xa = url.type == SEATA_URL_XA;
     if (saga) /* its engine knows its branches, and wants to know where the transaction stands */
         payload = bytes_of(commit ? "Committing" : work->late ? "TimeoutRollbacking" : "Rollbacking");
     struct manager_call *call = malloc(sizeof *call + url.application.size + url.resource.size +
@@ -263,7 +303,8 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
         .branch = saga ? -1 : number_of(work->branch),
         .type = (uint8_t)url.type,
         .commit = commit,
-        .near = url.type == SEATA_URL_XA && url.client.size > 0,
+        .near = xa,
+        .exact = xa,
         .timeout_ms = timeout_ms,
     };
     call->last = *place_of(call);
@@ -278,7 +319,7 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
 
 int manager_call_serve(struct node *node, const struct codec_node *args, managers_cb cb, void *data)
 {
-    if (codec_size(args) < ARG_NR)
+    if (codec_size(args) <= ARG_TIMEOUT_MS)
         return ASSENT_MALFORMED;
     const struct manager_branch branch = {
         .application = codec_as_bytes(codec_at(args, ARG_APPLICATION)),
@@ -290,6 +331,8 @@ int manager_call_serve(struct node *node, const struct codec_node *args, manager
         .type = (uint8_t)codec_as_uint(codec_at(args, ARG_TYPE)),
         .commit = codec_as_bool(codec_at(args, ARG_COMMIT)),
         .near = codec_as_bool(codec_at(args, ARG_NEAR)),
+        .exact = codec_as_bool(codec_at(args, ARG_EXACT)),
+        .nth = (uint32_t)codec_as_uint(codec_at(args, ARG_NTH)),
         .timeout_ms = (uint32_t)codec_as_uint(codec_at(args, ARG_TIMEOUT_MS)),
     };
     return node->manager_calls->ops->call(node, &branch, cb, data) != NULL ? ASSENT_OK : ASSENT_NOT_FOUND;

@@ -4,8 +4,11 @@
  *                                        '--> SPECIAL_MANAGER --> managers.h of the other nodes, one by one
  *
  * Nobody keeps a list of who is where: connections come and go, and a node that has none says so at once.
- * The node that had one last is asked first.  The branch of an XA transaction can often be ended by nobody
- * but the process that prepared it, so that is looked for on all nodes before another one is asked. */
+ * The node that had one last is asked first.
+ *
+ * Often only the process that prepared an XA branch can end it, and all others answer XAER_NOTA.  So the
+ * connection that registered it is looked for on all nodes.  If it is gone, the process may have connected
+ * again, and an address does not identify it: every instance of the application is asked in turn. */
 #ifndef NODE_MANAGER_CALL_H
 #define NODE_MANAGER_CALL_H
 
@@ -26,7 +29,9 @@ struct manager_branch {
     int64_t branch;
     uint8_t type; /* enum seata_branch_type */
     bool commit;  /* else roll back */
-    bool near;    /* ask 1 and 2 alone: what one process prepared, another one may not know */
+    bool near;    /* ask only a connection from the machine of `client` */
+    bool exact;   /* ask only `client` itself */
+    uint32_t nth; /* ask the n-th connection of the application, from 1; 0: the one that fits best */
     uint32_t timeout_ms;
 };
 
@@ -51,7 +56,8 @@ void manager_calls_close(struct manager_calls *calls);
 
 /* `work` is a branch whose URL begins with seata://; what is needed of it is copied.  `cb` fires exactly
  * once, later, unless the call is dropped: as managers_cb says, or with NOT_FOUND when no node has a resource
- * manager that fits.  NULL: the URL or the name of the branch is none of a resource manager. */
+ * manager that fits, or with UNKNOWN_OUTCOME and the branch status when XAER_NOTA has come only from
+ * other connections than the registering one.  NULL: the URL or the name of the branch is none of a resource manager. */
 struct manager_call *manager_call_start(struct manager_calls *calls, const struct sm_work *work,
                                         uint32_t timeout_ms, managers_cb cb, void *data);
 void manager_call_drop(struct manager_call *call);

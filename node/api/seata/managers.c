@@ -230,16 +230,19 @@ static struct seata_connection *find(const struct managers *ms, const struct man
 {
     struct seata_connection *best = NULL;
     const struct resource *r = find_resource(ms, b->resource);
-    int best_fitness = b->near ? FIT_APPLICATION : FIT_NOT;
+    int best_fitness = b->exact ? FIT_SAME_MACHINE : b->near ? FIT_APPLICATION : FIT_NOT;
+    uint32_t seen = 0;
     for (const struct manager_resource *s = r != NULL ? r->served : NULL; s != NULL; s = s->next) {
         const int fits = fitness(s->connection, b);
+        if (b->nth > 0 && fits >= FIT_APPLICATION && ++seen == b->nth)
+            return s->connection;
         if (fits > best_fitness ||
             (fits == best_fitness && best != NULL && s->connection->asked < best->asked)) {
             best = s->connection;
             best_fitness = fits;
         }
     }
-    return best;
+    return b->nth == 0 ? best : NULL;
 }
 
 uint32_t managers_number(uint64_t node_id)

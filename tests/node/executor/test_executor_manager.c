@@ -163,6 +163,35 @@ static void a_branch_that_its_database_does_not_know_ends_in_time(void **state)
     until(w, world_stands(w, "t", "COMMITTED"));
 }
 
+static void xaer_nota_proves_only_a_rollback_at_the_registering_connection(void **state)
+{
+    struct world *w = *state;
+    static const struct {
+        const char *decision;
+        int status; /* UNKNOWN_OUTCOME: other connections have answered */
+        uint8_t answer;
+        const char *stands, *outcome;
+    } rows[] = {
+        {"commit", ASSENT_OK, 11, "COMMITTED", "UNVERIFIED"},
+        {"commit", ASSENT_UNKNOWN_OUTCOME, 11, "COMMITTED", "UNVERIFIED"},
+        {"rollback", ASSENT_OK, 12, "ROLLED_BACK", ""},
+        {"rollback", ASSENT_UNKNOWN_OUTCOME, 12, "ROLLED_BACK", "UNVERIFIED"},
+    };
+    world_run(w, COMMAND_FEATURE_LEVEL, "{'level':8}");
+    world_executor(w, (struct executor_config){.manager_call = ask, .manager_drop = drop});
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char xid[16], args[32];
+        snprintf(xid, sizeof xid, "t%zu", i);
+        decide(w, xid, "XA/db", rows[i].decision);
+        w->h.now_us += INT64_C(61) * 1000000;
+        answer(rows[i].status, rows[i].answer, NULL);
+        until(w, world_stands(w, xid, rows[i].stands));
+        snprintf(args, sizeof args, "{'xid':'%s'}", xid);
+        assert_int_equal(sm_ask(&w->h, QUERY_TXN, args), ASSENT_OK);
+        assert_string_equal(sm_text(&w->h, "outcome"), rows[i].outcome);
+    }
+}
+
 static void who_leads_no_more_drops_the_call(void **state)
 {
     struct world *w = *state;
@@ -217,6 +246,7 @@ int main(void)
         TEST(an_answer_ends_repeats_or_stops_the_branch),
         TEST(an_engine_goes_its_own_way),
         TEST(a_branch_that_its_database_does_not_know_ends_in_time),
+        TEST(xaer_nota_proves_only_a_rollback_at_the_registering_connection),
         TEST(who_leads_no_more_drops_the_call),
         TEST(one_call_a_second_finds_out_who_is_back),
         TEST(without_a_way_there_it_fails),

@@ -27,6 +27,8 @@ const struct nodes nodes = {.n = 3, .options = {"--branch-timeout-ms", "300"}};
 
 /* What the node has, by its place: 0 nothing, 1 another instance, 2 the one that registered the branch. */
 static int connected[3];
+/* So many more instances are there, which answer XAER_NOTA and come first. */
+static uint32_t strangers[3];
 static struct {
     uint32_t asked[3]; /* with or without success */
     uint32_t calls;    /* that somebody took */
@@ -55,7 +57,8 @@ struct managers_call *__wrap_managers_call(struct node *node, const struct manag
 {
     const int i = (int)(node - h.node);
     fake.asked[i]++;
-    if (connected[i] == 0 || (b->near && connected[i] != 2))
+    const bool stranger = b->nth > 0 && b->nth <= strangers[i];
+    if (!stranger && (connected[i] == 0 || (b->exact && connected[i] != 2) || b->nth > strangers[i] + 1))
         return NULL;
     fake.calls++;
     snprintf(fake.text, sizeof fake.text, "%.*s %.*s %.*s %.*s %.*s %lld %d %s", (int)b->application.size,
@@ -67,6 +70,8 @@ struct managers_call *__wrap_managers_call(struct node *node, const struct manag
     assert_non_null(call);
     *call = (struct managers_call){.cb = cb, .data = data};
     call->answer = fake.refusals > 0 ? (b->commit ? 6 : 9) : b->commit ? 5 : 8;
+    if (stranger)
+        call->answer = b->commit ? 11 : 12;
     fake.refusals -= fake.refusals > 0;
     uv_timer_init(&h.loop, &call->timer);
     call->timer.data = call;
@@ -87,6 +92,7 @@ static int setup(void **state)
 {
     memset(&fake, 0, sizeof fake);
     memset(connected, 0, sizeof connected);
+    memset(strangers, 0, sizeof strangers);
     return nodes_start(state);
 }
 
@@ -176,10 +182,23 @@ static void the_process_that_prepared_goes_first(void **state)
     commit("t", XA);
     harness_until(&h, stands("t", "COMMITTED"));
     assert_int_equal(fake.calls, 1);
-    assert_int_equal(fake.asked[0], 1); /* and had none that is near */
+    assert_int_equal(fake.asked[0], 1); /* and had none that registered it */
     connected[2] = 0;
     commit("u", XA);
     harness_until(&h, stands("u", "COMMITTED"));
+}
+
+/* The process has connected again, from another port. */
+static void every_instance_is_asked_until_one_knows_the_branch(void **state)
+{
+    (void)state;
+    strangers[0] = 2;
+    strangers[1] = 3;
+    strangers[2] = 1;
+    connected[2] = 1;
+    commit("t", XA);
+    harness_until(&h, stands("t", "COMMITTED"));
+    assert_int_equal(fake.calls, 7);
 }
 
 static void silence_ends(void **state)
@@ -220,6 +239,7 @@ int main(void)
         TEST(it_is_asked_until_it_agrees),
         TEST(nobody_is_there_and_then_somebody),
         TEST(the_process_that_prepared_goes_first),
+        TEST(every_instance_is_asked_until_one_knows_the_branch),
         TEST(silence_ends),
         TEST(a_held_row_costs_no_entry),
     };

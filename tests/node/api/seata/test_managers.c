@@ -143,6 +143,8 @@ static void the_best_one_is_asked(void **state)
     call = managers_call(&h.node[0], &far, on_answer, &o);
     assert_non_null(call);
     managers_drop(call);
+    far.exact = true;
+    assert_null(managers_call(&h.node[0], &far, on_answer, &o));
     /* another application ends a branch of AT alone */
     const struct manager_branch at = branch("gone", SEATA_AT, ""), tcc = branch("gone", SEATA_TCC, "");
     call = managers_call(&h.node[0], &at, on_answer, &o);
@@ -155,6 +157,30 @@ static void the_best_one_is_asked(void **state)
     peer_close(&other);
     harness_settle(&h);
     assert_null(managers_call(&h.node[0], &at, on_answer, &o)); /* nobody is left */
+}
+
+static void the_instances_of_an_application_can_be_asked_in_turn(void **state)
+{
+    (void)state;
+    struct peer p[2], other;
+    struct outcome o = {0};
+    struct manager_branch b = branch("stock", SEATA_XA, "127.0.0.1:4");
+    peer_open(&p[0], &h, 0, "stock", "jdbc:a");
+    peer_open(&other, &h, 0, "till", "jdbc:a");
+    peer_open(&p[1], &h, 0, "stock", "jdbc:a");
+    for (b.nth = 1; b.nth <= 2; b.nth++) {
+        struct managers_call *call = managers_call(&h.node[0], &b, on_answer, &o);
+        assert_non_null(call);
+        managers_drop(call);
+    }
+    assert_null(managers_call(&h.node[0], &b, on_answer, &o));
+    for (int i = 0; i < 2; i++) {
+        assert_true(peer_next(&p[i]));
+        assert_int_equal(p[i].m.type, SEATA_BRANCH_COMMIT);
+        peer_close(&p[i]);
+    }
+    peer_close(&other);
+    harness_settle(&h);
 }
 
 /* A client names each further resource by itself, and expects no answer. */
@@ -257,6 +283,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_answer_comes_back),
         cmocka_unit_test(the_best_one_is_asked),
+        cmocka_unit_test(the_instances_of_an_application_can_be_asked_in_turn),
         cmocka_unit_test(resources_may_come_later),
         cmocka_unit_test(who_goes_or_is_silent_is_told_so),
         cmocka_unit_test(an_answer_may_come_over_another_connection),
