@@ -1,5 +1,8 @@
 cmake_minimum_required(VERSION 3.25)
-project(assent VERSION 0.1.0 LANGUAGES C)
+include(cmake/version.cmake)
+assent_read_version(version)
+project(assent VERSION ${version} LANGUAGES C)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS common/version.h)
 
 include(cmake/compiler.cmake)     # warnings, sanitizers, the ban of NDEBUG
 include(cmake/dependencies.cmake) # every library, with the sentence that says how to get it
@@ -17,6 +20,10 @@ add_subdirectory(statemachine)
 add_subdirectory(raftlog)
 add_subdirectory(node)
 add_subdirectory(jepsen)       # the outside judge: of the above it links libassent, to test it
+
+foreach(program assentd assentctl assent-demo)
+    target_link_libraries(${program} PRIVATE assent_commit) # for --version
+endforeach()
 
 # All that `cmake --install` copies: cmake --build build --target product
 add_custom_target(product DEPENDS assentd assentctl assent-demo assent assent_archive)

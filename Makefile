@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-thread bench bench-peers bench-compare break jepsen soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package test-packages clean
+.PHONY: help setup build programs up demo down test test-thread bench bench-peers bench-compare break jepsen soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -28,6 +28,8 @@ KILL ?= yes
 OPTIONS ?=
 DTM ?=
 THAN ?=
+IMAGE ?= assent
+VERSION = $(shell sed -n 's/.* ASSENT_VERSION "\(.*\)"/\1/p' common/version.h)
 RELEASE := build/release
 CTL := $(RELEASE)/client/ctl/assentctl
 UP = $(CTL) local up --dir $(LOCAL) $(if $(PORT),--port $(PORT)) --grpc-port 36790 --seata-port 8091 $(if $(SECURE),--secure)
@@ -44,7 +46,7 @@ progress = NINJA_STATUS='[%f/%t %es] ' ninja -C build/$(1) -j $(JOBS)
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
-setup: ## install the packages of deploy/packages.txt (as root; nothing when they are there)
+setup: ## install the packages of deploy/packages.txt that are missing (uses sudo)
 	@deploy/setup.sh
 
 build: setup ## build everything, optimised, into build/release
@@ -52,9 +54,9 @@ build: setup ## build everything, optimised, into build/release
 	@$(call preset,release)
 	@$(call progress,release)
 
-# What `up` and `demo` run, and no more: a tenth of everything.  Demonstrations with databases need their clients too.
+# What `up` and `demo` run, and no more: a tenth of everything.  Demonstrations with databases need their servers too.
 programs:
-	@deploy/setup.sh build $(if $(filter %-db,$(NAME)),guard)
+	@deploy/setup.sh build guard $(if $(filter %-db,$(NAME)),databases)
 	$(call say,"building the programs in $(RELEASE)")
 	@$(call preset,release)
 	@$(call progress,release) assentd assentctl assent-demo assent-example-transfer
@@ -225,9 +227,17 @@ package: ## Debian packages of everything, in build/packages
 	$(call say,"building and packing in build/package")
 	@deploy/debian/build.sh build/package build/packages $(JOBS)
 
+image: ## the container image, tagged IMAGE (assent) with the version, and as latest
+	@docker build -f deploy/Dockerfile --build-arg ASSENT_COMMIT=$$(git rev-parse HEAD 2>/dev/null) \
+	  -t $(IMAGE):$(VERSION) -t $(IMAGE):latest .
+
 test-packages: package ## install, upgrade, remove and purge them in a clean Debian root (as root, minutes)
 	@tests/packages/root.sh build/packages build/package/root
 	@tests/packages/boot.sh build/packages build/package/root
+
+test-distros: ## `make up`, a database transfer and `make test` in bare Debian 12 and 13 roots (as root, hours; DISTROS=trixie ACCOUNTS=user STEPS=up)
+	@deploy/setup.sh package
+	@tests/packages/distros.sh build/distros
 
 clean: down ## remove what was built, and the local cluster's data
 	@rm -rf build $(LOCAL)

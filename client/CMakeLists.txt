@@ -6,7 +6,6 @@ add_library(assent_client_objects OBJECT
     lib/clocks.c lib/transactions.c lib/modes.c lib/freezes.c)
 set(objects $<TARGET_OBJECTS:assent_client_objects> $<TARGET_OBJECTS:assent_codec> $<TARGET_OBJECTS:assent_pure>
     $<TARGET_OBJECTS:assent_tls>)
-target_compile_definitions(assent_client_objects PRIVATE ASSENT_VERSION="${PROJECT_VERSION}")
 target_link_libraries(assent_client_objects PUBLIC assent_headers assent_tls PkgConfig::LIBUV)
 
 add_library(assent SHARED ${objects})

@@ -15,7 +15,8 @@ if(CMAKE_C_FLAGS MATCHES "NDEBUG")
     message(FATAL_ERROR "assent keeps its assertions: remove NDEBUG from CMAKE_C_FLAGS")
 endif()
 
-option(ASSENT_WERROR "Warnings are errors" ON)
+# A newer compiler's warnings must not stop a user's build.
+option(ASSENT_WERROR "Warnings are errors (default: only if CI is true in the environment)" $ENV{CI})
 set(ASSENT_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 option(ASSENT_COVERAGE "Count executed lines and branches (make coverage)" OFF)
 option(ASSENT_FUZZ "Build the fuzzers with libFuzzer (needs clang)" OFF)

@@ -2,31 +2,40 @@
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
-pkg_check_modules(RAFT IMPORTED_TARGET raft)
-if(NOT RAFT_FOUND OR NOT RAFT_VERSION STREQUAL "0.22.1")
-    message(FATAL_ERROR
-        "assent needs libraft 0.22.1 exactly (found: '${RAFT_VERSION}'). Debian 12 has it in bookworm-backports: run "
-        "'make setup', or add the bookworm-backports suite to apt and run "
-        "'apt-get install -t bookworm-backports libraft-dev'. 0.15.0 from bookworm commits entries of older terms by "
-        "counting replicas (Raft, Figure 8); later versions change who owns memory.")
-endif()
+include(${CMAKE_CURRENT_LIST_DIR}/raft.cmake)
 
-# Only the development package of libraft is needed then, and no update changes the version that decides about safety.
-option(ASSENT_RAFT_STATIC "Link libraft into the programs" OFF)
-if(ASSENT_RAFT_STATIC)
-    find_library(ASSENT_RAFT_ARCHIVE libraft.a HINTS ${RAFT_LIBRARY_DIRS} REQUIRED)
-    set_target_properties(PkgConfig::RAFT PROPERTIES INTERFACE_LINK_LIBRARIES ${ASSENT_RAFT_ARCHIVE})
-endif()
+# assent_require(NAME MODULE...): the target PkgConfig::NAME, from the first module that is found.
+macro(assent_require name)
+    pkg_search_module(${name} IMPORTED_TARGET ${ARGN})
+    if(NOT ${name}_FOUND)
+        string(JOIN " or " modules ${ARGN})
+        message(FATAL_ERROR "assent needs ${modules}: run 'make setup' (it installs deploy/packages.txt)")
+    endif()
+endmacro()
 
-foreach(module libuv lmdb msgpack libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2 libprotobuf-c
+foreach(module libuv lmdb libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2 libprotobuf-c
         libxxhash nettle gnutls libjwt-gnutls)
     string(TOUPPER ${module} name)
     string(REGEX REPLACE "[^A-Z0-9]" "_" name ${name})
-    pkg_check_modules(${name} IMPORTED_TARGET ${module})
-    if(NOT ${name}_FOUND)
-        message(FATAL_ERROR "assent needs ${module}: run 'make setup' (it installs deploy/packages.txt)")
-    endif()
+    assent_require(${name} ${module})
 endforeach()
+
+# Version 6 renamed the module.  Debian 13's msgpack-c.pc has the relative path -Iinclude, which CMake refuses.
+assent_require(MSGPACK msgpack-c msgpack)
+list(FILTER MSGPACK_INCLUDE_DIRS INCLUDE REGEX "^/")
+set_target_properties(PkgConfig::MSGPACK PROPERTIES INTERFACE_INCLUDE_DIRECTORIES "${MSGPACK_INCLUDE_DIRS}")
+list(TRANSFORM MSGPACK_LIBRARIES PREPEND -l OUTPUT_VARIABLE MSGPACK_PC_LIBS) # for assent.pc
+list(JOIN MSGPACK_PC_LIBS " " MSGPACK_PC_LIBS)
+
+function(assent_bound_version name found lowest below reason)
+    if(found VERSION_LESS lowest OR NOT found VERSION_LESS below)
+        message(FATAL_ERROR "assent needs ${name} >= ${lowest} and < ${below}, not ${found}: ${reason}")
+    endif()
+endfunction()
+# 0.9.70 and above are what LMDB's development branches report.
+assent_bound_version(LMDB "${LMDB_VERSION}" 0.9.24 0.9.70 "it reads LMDB's pages, whose layout differs in other versions")
+assent_bound_version(libjwt "${LIBJWT_GNUTLS_VERSION}" 1.10 3 "version 3 has another API")
+assent_bound_version(libmicrohttpd "${LIBMICROHTTPD_VERSION}" 0.9.75 2 "other versions have another API")
 
 # The allocator of assentd; builds with sanitizers have those of the sanitizers.
 set(ASSENT_MIMALLOC "")

@@ -30,3 +30,11 @@ target_compile_options(assent_chain PRIVATE ${ASSENT_WHOLE_COMPILE})
 # TLS without sockets or an event loop.
 add_library(assent_tls STATIC tls/tls_channel.c tls/tls_identity.c)
 target_link_libraries(assent_tls PUBLIC assent_headers PRIVATE PkgConfig::GNUTLS)
+
+# The commit id.  The script runs in every build, and rewrites the file only when the commit has changed.
+set(commit_source ${CMAKE_CURRENT_BINARY_DIR}/version_commit.c)
+add_custom_target(version_commit BYPRODUCTS ${commit_source} VERBATIM COMMENT "Reading the commit id"
+    COMMAND ${CMAKE_COMMAND} -DOUT=${commit_source} -P ${CMAKE_SOURCE_DIR}/cmake/commit.cmake)
+add_dependencies(generated version_commit)
+add_library(assent_commit STATIC ${commit_source})
+add_dependencies(assent_commit version_commit)

@@ -1,5 +1,5 @@
 # assentd with the operator's tool and the demonstrations, on Debian 12.  In the folder of the sources:
-#   docker build -f deploy/Dockerfile -t assent .
+#   make image
 # docs/containers.md says how the image is used.
 FROM debian:12-slim AS build
 WORKDIR /assent
@@ -7,6 +7,7 @@ COPY deploy/packages.txt deploy/setup.sh deploy/
 RUN deploy/setup.sh build guard && apt-get install -y --no-install-recommends file
 COPY . .
 ARG PACKAGE_VERSION
+ARG ASSENT_COMMIT
 RUN deploy/debian/build.sh build/package build/packages "$(nproc)"
 
 FROM debian:12-slim

@@ -6,7 +6,11 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "common/codec/bytes.h"
+#include "common/version.h"
 #include "node/base/json_room.h"
+#include "node/console/console.h"
+#include "node/databases/conn.h"
 #include "node/node.h"
 #include "node/notify.h"
 #include "node/reload.h"
@@ -15,6 +19,17 @@
 extern char **environ;
 
 #define EXIT_USAGE 64 /* sysexits: EX_USAGE */
+
+/* The features are those that depend on what the build found. */
+static void print_version(void)
+{
+    char features[64];
+    snprintf(features, sizeof features, "%s%s%s", conn_postgresql != NULL ? " postgresql" : "",
+             conn_mariadb != NULL ? " mariadb" : "",
+             console_find(bytes_of(CONSOLE_BASE "chart.min.js")) != NULL ? " charts" : "");
+    printf("assentd %s\ncommit: %s\nfeatures:%s\n", ASSENT_VERSION, version_commit,
+           features[0] != '\0' ? features : " none");
+}
 
 /* ---- assentd recover ---- */
 
@@ -183,7 +198,7 @@ int main(int argc, char **argv)
         config_help(stdout);
         break;
     case CONFIG_VERSION:
-        printf("assentd %s\n", NODE_VERSION);
+        print_version();
         break;
     case CONFIG_ERROR:
         fprintf(stderr, "assentd: %s\n", err);

@@ -37,5 +37,5 @@ add_library(assent_raftlog STATIC
     transport/connection.c
     transport/peer.c
     transport/transport.c)
-target_link_libraries(assent_raftlog PUBLIC assent_pure assent_tls PkgConfig::RAFT PkgConfig::LIBUV
+target_link_libraries(assent_raftlog PUBLIC assent_pure assent_tls raft::raft PkgConfig::LIBUV
                       PRIVATE PkgConfig::LMDB PkgConfig::LIBISAL Threads::Threads)

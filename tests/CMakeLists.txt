@@ -45,7 +45,7 @@ add_library(core_cluster STATIC lib/core_cluster.c lib/core_cluster_disk.c lib/c
 target_include_directories(core_cluster PUBLIC lib
     $<TARGET_PROPERTY:PkgConfig::LIBUV,INTERFACE_INCLUDE_DIRECTORIES>)
 assent_archives(core_cluster raftlog pure)
-target_link_libraries(core_cluster PUBLIC assent_headers PkgConfig::RAFT PkgConfig::LIBISAL)
+target_link_libraries(core_cluster PUBLIC assent_headers raft::raft PkgConfig::LIBISAL)
 
 # Certificates, made as assentctl makes them.
 add_library(certs STATIC lib/certs.c ${CMAKE_SOURCE_DIR}/client/ctl/certificate.c)

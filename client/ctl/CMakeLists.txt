@@ -2,7 +2,6 @@
 add_executable(assentctl main.c audit.c help.c commands.c status.c events.c follow.c acts.c operate.c own.c
     identity.c login.c local/local.c local/local_certs.c local/local_nodes.c local/local_ports.c local/local_start.c local/process.c local/ports.c
     resource.c api.c piece.c show.c cert.c certificate.c key.c)
-target_compile_definitions(assentctl PRIVATE ASSENT_VERSION="${PROJECT_VERSION}")
 target_link_libraries(assentctl PRIVATE assent_codec assent_chain PkgConfig::JANSSON PkgConfig::LIBCURL PkgConfig::GNUTLS)
 
 # AUTO: built if pkg-config finds librabbitmq; ON: an error if it does not; OFF: not built.
@@ -13,6 +12,7 @@ if(ASSENT_BROKER STREQUAL "AUTO" OR ASSENT_BROKER)
 endif()
 if(BROKER_FOUND)
     target_sources(assentctl PRIVATE broker.c)
+    set_property(SOURCE main.c APPEND PROPERTY COMPILE_DEFINITIONS ASSENT_BROKER)
     target_link_libraries(assentctl PRIVATE PkgConfig::BROKER)
 elseif(ASSENT_BROKER STREQUAL "AUTO" OR NOT ASSENT_BROKER)
     target_sources(assentctl PRIVATE broker_missing.c)

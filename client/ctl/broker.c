@@ -4,9 +4,15 @@
  * confirms each.  The id up to which all are confirmed is kept in a file.  When the broker goes away, or the
  * command starts again, it goes on after that id, so the messages that were under way may come twice; they
  * have the same message id then. */
+#if __has_include(<rabbitmq-c/amqp.h>) /* since 0.12, which deprecates the old names */
+#include <rabbitmq-c/amqp.h>
+#include <rabbitmq-c/ssl_socket.h>
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp.h>
 #include <amqp_ssl_socket.h>
 #include <amqp_tcp_socket.h>
+#endif
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

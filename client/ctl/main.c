@@ -8,6 +8,13 @@
 #include <unistd.h>
 
 #include "client/ctl/ctl.h"
+#include "common/version.h"
+
+#ifdef ASSENT_BROKER
+#define FEATURES "amqp"
+#else
+#define FEATURES "none"
+#endif
 
 /* Of names in headers; what the nodes refuse need not be sent. */
 #define NAMESPACE_BYTES_MAX 47
@@ -154,7 +161,8 @@ int main(int argc, char **argv)
         } else if (strcmp(argv[at], "--help") == 0 || strcmp(argv[at], "-h") == 0) {
             return (int)help_main(0, NULL);
         } else if (strcmp(argv[at], "--version") == 0) {
-            (void)printf("assentctl %s\n", ASSENT_VERSION);
+            (void)printf("assentctl %s\ncommit: %s\nfeatures: %s\n", ASSENT_VERSION, version_commit,
+                         FEATURES);
             return EXIT_DONE;
         } else if ((value = ctl_option(argc, argv, &at, "--endpoints")) != NULL) {
             endpoints = value;

@@ -3,6 +3,13 @@
 #include <string.h>
 
 #include "client/demo/demo.h"
+#include "common/version.h"
+
+#ifdef ASSENT_DATABASES
+#define FEATURES "postgresql mariadb"
+#else
+#define FEATURES "none"
+#endif
 
 static const struct {
     const char *name, *what;
@@ -30,6 +37,10 @@ int main(int argc, char **argv)
             return participants[i].run(argc - 2, argv + 2);
     if (argc > 1 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "help") == 0)) {
         usage(stdout);
+        return 0;
+    }
+    if (argc > 1 && strcmp(argv[1], "--version") == 0) {
+        printf("assent-demo %s\ncommit: %s\nfeatures: %s\n", ASSENT_VERSION, version_commit, FEATURES);
         return 0;
     }
     int rc = argc > at ? play_main(argv[at], argc - at - 1, argv + at + 1) : -1;

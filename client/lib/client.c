@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "client/lib/internal.h"
+#include "common/version.h"
 
 /* When the socket has this many unsent bytes, the rest waits in our queues, where it can
  * be reordered. */

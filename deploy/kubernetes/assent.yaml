@@ -118,7 +118,7 @@ spec:
                   app.kubernetes.io/instance: assent
       containers:
         - name: assentd
-          image: assent:0.1.0
+          image: assent:0.2.0
           imagePullPolicy: IfNotPresent
           # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/containers.md.
           command:

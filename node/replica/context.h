@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "common/codec/codec.h"
+#include "common/version.h"
 #include "node/base/log.h"
 #include "node/config/config.h"
 #include "node/replica/counters.h"
@@ -24,7 +25,7 @@
 #include "raftlog/raftlog.h"
 #include "statemachine/statemachine.h"
 
-#define NODE_VERSION "0.1.0"
+#define NODE_VERSION ASSENT_VERSION
 /* Exit status when the replica cannot go on (sysexits: EX_SOFTWARE). */
 #define NODE_EXIT_BROKEN 70
 /* Of a crash that a rule of --simulate asked for. */

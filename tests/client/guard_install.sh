@@ -11,6 +11,7 @@ cmake --install "$build" --component guard --prefix "$root" >/dev/null
 PKG_CONFIG_PATH=$(dirname "$(find "$root" -name assent-guard.pc)")
 export PKG_CONFIG_PATH
 lib=$(pkg-config --variable=libdir assent-guard)
+msgpack=$(pkg-config --exists msgpack-c && echo msgpack-c || echo msgpack)
 
 # The program refers to one function of each library that was built; nothing is called without a database.
 for part in guard guard-pq guard-mariadb guard-redis xa xa-pq xa-mariadb tx; do
@@ -20,10 +21,10 @@ for part in guard guard-pq guard-mariadb guard-redis xa xa-pq xa-mariadb tx; do
     guard-pq) call='assent_guard_pq_create(0, 0, 0, &r)' ;;
     guard-mariadb) call='assent_guard_mariadb_create(0, 0, 0, &r)' ;;
     guard-redis) call='assent_guard_redis_eval(0, &c, 0, 0, 0, 0, &r)' ;;
-    xa) call='assent_xa_commit(0)' static='libuv msgpack' ;;
-    xa-pq) call='assent_xa_pq_join(0, 0, 0, 0)' static="libuv msgpack $static" ;;
-    xa-mariadb) call='assent_xa_mariadb_join(0, 0, 0, 0)' static="libuv msgpack $static" ;;
-    tx) call='tx_open()' static='libuv msgpack' ;;
+    xa) call='assent_xa_commit(0)' static="libuv $msgpack" ;;
+    xa-pq) call='assent_xa_pq_join(0, 0, 0, 0)' static="libuv $msgpack $static" ;;
+    xa-mariadb) call='assent_xa_mariadb_join(0, 0, 0, 0)' static="libuv $msgpack $static" ;;
+    tx) call='tx_open()' static="libuv $msgpack" ;;
     *) call=0 ;;
     esac
     cat >"$root/program.c" <<END

@@ -2,7 +2,7 @@
 # ASSENT_PLANTED.  Never installed.
 add_executable(assentd-museum ${CMAKE_SOURCE_DIR}/node/main.c)
 target_link_libraries(assentd-museum PRIVATE planted planted_node planted_executor planted_raftlog planted_statemachine
-    assent_node)
+    assent_node assent_commit)
 
 add_test(NAME museum_not_in_products COMMAND ${CMAKE_CURRENT_LIST_DIR}/not_planted.sh $<TARGET_FILE:assentd-museum>
     $<TARGET_FILE:assentd> $<TARGET_FILE:assent> $<TARGET_FILE:assentctl> $<TARGET_FILE:assent_guard>)

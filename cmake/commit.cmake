@@ -1,0 +1,11 @@
+# Writes the one source file that holds the commit id, if it has changed: cmake -DOUT=FILE -P commit.cmake
+cmake_minimum_required(VERSION 3.25)
+include(${CMAKE_CURRENT_LIST_DIR}/version.cmake)
+assent_read_commit(commit)
+assent_run_git(changes status --porcelain --untracked-files=no)
+if(commit STREQUAL "")
+    set(commit unknown)
+elseif(NOT changes STREQUAL "")
+    string(APPEND commit -modified)
+endif()
+file(CONFIGURE OUTPUT ${OUT} CONTENT "#include \"common/version.h\"\n\nconst char version_commit[] = \"${commit}\";\n")
