@@ -15,6 +15,7 @@ add_library(assent_databases STATIC
     databases/call.c
     databases/call_at.c
     databases/call_clear.c
+    databases/call_inspect.c
     databases/call_resolve.c
     databases/call_try.c
     databases/check.c

@@ -272,9 +272,18 @@ bool sm_work_at(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
  * branch count); when the log knows that, the try of this next database is due.  It may be called at once,
  * because a rollback from now on goes there too.  False: there is none, or it has to wait for the log. */
 bool sm_work_ahead(struct sm *sm, struct sm_work_cursor *c, const struct sm_work *done, struct sm_work *out);
+/* No piece of due work, and loaded already: the confirm of a transaction's branch, counted from 0.  `xid` is
+ * as stored.  False: there is no such branch. */
+bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, uint32_t ordinal,
+                       struct sm_work *out);
 /* The rest of the piece that one of these functions gave last: two or three reads. */
 void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
 void sm_work_end(struct sm *sm, struct sm_work_cursor *c);
+/* Would a commit of this transaction be its vote now?  `xid` is as stored. */
+bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid);
+/* Begins the reason of the rollback that the leader puts before a commit with an unprepared branch.  The
+ * refusal of that commit repeats such a reason. */
+#define SM_REASON_UNPREPARED "not prepared: "
 /* The xid as the participant knows it, and its namespace. */
 struct assent_bytes sm_work_xid(const struct sm_work *work, struct assent_bytes *ns);
 /* Take the first header off `*headers`.  False: none left. */

@@ -74,6 +74,9 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
         task_refuse(r, SM_OUTCOME_FAILURE, "there is no AT mode for %s", dialects[r->pool->kind].name);
     } else if (!traces_read(c)) {
         task_refuse(r, SM_OUTCOME_ERROR, "the payload's member \"guard\" is no name of a table");
+    } else if (c->inspects) {
+        c->op = SM_OP_CONFIRM;
+        task_start(r, call_inspect);
     } else {
         r->patient = c->op == SM_OP_TRY || c->op == SM_OP_ACTION;
         if (c->at && c->op == SM_OP_CONFIRM)
@@ -83,8 +86,8 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
     }
 }
 
-struct databases_request *databases_call(struct databases *db, const struct sm_work *work,
-                                         uint32_t timeout_ms, databases_cb cb, void *data)
+static struct databases_request *create_call(struct databases *db, const struct sm_work *work, bool inspects,
+                                             uint32_t timeout_ms, databases_cb cb, void *data)
 {
     struct assent_bytes resource = {NULL, 0};
     bool at = false, known = url_split(work->url, &at, &resource);
@@ -92,10 +95,23 @@ struct databases_request *databases_call(struct databases *db, const struct sm_w
     if (r == NULL)
         return NULL;
     r->call.at = at;
+    r->call.inspects = inspects;
     if (!known || work->op == SM_OP_QUERY || work->op == SM_OP_CALLBACK)
         task_refuse(r, SM_OUTCOME_ERROR, "a database cannot be called in this way: %.*s", (int)work->url.size,
                     (const char *)work->url.base);
     else
         call_start(r, work);
     return r;
+}
+
+struct databases_request *databases_call(struct databases *db, const struct sm_work *work,
+                                         uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    return create_call(db, work, false, timeout_ms, cb, data);
+}
+
+struct databases_request *databases_inspect(struct databases *db, const struct sm_work *work,
+                                            uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    return create_call(db, work, true, timeout_ms, cb, data);
 }

@@ -37,6 +37,10 @@ static bool wants_commit(const struct databases_request *r)
 /* The branch is known to have ended in this way. */
 static void ended(struct databases_request *r, bool committed)
 {
+    if (r->call.inspects) {
+        call_end_inspection(r, committed ? DATABASES_COMMITTED : DATABASES_ROLLED_BACK);
+        return;
+    }
     if (committed != wants_commit(r)) {
         r->answer.heuristic = committed ? DATABASES_COMMITTED_BEFORE : DATABASES_ROLLED_BACK_BEFORE;
         task_say(r, "somebody %s the branch in the database, against the decision",
@@ -47,9 +51,23 @@ static void ended(struct databases_request *r, bool committed)
 
 static void end_unverified(struct databases_request *r, const char *why)
 {
+    if (r->call.inspects) {
+        call_end_inspection(r, DATABASES_ABSENT);
+        return;
+    }
     r->answer.heuristic = DATABASES_WITHOUT_TRACE;
     task_say(r, "%s", why);
     task_end(r, SM_OUTCOME_SUCCESS);
+}
+
+/* The transaction of the branch is open, and cannot be finished now. */
+static void end_unfinished(struct databases_request *r, const char *why)
+{
+    task_say(r, "%s", why);
+    if (r->call.inspects)
+        call_end_inspection(r, DATABASES_UNKNOWN);
+    else
+        task_end(r, SM_OUTCOME_ERROR);
 }
 
 /* ---- MariaDB's OK for a branch without a guard row ---- */
@@ -89,9 +107,9 @@ static void on_row_read(struct databases_request *r, const struct conn_answer *a
 {
     const bool found = a->class == CONN_DONE && a->rows->n > 0;
     if (a->class == CONN_AGAIN && r->slot->kind != DIALECT_POSTGRESQL) {
-        task_say(r, "the branch holds its locks, but XA RECOVER omits it. If its session has ended, it stays "
-                    "hidden until the database server is restarted");
-        task_end(r, SM_OUTCOME_ERROR);
+        end_unfinished(
+            r, "the branch holds its locks, but XA RECOVER omits it. If its session has ended, it stays "
+               "hidden until the database server is restarted");
     } else if (r->call.acknowledged && a->class != CONN_LOST && !(found && row_committed(a))) {
         verify_acknowledgement(r);
     } else if (a->class != CONN_DONE && a->class != CONN_NO_TABLE) {
@@ -129,18 +147,24 @@ static void look_at_row(struct databases_request *r)
 static void on_status(struct databases_request *r, const struct conn_answer *a)
 {
     const char *status = a->class == CONN_DONE ? rows_text(a->rows, 0, 0) : "";
-    if (a->class == CONN_LOST) {
+    if (a->class == CONN_LOST)
         task_fail(r, a);
-    } else if (strcmp(status, "in progress") == 0) {
-        task_say(r, "the transaction of the branch still runs in the database and is not prepared");
-        task_end(r, SM_OUTCOME_ERROR);
-    } else if (strcmp(status, "committed") == 0 && !r->call.guarded) {
+    else if (strcmp(status, "in progress") == 0)
+        end_unfinished(r, "the transaction of the branch still runs in the database and is not prepared");
+    else if (strcmp(status, "committed") == 0 && !r->call.guarded)
         ended(r, true);
-    } else if (strcmp(status, "aborted") == 0 && wants_commit(r)) {
+    else if (strcmp(status, "aborted") == 0 && wants_commit(r))
         ended(r, false);
-    } else {
+    else
         look_at_row(r);
-    }
+}
+
+void call_read_traces(struct databases_request *r)
+{
+    if (r->slot->kind == DIALECT_POSTGRESQL && r->call.transaction[0] != 0)
+        task_sql(r, DIALECT_STATUS, on_status);
+    else
+        look_at_row(r);
 }
 
 /* ---- the prepared branch ---- */
@@ -193,10 +217,8 @@ static void unknown(struct databases_request *r)
 {
     if (r->slot->kind != DIALECT_POSTGRESQL)
         task_sql(r, DIALECT_LISTED, on_listed);
-    else if (r->call.transaction[0] != 0)
-        task_sql(r, DIALECT_STATUS, on_status);
     else
-        look_at_row(r);
+        call_read_traces(r);
 }
 
 /* Is it MariaDB or MySQL, and the branch of another session? */

@@ -31,6 +31,15 @@ enum databases_heuristic {
     DATABASES_WITHOUT_TRACE
 };
 
+/* What a database knows of a branch. */
+enum databases_evidence {
+    DATABASES_UNKNOWN = 0, /* its transaction still runs, or MariaDB hides it; `error` says which */
+    DATABASES_PREPARED,    /* it can follow either decision; in AT mode it has committed its undo rows */
+    DATABASES_COMMITTED,
+    DATABASES_ROLLED_BACK, /* a trace shows that it has not committed; it may never have run */
+    DATABASES_ABSENT       /* no trace.  An xa:// branch may have ended in either way */
+};
+
 /* What came of a request; borrowed until the callback returns. */
 struct databases_answer {
     /* Of a call: SUCCESS also when the branch had ended in another way than decided;
@@ -38,8 +47,9 @@ struct databases_answer {
      * refused and nothing is left of it. ERROR: call again. */
     enum sm_outcome outcome;
     enum databases_heuristic heuristic;
-    bool unreachable;  /* nobody answered, or not in time */
-    const char *error; /* printable, one line, without the password; "" on success */
+    enum databases_evidence evidence; /* of databases_inspect(), with SUCCESS */
+    bool unreachable;                 /* nobody answered, or not in time */
+    const char *error;                /* printable, one line, without the password; "" on success */
     /* Of databases_run() and databases_scan(): rows of the last statement, as texts; NULL is
      * {NULL, 0}.  At most `rows_max`; `more`: there were others. */
     uint32_t rows, columns;
@@ -87,6 +97,10 @@ bool databases_has(struct assent_bytes kind);
  * overtake a try.  `cb` fires exactly once, later, unless the request is dropped. */
 struct databases_request *databases_call(struct databases *db, const struct sm_work *work,
                                          uint32_t timeout_ms, databases_cb cb, void *data);
+
+/* Read what the database knows of a branch, without changing anything.  `work` as for its confirm. */
+struct databases_request *databases_inspect(struct databases *db, const struct sm_work *work,
+                                            uint32_t timeout_ms, databases_cb cb, void *data);
 
 /* Read what is prepared at a resource: one row each, columns: name, age in milliseconds (or
  * NULL), owner, database. */

@@ -5,6 +5,7 @@
  *   task.c              one request, from its resource to its answer
  *   call.c              branches: what is copied of the work
  *   call_resolve.c      confirm and cancel of xa://
+ *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
  *   call_at.c           at://
  *   call_clear.c        confirm of at://, for many at a time
@@ -104,6 +105,7 @@ struct task_call {
     bool guarded;         /* its guard row is a part of it: without the row it has not committed */
     bool retried;         /* the table of guard rows was made meanwhile */
     bool noted;           /* the coordinator has written a guard row itself */
+    bool inspects;        /* it only reads what a confirm would find */
     bool acknowledged;    /* MariaDB has answered OK to a commit outside the session of the branch */
     bool detaches;        /* the server detaches branches when it prepares them */
     uint32_t polls;       /* for closing sessions */
@@ -216,6 +218,10 @@ void databases_sweep(struct databases *db, bool soon);
 /* ---- call_*.c ---- */
 
 void call_resolve(struct databases_request *r, const struct conn_answer *a);
+/* The branch is not prepared: answer by its transaction number and guard row. */
+void call_read_traces(struct databases_request *r);
+void call_inspect(struct databases_request *r, const struct conn_answer *a);
+void call_end_inspection(struct databases_request *r, enum databases_evidence evidence);
 void call_try(struct databases_request *r, const struct conn_answer *a);
 /* Write the statements of a try behind what opens its transaction (perhaps nothing), then what prepares or
  * commits it, and run all.  `opened` gets the answer if something before the statements went wrong.  False:

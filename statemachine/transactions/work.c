@@ -241,6 +241,26 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
                   (t->mode == TXN_MODE_SAGA && (!t->saga.concurrent || t->saga.edges) && t->pending > 1);
 }
 
+bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, uint32_t ordinal,
+                       struct sm_work *out)
+{
+    struct walk *w = c->walk;
+    struct branch_plan plan;
+    if (!txn_load(w->txn, xid, &w->head) || !branch_plan_load(w->txn, xid, ordinal, &plan))
+        return false;
+    *out = (struct sm_work){
+        .xid = xid, .branch = plan.name, .op = SM_OP_CONFIRM, .token = w->head.token, .ordinal = ordinal};
+    sm_work_load(sm, c, out);
+    return true;
+}
+
+bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid)
+{
+    struct txn t;
+    return txn_load(sm_read(sm), xid, &t) && t.status == TXN_ACTIVE && txn_two_phase(t.mode) &&
+           t.open_children == 0;
+}
+
 int64_t sm_next_work_us(const struct sm *sm)
 {
     struct assent_bytes key, value;

@@ -1,0 +1,59 @@
+/* Reads what a database knows of a branch, and changes nothing.  For xa:// the rules of evidence are those of
+ * a commit that finds no branch (call_resolve.c). */
+#include "node/databases/databases_private.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "assent/guard.h"
+#include "common/codec/bytes.h"
+
+void call_end_inspection(struct databases_request *r, enum databases_evidence evidence)
+{
+    r->answer.evidence = evidence;
+    task_end(r, SM_OUTCOME_SUCCESS);
+}
+
+static void on_listed(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE)
+        task_fail(r, a);
+    else if (call_is_listed(r, a))
+        call_end_inspection(r, DATABASES_PREPARED);
+    else
+        call_read_traces(r);
+}
+
+/* The table of AT branches has the states of guard rows. */
+static void on_at_state(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE && a->class != CONN_NO_TABLE) {
+        task_fail(r, a);
+        return;
+    }
+    const long state = a->class == CONN_DONE ? strtol(rows_text(a->rows, 0, 0), NULL, 10) : 0;
+    call_end_inspection(r, state == 0                        ? DATABASES_ABSENT
+                           : state == ASSENT_GUARD_TRIED     ? DATABASES_PREPARED
+                           : state == ASSENT_GUARD_CONFIRMED ? DATABASES_COMMITTED
+                                                             : DATABASES_ROLLED_BACK);
+}
+
+static void read_at_state(struct databases_request *r)
+{
+    const struct prepared_name *name = &r->call.name;
+    const struct conn_value key[] = {{CONN_TEXT, {(const uint8_t *)name->gid, name->gtrid_size}},
+                                     {CONN_TEXT, bytes_of(prepared_bqual(name))}};
+    const char *sql = r->slot->kind == DIALECT_POSTGRESQL
+                          ? "select state from assent_at.branch where xid = $1 and branch = $2"
+                          : "select state from assent_at_branch where xid = ? and branch = ?";
+    call_at_run(r, sql, key, 2, 1, on_at_state);
+}
+
+void call_inspect(struct databases_request *r, const struct conn_answer *a)
+{
+    assert(a == NULL);
+    if (r->call.at)
+        read_at_state(r);
+    else
+        task_sql(r, DIALECT_LISTED, on_listed);
+}
