@@ -64,7 +64,8 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
     answer = MHD_create_response_from_buffer(0, (char[]){""}, MHD_RESPMEM_MUST_COPY);
     daemon_of_all = MHD_start_daemon(MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET, 0, NULL, NULL, on_request,
                                      NULL, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)32768,
-                                     MHD_OPTION_URI_LOG_CALLBACK, on_uri, NULL, MHD_OPTION_END);
+                                     MHD_OPTION_URI_LOG_CALLBACK, on_uri, NULL, MHD_OPTION_STRICT_FOR_CLIENT,
+                                     framing_choose_strictness(), MHD_OPTION_END);
     assert(answer != NULL && daemon_of_all != NULL);
     return 0;
 }

@@ -22,7 +22,7 @@ static const struct {
 
 struct walk {
     const char *why;
-    const char *end; /* of what has been looked at; NULL: the layout is not known */
+    const char *end; /* of what has been looked at; NULL: the library has checked the lines */
     const char *value[SINGLE_NR];
     const char *length; /* Content-Length */
 };
@@ -148,10 +148,17 @@ static bool is_complete(struct MHD_Connection *mhd, const struct framing_line *l
     return (gap == 2 || gap == 4) && memcmp(end, (char[4]){0}, gap) == 0;
 }
 
-/* Where MHD keeps what is known of this version alone. */
-static bool knows_layout(void)
+/* Before 1.0 the library can neither refuse a folded line or a NUL nor report one.  The only trace is where it
+ * leaves the fields in its buffer.  A build that placed them otherwise would have all requests refused. */
+static bool has_old_parser(void)
 {
-    return strcmp(MHD_get_version(), "0.9.75") == 0;
+    return MHD_get_version()[0] == '0';
+}
+
+int framing_choose_strictness(void)
+{
+    /* The old parser gains nothing from 1, and would close some connections without an answer. */
+    return has_old_parser() ? 0 : 1;
 }
 
 static const char *judge_line(const struct framing_line *line, bool layout)
@@ -166,7 +173,7 @@ static const char *judge_line(const struct framing_line *line, bool layout)
 
 const char *framing_refusal(struct MHD_Connection *mhd, const struct framing_line *line)
 {
-    const bool layout = knows_layout(), old = strcmp(line->version, "HTTP/1.0") == 0;
+    const bool layout = has_old_parser(), old = strcmp(line->version, "HTTP/1.0") == 0;
     struct walk w = {.end = layout ? line->version + strlen(line->version) : NULL};
     w.why = judge_line(line, layout);
     if (w.why != NULL)

@@ -1,12 +1,11 @@
 /* Does everybody read the head of this request alike?  (RFC 9112)
  *
  * What a proxy takes for one request and a node for two, or for another one, carries something past
- * the proxy's rules.  libmicrohttpd 0.9.75 is lenient where that can happen: it takes a name with
- * a space before its colon for another name, ignores Content-Length beside Transfer-Encoding, joins
- * a folded line to the name of the field, and cuts a value at a NUL.  Its option
- * MHD_OPTION_STRICT_FOR_CLIENT helps with little of that: 1 asks for a Host and refuses a space in
- * the path, -1 refuses a space before a colon, and there is no level that does both.  So the door
- * looks itself. */
+ * the proxy's rules.  libmicrohttpd 1.0 refuses malformed lines itself when told to be strict, and only
+ * the parsed fields are checked here.  0.9.75 is lenient at every setting: it takes a name with a space
+ * before its colon for another name, joins a folded line to the name of the field, and cuts a value at
+ * a NUL.  For that version the lines are checked here too.  The version is that of the library which is
+ * loaded, because both have the same soname. */
 #ifndef NODE_FRAMING_H
 #define NODE_FRAMING_H
 
@@ -19,6 +18,9 @@ struct framing_line {
     const char *method, *target, *version;
     size_t target_size; /* as it came */
 };
+
+/* The value of MHD_OPTION_STRICT_FOR_CLIENT that framing_refusal() relies on. */
+int framing_choose_strictness(void);
 
 /* NULL: yes.  Else a sentence on what is wrong; static.  The connection has to end then, because
  * nobody knows where the next request begins. */

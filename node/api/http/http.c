@@ -516,7 +516,8 @@ static bool listener_serve(struct listener *l)
         l->http, MHD_OPTION_LISTEN_SOCKET, l->fd, MHD_OPTION_CONNECTION_LIMIT, (unsigned int)INT_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES_MAX, MHD_OPTION_URI_LOG_CALLBACK, on_uri,
         l->http, MHD_OPTION_NOTIFY_COMPLETED, on_completed, l->http, MHD_OPTION_NOTIFY_CONNECTION,
-        on_connection, l, MHD_OPTION_ARRAY, tls ? more : &more[2], MHD_OPTION_END);
+        on_connection, l, MHD_OPTION_STRICT_FOR_CLIENT, framing_choose_strictness(), MHD_OPTION_ARRAY,
+        tls ? more : &more[2], MHD_OPTION_END);
     if (l->daemon == NULL)
         return false;
     l->fd = -1; /* the daemon's now */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <microhttpd.h>
 
 #include "node/api/http/http.h"
 #include "nodes.h"
@@ -30,7 +31,8 @@ static const struct row {
     {ROW(LINE HOST SIZE BODY, 200)},
     {ROW("POST ~ HTTP/1.0\r\n" SIZE BODY, 200)},
     {ROW("\r\n" LINE HOST SIZE BODY, 200)}, /* an empty line before (2.2) */
-    {ROW("POST ~ HTTP/1.1\nHost: localhost\nContent-Length: ^\n\n$", 200)},
+    /* LF alone may be taken for the end of a line (2.2); the library's strict mode does not */
+    {ROW("POST ~ HTTP/1.1\nHost: localhost\nContent-Length: ^\n\n$", MHD_VERSION < 0x01000000 ? 200 : 400)},
     {ROW(LINE "Host:localhost\r\nX-Empty:\r\nX-Tab:\t a \tb\r\n" SIZE BODY, 200)},
     {ROW(LINE HOST "Transfer-Encoding: Chunked\r\n\r\n;\r\n$\r\n0\r\n\r\n", 200)},
     {ROW(LINE HOST SIZE SIZE BODY, 200)}, /* twice the same */
@@ -219,7 +221,7 @@ static void heads_are_looked_at_on_used_connections_too(void **state)
     client_send(&c, folded, sizeof folded - 1);
     client_wait(&c, &r);
     assert_int_equal(r.status, 400);
-    assert_has(r.body, "folded");
+    assert_has(r.body, "fold");
     assert_has(r.head, "Connection: close");
     reply_free(&r);
     client_close(&c);
