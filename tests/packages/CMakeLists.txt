@@ -6,3 +6,10 @@ if(TARGET assentd AND TARGET assent_xa_pq AND TARGET assent_xa_mariadb AND TARGE
 else()
     message(STATUS "test of the packages: no (a client library of a database is missing)")
 endif()
+
+add_test(NAME packages_version
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/version.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${PROJECT_VERSION})
+add_test(NAME packages_setup_plan COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/setup_plan.sh ${CMAKE_SOURCE_DIR})
+add_test(NAME packages_raft_source COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/raft_source.sh ${CMAKE_SOURCE_DIR})
+set_tests_properties(packages_version packages_setup_plan packages_raft_source
+    PROPERTIES TIMEOUT 240 LABELS packages SKIP_RETURN_CODE 77)
