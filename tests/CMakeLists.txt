@@ -60,5 +60,6 @@ foreach(folder statemachine common raftlog node client cluster console interface
 endforeach()
 include(jepsen/blackbox.cmake)
 include(jepsen/museum.cmake)
+add_subdirectory(layers)
 add_subdirectory(lint)
 add_subdirectory(summary)
