@@ -68,8 +68,8 @@ static void label(struct text *out, struct assent_bytes value)
 }
 
 /* Buckets in struct raftlog_histogram count events by the smallest bound that holds them. */
-static void metrics_histogram(struct text *out, const char *name, const char *labels,
-                              const struct raftlog_histogram *h)
+void metrics_histogram(struct text *out, const char *name, const char *labels,
+                       const struct raftlog_histogram *h)
 {
     uint64_t below = 0;
     const char *comma = *labels ? "," : "";

@@ -3,10 +3,15 @@
 #define NODE_METRICS_H
 
 #include "node/base/json.h"
+#include "raftlog/raftlog.h"
 
 struct node;
 
 /* The whole page, in Prometheus' text format. */
 void metrics_page(struct node *node, struct text *out);
+
+/* One histogram in that format; `labels` like `kind="query"` or empty.  Seconds. */
+void metrics_histogram(struct text *out, const char *name, const char *labels,
+                       const struct raftlog_histogram *h);
 
 #endif /* NODE_METRICS_H */
