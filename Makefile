@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-thread bench bench-peers bench-compare break jepsen soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-thread bench bench-peers bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -15,6 +15,7 @@ JEPSEN_OUT ?= jepsen-runs
 WORKLOAD ?= bank
 FAULTS ?= kill
 BREAK_SECONDS ?= 30
+TRANSFERS ?= 100000
 SOAK_SECONDS ?= 600
 SEATA_SECONDS ?= 120
 SIM_SEEDS ?= 20000
@@ -140,7 +141,13 @@ break: setup ## WORKLOAD=bank FAULTS=kill: break three nodes for half a minute; 
 jepsen: build ## the outside judge: every workload under every class of faults, about half an hour (as root; verdicts in jepsen-runs/; SECURE=1: with TLS, logins and sealing)
 	@SECURE=$(SECURE) JOBS=$(JEPSEN_JOBS) jepsen/matrix.sh $(RELEASE) $(JEPSEN_OUT) $(JEPSEN_SECONDS) $(JEPSEN_FAULTS)
 
-soak: build ## the same for SOAK_SECONDS (600) a run, with all faults by turns (hours)
+money: ## TRANSFERS (100000) transfers with poolers, failover, restores and tenants; each status is compared with the rows
+	@deploy/setup.sh build guard test
+	@$(call preset,release)
+	@$(call progress,release) assentd assent-jepsen
+	@jepsen/money.py $(RELEASE) --transfers $(TRANSFERS) --out $(JEPSEN_OUT)
+
+soak: build ## make jepsen for SOAK_SECONDS (600) a run, with all faults by turns (hours)
 	@SECURE=$(SECURE) JOBS=$(JEPSEN_JOBS) jepsen/matrix.sh $(RELEASE) $(JEPSEN_OUT) $(SOAK_SECONDS) \
 	  all
 

@@ -52,6 +52,8 @@ static void take_all(struct options *o)
 {
     for (uint32_t i = 0; i < faults_n; i++) {
         const char *why = absent(o, faults[i]);
+        if (faults[i]->loses_data)
+            continue;
         if (why != NULL)
             fprintf(stderr, "assent-jepsen: without %s, which %s\n", faults[i]->name, why);
         else if (o->faults_n < FAULTS_MAX)

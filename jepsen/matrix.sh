@@ -64,7 +64,7 @@ if [ -n "${SECURE:-}" ]; then
 fi
 
 workloads=() lists=()
-all=$("$judge" --list)
+all=$("$judge" --list | grep -v '^money') # money.py runs those
 if [ -z "${WORKLOADS:-}" ] &&
     { ! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || [ ! -x /usr/sbin/mariadbd ]; }; then
     all=$(grep -vxE 'xa|xfer|at|orphan-db' <<<"$all")

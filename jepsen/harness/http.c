@@ -66,6 +66,12 @@ void http_secure(void *easy)
 void http_ask(const char *base, const char *method, const char *path, const char *key, const json_t *body,
               long timeout_ms, bool read, struct http_answer *out)
 {
+    http_ask_in("", base, method, path, key, body, timeout_ms, read, out);
+}
+
+void http_ask_in(const char *namespace, const char *base, const char *method, const char *path,
+                 const char *key, const json_t *body, long timeout_ms, bool read, struct http_answer *out)
+{
     char url[1024], header[192];
     struct buffer answer = {NULL, 0};
     char *text = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
@@ -74,6 +80,10 @@ void http_ask(const char *base, const char *method, const char *path, const char
     snprintf(url, sizeof url, "%s%s", base, path);
     if (key != NULL) {
         snprintf(header, sizeof header, "Idempotency-Key: %s", key);
+        headers = curl_slist_append(headers, header);
+    }
+    if (namespace[0] != 0) {
+        snprintf(header, sizeof header, "X-Assent-Namespace: %s", namespace);
         headers = curl_slist_append(headers, header);
     }
     CURL *easy = curl_easy_init();
@@ -116,7 +126,7 @@ void http_ask(const char *base, const char *method, const char *path, const char
     free(answer.bytes);
 }
 
-char *http_text(const char *base, const char *path, long timeout_ms)
+static struct buffer download(const char *base, const char *path, long timeout_ms)
 {
     char url[1024];
     long status = 0;
@@ -136,9 +146,23 @@ char *http_text(const char *base, const char *path, long timeout_ms)
         curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
     curl_easy_cleanup(easy);
     if (status == 200)
-        return page.bytes;
+        return page;
     free(page.bytes);
-    return NULL;
+    return (struct buffer){NULL, 0};
+}
+
+char *http_text(const char *base, const char *path, long timeout_ms)
+{
+    return download(base, path, timeout_ms).bytes;
+}
+
+bool http_save(const char *base, const char *path, const char *file, long timeout_ms)
+{
+    const struct buffer page = download(base, path, timeout_ms);
+    FILE *out = page.bytes != NULL ? fopen(file, "we") : NULL;
+    const bool written = out != NULL && fwrite(page.bytes, 1, page.n, out) == page.n;
+    free(page.bytes);
+    return out != NULL && fclose(out) == 0 && written;
 }
 
 void http_close(struct http_answer *answer)

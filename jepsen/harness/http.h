@@ -29,6 +29,11 @@ void http_secure(void *easy);
  * never UNKNOWN. */
 void http_ask(const char *base, const char *method, const char *path, const char *key, const json_t *body,
               long timeout_ms, bool read, struct http_answer *out);
+/* The same in a namespace; "": the default one. */
+void http_ask_in(const char *namespace, const char *base, const char *method, const char *path,
+                 const char *key, const json_t *body, long timeout_ms, bool read, struct http_answer *out);
+/* Download into a file; false: it is not complete. */
+bool http_save(const char *base, const char *path, const char *file, long timeout_ms);
 /* Get a page as text; NULL: there was none.  Free it. */
 char *http_text(const char *base, const char *path, long timeout_ms);
 void http_close(struct http_answer *answer);

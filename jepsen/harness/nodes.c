@@ -42,7 +42,7 @@ void sut_nap(long ms)
 
 int sut_command(int ns, const char *format, ...)
 {
-    char line[512], *words[32];
+    char line[1280], *words[32];
     int n = 0;
     va_list args;
     va_start(args, format);
@@ -145,15 +145,21 @@ static int secure_words(const struct sut *s, const char **words)
     return n;
 }
 
+static void format_members(const struct sut *s, char cluster[256])
+{
+    cluster[0] = 0;
+    for (uint32_t i = 0; i < s->n; i++)
+        snprintf(cluster + strlen(cluster), 256 - strlen(cluster), "%s%u=%s:%u", i > 0 ? "," : "",
+                 s->nodes[i].id, s->nodes[i].host, s->nodes[i].raft);
+}
+
 static void exec_node(struct sut *s, struct sut_node *n)
 {
-    char id[16], name[32], cluster[512] = "", entries[16], trailing[16];
+    char id[16], name[32], cluster[256], entries[16], trailing[16];
     char raft[64], http[64], rpc[64], seata[64];
     snprintf(id, sizeof id, "%u", n->id);
     snprintf(name, sizeof name, "node-%u", n->id);
-    for (uint32_t i = 0; i < s->n; i++)
-        snprintf(cluster + strlen(cluster), sizeof cluster - strlen(cluster), "%s%u=%s:%u", i > 0 ? "," : "",
-                 s->nodes[i].id, s->nodes[i].host, s->nodes[i].raft);
+    format_members(s, cluster);
     snprintf(http, sizeof http, "%s:%u", n->host, n->http);
     snprintf(seata, sizeof seata, "%s:%u", n->host, n->seata);
     snprintf(rpc, sizeof rpc, "%s:%u", n->host, n->rpc);
@@ -383,6 +389,20 @@ uint32_t sut_join(struct sut *s)
     s->nodes[i].join = true;
     sut_start(s, i);
     return i;
+}
+
+bool sut_restore(struct sut *s, const char *backup)
+{
+    char cluster[256];
+    bool restored = true;
+    format_members(s, cluster);
+    for (uint32_t i = 0; i < s->n; i++)
+        sut_kill(s, i);
+    for (uint32_t i = 0; i < s->n && restored; i++)
+        restored = sut_command(-1, "rm -rf %s", s->nodes[i].dir) == 0 &&
+                   sut_command(-1, "%s restore %s --id %u --data %s --cluster %s", s->program, backup,
+                               s->nodes[i].id, s->nodes[i].dir, cluster) == 0;
+    return restored;
 }
 
 void sut_leave(struct sut *s)

@@ -90,6 +90,8 @@ bool sut_settled(struct sut *s, uint64_t timeout_ms);
  * returns its index.  The second function ends it and removes its directory. */
 uint32_t sut_join(struct sut *s);
 void sut_leave(struct sut *s);
+/* Kill all nodes and replace their data by the backup; they are not started. */
+bool sut_restore(struct sut *s, const char *backup);
 /* Nodes that died by themselves since the last call: a bit each.  `exit_status` says how. */
 uint32_t sut_dead(struct sut *s);
 

@@ -255,6 +255,8 @@ static void write_results(const struct report *p)
                                   "faultMs", (int)r->o.fault_ms));
     json_object_set_new(j, "operations", kinds_json(p));
     json_object_set_new(j, "restsOn", least_json(p));
+    if (r->o.workload->figures != NULL && !v->malformed)
+        json_object_set_new(j, "figures", r->o.workload->figures(&r->history));
     if (r->sample)
         json_object_set_new(j, "sample", json_true());
     if (json_dump_file(j, path, JSON_INDENT(2)) != 0)

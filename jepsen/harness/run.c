@@ -322,6 +322,16 @@ static void on_exit_close(void)
     closing = NULL;
 }
 
+/* A private server that fails ends the program with a status that would read as a verdict. */
+static void exit_as_failed(void)
+{
+    if (closing == NULL)
+        return;
+    on_exit_close();
+    fflush(NULL);
+    _exit(3);
+}
+
 static bool make_dirs(struct run *r, char *why, size_t why_size)
 {
     char path[300], stamp[32];
@@ -436,7 +446,7 @@ int run_all(struct run *r, const struct options *o)
     signal(SIGINT, on_signal);
     signal(SIGTERM, on_signal);
     signal(SIGPIPE, SIG_IGN);
-    atexit(on_exit_close);
+    atexit(exit_as_failed);
     r->nemesis = nemesis_open(o->seed);
     r->started_ns = monotonic_ns();
     if (!make_dirs(r, why, sizeof why) || !start_nodes(r, why, sizeof why) ||
@@ -446,8 +456,8 @@ int run_all(struct run *r, const struct options *o)
         return 3;
     }
     fprintf(stderr, "%s: %s\n%s\n", o->workload->name, o->workload->what, r->dir);
-    r->started_ns = monotonic_ns();
     r->state = o->workload->open != NULL ? o->workload->open(r) : NULL;
+    r->started_ns = monotonic_ns(); /* starting databases takes nothing from the run's time */
     work(r, &v);
     sut_close(&r->sut);
     closing = NULL;

@@ -41,7 +41,8 @@ struct workload {
     void (*check)(struct run *r, const struct history *h, struct verdict *v);
     void *(*open)(struct run *r); /* its own state, may be NULL */
     void (*close)(struct run *r, void *state);
-    struct least least[LEASTS_MAX]; /* of what the claim is about */
+    struct least least[LEASTS_MAX];              /* of what the claim is about */
+    json_t *(*figures)(const struct history *h); /* its own, for results.json; may be NULL */
 };
 
 /* A class of faults. */
@@ -57,9 +58,10 @@ struct fault {
     /* Before the run: does it break what it says, and mend it?  False: `why` says what it did
      * not do. */
     bool (*calibrate)(struct run *r, char *why, size_t size);
-    unsigned needs; /* SUT_... */
-    bool may_die;   /* a node may end by itself under it, with FAULT_EXIT */
-    bool alone;     /* not together with others: it needs a cluster that serves */
+    unsigned needs;  /* SUT_... */
+    bool may_die;    /* a node may end by itself under it, with FAULT_EXIT */
+    bool alone;      /* not together with others: it needs a cluster that serves */
+    bool loses_data; /* most promises do not hold under it, so "all" leaves it out */
 };
 #define FAULTS_MAX 16
 #define FAULT_EXIT 70 /* docs/configuration.md: this replica cannot go on */

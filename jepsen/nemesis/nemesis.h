@@ -20,6 +20,7 @@ struct nemesis {
         uint32_t node, starved; /* a node; a bit per node */
         uint64_t next_ms;
     } again;
+    bool has_backup;       /* restore.c */
     struct strobe *strobe; /* clock.c */
     uint64_t install_ms;   /* from the start of a node that lags to the end of its install, as measured */
 };
@@ -53,5 +54,6 @@ extern const struct fault fault_flip;                          /* flip.c */
 extern const struct fault fault_slow;                          /* slow.c */
 extern const struct fault fault_member;                        /* member.c */
 extern const struct fault fault_install;                       /* install.c */
+extern const struct fault fault_restore;                       /* restore.c */
 
 #endif

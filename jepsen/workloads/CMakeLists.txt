@@ -4,17 +4,18 @@ add_library(jepsen_workloads STATIC common.c stub.c clocks.c tcc.c steps.c objec
 target_include_directories(jepsen_workloads PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/jepsen/harness)
 target_link_libraries(jepsen_workloads PUBLIC jepsen_checkers jepsen_history PkgConfig::LIBCURL
     PkgConfig::LIBMICROHTTPD PkgConfig::JANSSON Threads::Threads
-    assent_static) # of the product sessions.c links the C library, which is its subject; nothing else does
+    assent_static) # of the product sessions.c links the C library, which is its subject
 target_link_libraries(assent-jepsen PRIVATE jepsen_workloads)
 
 # Real databases, where their client libraries are.
-pkg_check_modules(JEPSEN_PQ QUIET IMPORTED_TARGET libpq)
-pkg_check_modules(JEPSEN_MARIADB QUIET IMPORTED_TARGET libmariadb)
-if(JEPSEN_PQ_FOUND AND JEPSEN_MARIADB_FOUND)
-    target_sources(jepsen_workloads PRIVATE database.c database_pq.c database_mariadb.c banks.c xfer.c
-        orphan_db.c)
+if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
+    target_sources(jepsen_workloads PRIVATE database.c database_server.c database_pq.c database_mariadb.c banks.c
+        xfer.c orphan_db.c money/check.c money/ledger.c money/modes.c money/money.c money/operator.c
+        money/seata_xa.c money/service.c)
+    target_include_directories(jepsen_workloads PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib)
     target_compile_definitions(jepsen_workloads PUBLIC JEPSEN_DATABASES)
-    target_link_libraries(jepsen_workloads PUBLIC PkgConfig::JEPSEN_PQ PkgConfig::JEPSEN_MARIADB)
+    # The participants of the money workloads use the product's guard, which is part of what they test.
+    target_link_libraries(jepsen_workloads PUBLIC guard_server assent_guard_pq_static assent_guard_mariadb_static)
 else()
-    message(STATUS "the judge's workloads xa, xfer, at and orphan-db: not built, libpq-dev or libmariadb-dev is missing")
+    message(STATUS "the judge's workloads with databases: not built, libpq-dev or libmariadb-dev is missing")
 endif()

@@ -8,6 +8,7 @@
 #define CRASH_MS 9000 /* about so often a database is struck down */
 
 const char *const bank_names[BANKS] = {"postgresql", "mariadb"};
+const char *const bank_resources[BANKS] = {"bank-a", "bank-b"};
 
 /* ---- what is left in the end ---- */
 
@@ -32,17 +33,25 @@ static bool is_clean(const json_t *state)
            json_is_true(json_object_get(state, "free"));
 }
 
+bool banks_are_clean(struct banks *b)
+{
+    bool clean = true;
+    for (int i = 0; i < BANKS && clean; i++) {
+        json_t *state = database_state(b->databases[i], b->at);
+        clean = is_clean(state);
+        json_decref(state);
+    }
+    return clean;
+}
+
 static void more(void *user, json_t *value)
 {
     struct banks *b = user;
     uint64_t until_ns = run_now_ns(b->run) + b->clean_s * UINT64_C(1000000000);
+    while (!banks_are_clean(b) && run_now_ns(b->run) < until_ns)
+        nap_ms(100);
     for (int i = 0; i < BANKS; i++) {
         json_t *state = database_state(b->databases[i], b->at);
-        while (!is_clean(state) && run_now_ns(b->run) < until_ns) {
-            json_decref(state);
-            nap_ms(100);
-            state = database_state(b->databases[i], b->at);
-        }
         keep_xids(json_object_get(state, "prepared"));
         json_object_set_new(value, bank_names[i], state != NULL ? state : json_null());
     }
@@ -53,7 +62,7 @@ static void more(void *user, json_t *value)
 void banks_open(struct run *r, struct banks *b, struct stub *stub, uint32_t clean_s)
 {
     for (int i = 0; i < BANKS && b->missing[0] == 0; i++)
-        b->databases[i] = database_open((enum database_kind)i, b->missing, sizeof b->missing);
+        b->databases[i] = database_open((enum database_kind)i, b->setup[i], b->missing, sizeof b->missing);
     if (b->missing[0] != 0)
         fprintf(stderr, "%s: %s\n", r->o.workload->name, b->missing);
     pool_open(&b->pool, stub);
@@ -61,7 +70,7 @@ void banks_open(struct run *r, struct banks *b, struct stub *stub, uint32_t clea
     b->pool.user = b;
     b->run = r;
     b->clean_s = clean_s;
-    b->crash_ns = run_now_ns(r) + CRASH_MS * UINT64_C(1000000);
+    b->crash_ns = CRASH_MS * UINT64_C(1000000);
 }
 
 void banks_close(struct banks *b)
@@ -141,18 +150,17 @@ bool banks_ask(const struct sut_node *node, const char *method, const char *path
 
 bool banks_register(struct banks *b, const struct sut_node *node, struct op *done)
 {
-    static const char *const tables[] = {"account", "marker"};
+    const char *const tables[] = {"account", b->at_table};
     bool known = true;
     for (int i = 0; i < BANKS && known; i++) {
-        char path[64], address[96];
-        const char *user = database_address(b->databases[i], address, sizeof address);
-        snprintf(path, sizeof path, "/api/v1/resource/%s", bank_names[i]);
-        known =
-            banks_ask(node, "PUT", path,
-                      json_pack("{s:s,s:s,s:s,s:s,s:s}", "kind", bank_names[i], "address", address,
-                                "database", i == 0 ? "postgres" : "judge", "user", user, "tls", "disable"),
-                      done);
-        snprintf(path, sizeof path, "/api/v1/resource/%s/at/enrol", bank_names[i]);
+        char path[64];
+        snprintf(path, sizeof path, "/api/v1/resource/%s", bank_resources[i]);
+        known = banks_ask(node, "PUT", path,
+                          json_pack("{s:s,s:s,s:s,s:s,s:s}", "kind", bank_names[i], "address",
+                                    database_address(b->databases[i]), "database", DATABASE_NAME, "user",
+                                    DATABASE_LOGIN, "tls", "disable"),
+                          done);
+        snprintf(path, sizeof path, "/api/v1/resource/%s/at/enrol", bank_resources[i]);
         for (int t = 0; t < 2 && known && b->at; t++)
             known = banks_ask(node, "POST", path, json_pack("{s:s}", "table", tables[t]), done);
     }

@@ -12,15 +12,18 @@
 #include "database.h"
 
 #define BANKS 2
-extern const char *const bank_names[BANKS]; /* of databases, resources and branches */
+extern const char *const bank_names[BANKS];     /* of databases and branches */
+extern const char *const bank_resources[BANKS]; /* the cluster executes SQL in the order of these names */
 
 struct banks {
     struct run *run;
     struct pool pool;
     struct database *databases[BANKS];
-    char missing[256]; /* why there are none; "": there are */
-    uint32_t clean_s;  /* after the last transaction has ended it may take so long until nothing is left */
-    bool at;           /* the cluster enrols the tables */
+    char missing[256];    /* why there are none; "": there are */
+    uint32_t clean_s;     /* after the last transaction has ended it may take so long until nothing is left */
+    bool at;              /* the cluster enrols the tables */
+    const char *at_table; /* the one beside `account` */
+    enum database_setup setup[BANKS];
     uint64_t crash_ns;
     bool crashing, registering, registered;
     uint32_t names; /* given by banks_name() */
@@ -29,6 +32,8 @@ struct banks {
 /* Starts the databases; `stub` may be NULL. */
 void banks_open(struct run *r, struct banks *b, struct stub *stub, uint32_t clean_s);
 void banks_close(struct banks *b);
+/* Nothing is prepared, held or locked in either database. */
+bool banks_are_clean(struct banks *b);
 
 /* Now and then a database is struck down.  `registers`: before all else the cluster learns where
  * the databases are.  False: ask something else. */

@@ -115,7 +115,7 @@ bool pool_final(struct run *r, struct pool *p, struct op *invoke)
     return true;
 }
 
-static bool final_status(const char *status)
+bool status_is_final(const char *status)
 {
     return strcmp(status, "COMMITTED") == 0 || strcmp(status, "ROLLED_BACK") == 0;
 }
@@ -149,7 +149,7 @@ static void perform_status(struct run *r, struct pool *p, const struct sut_node 
     }
     /* One that is not there in the end was never begun, and nobody asks any more. */
     bool stays = p->suspended_ends && status != NULL && strcmp(status, "SUSPENDED") == 0;
-    if ((none && r->final) || (status != NULL && final_status(status)) || (stays && r->final))
+    if ((none && r->final) || (status != NULL && status_is_final(status)) || (stays && r->final))
         pool_ended(r, p, xid);
     else if (r->final)
         nap_ms(50);
@@ -220,7 +220,7 @@ static void take_status(struct tx *x, const struct op *op, uint64_t asked_ns, co
         x->decided_ns = op->time_ns;
     }
     x->suspended = strcmp(status, "SUSPENDED") == 0;
-    x->ended = x->ended || final_status(status);
+    x->ended = x->ended || status_is_final(status);
 }
 
 static void take_op(struct txs *t, const struct op *o, uint64_t asked_ns, const struct txs_rules *rules,

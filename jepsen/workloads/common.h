@@ -17,6 +17,7 @@
 /* OK, FAIL or INFO, and the error. */
 void op_ended(const struct http_answer *a, struct op *done);
 void nap_ms(uint32_t ms);
+bool status_is_final(const char *status); /* COMMITTED or ROLLED_BACK */
 /* How many resources whose names begin so are frozen when nobody should hold any: what is told
  * last counts. */
 void freezes_left(struct run *r, const struct sut_node *node, const char *prefix, struct op *done);

@@ -14,8 +14,17 @@
 
 #define DATABASE_ACCOUNTS 24
 #define DATABASE_INITIAL  100
+#define DATABASE_NAME     "judge"
+#define DATABASE_LOGIN    "judge" /* owns the database, is no superuser and has no password */
 
 enum database_kind { DATABASE_POSTGRESQL, DATABASE_MARIADB };
+enum database_setup {
+    DATABASE_SINGLE,
+    DATABASE_POOLED,  /* PostgreSQL behind PgBouncer in transaction mode */
+    DATABASE_STANDBY, /* PostgreSQL with a synchronous standby */
+    DATABASE_LAGGING, /* PostgreSQL with an asynchronous one */
+    DATABASE_REPLICA  /* MariaDB with a replica */
+};
 enum database_answer {
     DATABASE_DONE,
     DATABASE_REFUSED, /* for good, nothing stays */
@@ -23,22 +32,39 @@ enum database_answer {
 };
 struct database;
 
-/* NULL: `why` names what is missing, or what went wrong. */
-struct database *database_open(enum database_kind kind, char *why, size_t why_size);
+/* NULL: `why` names the package that is missing.  A server that fails ends the judge. */
+struct database *database_open(enum database_kind kind, enum database_setup setup, char *why,
+                               size_t why_size);
 void database_close(struct database *d);
-/* Where the cluster finds it: its unix socket (of PostgreSQL the folder), and who logs in there
- * without a password. */
-const char *database_address(const struct database *d, char *address, size_t size);
-/* Struck down, and started again; it answers when this returns. */
+enum database_kind database_kind(const struct database *d);
+/* The unix socket (of PostgreSQL the folder) of the pooler, or of the server that is the primary. */
+const char *database_address(const struct database *d);
+
+/* Kill a single server, or the pooler, and start it again; it answers when this returns. */
 void database_crash(struct database *d);
+void database_pause(struct database *d, bool paused); /* of MariaDB, which is one process */
+/* The standby catches up, and receives nothing after that. */
+void database_cut_standby(struct database *d);
+/* PostgreSQL's primary is killed, MariaDB's becomes read-only; the other server takes over its address. */
+void database_change_primary(struct database *d);
+void database_add_standby(struct database *d); /* of PostgreSQL, after a change of the primary */
+
+/* An idle connection or a new one; NULL: the server does not answer. */
+void *database_acquire(struct database *d);
+/* `connection` may be NULL.  Unless it is reusable it is closed, which rolls back what is not prepared. */
+void database_release(struct database *d, void *connection, bool reusable);
+/* As `run` of struct database_kind_of. */
+int database_run(const struct database *d, void *connection, json_t *rows, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+enum database_xa_step { DATABASE_XA_BEGIN, DATABASE_XA_PREPARE, DATABASE_XA_COMMIT, DATABASE_XA_ROLLBACK };
+int database_xa(const struct database *d, void *connection, enum database_xa_step step, const char *name);
 
 /* Prepare a branch under `name`, with the marker `xid`: `account` changes by `amount`, and does not
  * fall below zero.  A name that the cluster gave ("assent:TAG:XID:BRANCH") has two parts in MariaDB.
- * `kept` (may be NULL) gets the connection if the branch is prepared, for database_let_go(): as
+ * `kept` (may be NULL) gets the connection if the branch is prepared, for database_release(): as
  * long as it is open, MariaDB leaves the branch to nobody else. */
 enum database_answer database_prepare(struct database *d, const char *name, const char *xid, int account,
                                       int64_t amount, void **kept);
-void database_let_go(struct database *d, void *connection);
 /* A plain transaction with the marker `name`, at repeatable read: `amount` goes from one account to
  * another one. */
 enum database_answer database_write(struct database *d, const char *name, int from, int to, int64_t amount);
@@ -52,9 +78,11 @@ json_t *database_state(struct database *d, bool at);
 /* What differs.  A connection is a void pointer; `sql` may hold several statements where it
  * says so. */
 struct database_kind_of {
-    const char *server, *init, *package, *user;
-    const char *login;                    /* who connects */
-    void *(*connect)(const char *socket); /* NULL: it does not answer */
+    const char *package;
+    const char *admin, *admin_database;
+    const char *create[5]; /* the login and its database; NULL at the end */
+    void *(*connect)(const char *socket, const char *user,
+                     const char *database); /* NULL: it does not answer */
     void (*disconnect)(void *connection);
     /* One statement.  0: done; else one of DATABASE_E...; rows (may be NULL) get one
      * text each. */

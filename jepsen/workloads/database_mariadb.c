@@ -4,14 +4,14 @@
 
 #include "database.h"
 
-static void *maria_connect(const char *socket)
+static void *maria_connect(const char *socket, const char *user, const char *database)
 {
     MYSQL *c = mysql_init(NULL);
     unsigned timeout_s = 3;
     if (c == NULL)
         return NULL;
     mysql_options(c, MYSQL_OPT_CONNECT_TIMEOUT, &timeout_s);
-    if (mysql_real_connect(c, NULL, "root", NULL, NULL, 0, socket, 0) != NULL)
+    if (mysql_real_connect(c, NULL, user, NULL, database, 0, socket, 0) != NULL)
         return c;
     mysql_close(c);
     return NULL;
@@ -59,11 +59,13 @@ static int maria_run(void *c, const char *sql, json_t *rows)
 }
 
 const struct database_kind_of database_mariadb = {
-    .server = "mariadbd",
-    .init = "mariadb-install-db",
     .package = "mariadb-server-core mariadb-client-core",
-    .user = "mysql",
-    .login = "root",
+    .admin = "root",
+    .admin_database = "mysql",
+    .create = {"create database " DATABASE_NAME " character set utf8mb4",
+               "create user " DATABASE_LOGIN "@localhost",
+               "grant all on " DATABASE_NAME ".* to " DATABASE_LOGIN "@localhost",
+               "grant process on *.* to " DATABASE_LOGIN "@localhost"},
     .connect = maria_connect,
     .disconnect = maria_disconnect,
     .run = maria_run,

@@ -12,10 +12,10 @@ static void say_nothing(void *user, const char *message)
     (void)message;
 }
 
-static void *pq_connect(const char *socket)
+static void *pq_connect(const char *socket, const char *user, const char *database)
 {
     char text[256];
-    snprintf(text, sizeof text, "host=%s user=judge dbname=postgres connect_timeout=3", socket);
+    snprintf(text, sizeof text, "host=%s user=%s dbname=%s connect_timeout=3", socket, user, database);
     PGconn *c = PQconnectdb(text);
     PQsetNoticeProcessor(c, say_nothing, NULL);
     if (PQstatus(c) == CONNECTION_OK)
@@ -61,11 +61,11 @@ static int pq_run(void *c, const char *sql, json_t *rows)
 }
 
 const struct database_kind_of database_pq = {
-    .server = "postgres",
-    .init = "initdb",
     .package = "postgresql",
-    .user = "postgres",
-    .login = "judge",
+    .admin = "guard",
+    .admin_database = "postgres",
+    .create = {"create role " DATABASE_LOGIN " login",
+               "create database " DATABASE_NAME " owner " DATABASE_LOGIN},
     .connect = pq_connect,
     .disconnect = pq_disconnect,
     .run = pq_run,

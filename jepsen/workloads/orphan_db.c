@@ -92,8 +92,8 @@ static json_t *begin(const struct sut_node *node, const struct op *invoke, struc
     bool late = strcmp(invoke->f, "late") == 0;
     json_t *body = json_pack("{s:O,s:s,s:i,s:i,s:i,s:[{s:s,s:s},{s:s,s:s}]}", "xid", invoke->key, "mode",
                              "XA", "timeoutMs", late ? SHORT_MS : LIFE_MS, "retryBaseMs", 50, "retryCapMs",
-                             500, "branches", "branch", bank_names[0], "resource", bank_names[0], "branch",
-                             bank_names[1], "resource", bank_names[1]);
+                             500, "branches", "branch", bank_names[0], "resource", bank_resources[0],
+                             "branch", bank_names[1], "resource", bank_resources[1]);
     http_ask(node->base, "POST", "/api/v1/transaction/begin", NULL, body, ASK_MS, false, &a);
     json_decref(body);
     op_ended(&a, done);
@@ -167,8 +167,7 @@ static void apply(struct banks *b, const struct sut_node *node, const struct op 
     if (lingers)
         nap_ms(LINGER_MS);
     for (int i = 0; i < BANKS; i++)
-        if (kept[i] != NULL)
-            database_let_go(b->databases[i], kept[i]);
+        database_release(b->databases[i], kept[i], false);
     json_decref(names);
 }
 

@@ -39,41 +39,26 @@ struct rows {
 
 /* ---- resource managers ---- */
 
-/* Take the frame that is complete, and answer it if it asks to end a branch. */
-static bool serve(int fd, struct seata_wire *in)
+/* Answer the frame if it asks to end a branch. */
+static bool serve(int fd, const struct seata_wire *in)
 {
     struct seata_wire out;
-    const uint32_t size = seata_wire_size(in);
-    const uint8_t type = in->bytes[SEATA_WIRE_HEAD + 1];
-    bool good = true;
-    if (size > SEATA_WIRE_HEAD && (type == WIRE_BRANCH_COMMIT || type == WIRE_BRANCH_ROLLBACK)) {
-        seata_wire_begin(&out, type + 1);
-        memcpy(out.bytes + 12, in->bytes + 12, 4); /* the id of the request */
-        out.bytes[9] = 1;                          /* an answer */
-        seata_wire_put(&out, 1, 1);                /* success, and no failure */
-        seata_wire_put(&out, 0, 1);
-        seata_wire_text(&out, "", 2);
-        seata_wire_put(&out, 0, 8);
-        seata_wire_put(&out, type == WIRE_BRANCH_COMMIT ? 5 : 8, 1);
-        good = seata_wire_send(fd, &out);
-    }
-    memmove(in->bytes, in->bytes + size, in->size - size);
-    in->size -= size;
-    return good;
+    size_t at = SEATA_WIRE_HEAD;
+    const uint64_t type = seata_wire_get(in, &at, 2);
+    if (type != WIRE_BRANCH_COMMIT && type != WIRE_BRANCH_ROLLBACK)
+        return true;
+    seata_wire_begin_answer(&out, in);
+    seata_wire_text(&out, "", 2);
+    seata_wire_put(&out, 0, 8);
+    seata_wire_put(&out, type == WIRE_BRANCH_COMMIT ? 5 : 8, 1);
+    return seata_wire_send(fd, &out);
 }
 
 /* Until the connection ends, or says nothing for so long that a new one is better. */
 static void manage(int fd, const atomic_bool *stop)
 {
-    struct seata_wire in = {.size = 0};
-    while (!atomic_load(stop)) {
-        const ssize_t n = recv(fd, in.bytes + in.size, sizeof in.bytes - in.size, 0);
-        if (n <= 0)
-            return;
-        in.size += (size_t)n;
-        while (in.size >= SEATA_WIRE_HEAD && in.size >= seata_wire_size(&in))
-            if (!serve(fd, &in))
-                return;
+    struct seata_wire in;
+    while (!atomic_load(stop) && seata_wire_receive(fd, &in) && serve(fd, &in)) {
     }
 }
 

@@ -11,7 +11,7 @@
 
 #include "common.h"
 
-enum { AT_SIZE = 3 };
+enum { AT_SIZE = 3, AT_KIND = 9, AT_ID = 12, KIND_ANSWER = 1 };
 
 void seata_wire_put(struct seata_wire *f, uint64_t v, size_t width)
 {
@@ -36,6 +36,38 @@ void seata_wire_begin(struct seata_wire *f, enum seata_wire_type type)
     seata_wire_put(f, type, 2);
 }
 
+void seata_wire_begin_answer(struct seata_wire *f, const struct seata_wire *request)
+{
+    seata_wire_begin(f, request->bytes[SEATA_WIRE_HEAD + 1] + 1);
+    memcpy(f->bytes + AT_ID, request->bytes + AT_ID, 4);
+    f->bytes[AT_KIND] = KIND_ANSWER;
+    seata_wire_put(f, 1, 1); /* success, and no failure */
+    seata_wire_put(f, 0, 1);
+}
+
+bool seata_wire_is_answer(const struct seata_wire *f)
+{
+    return f->bytes[AT_KIND] == KIND_ANSWER;
+}
+
+uint64_t seata_wire_get(const struct seata_wire *f, size_t *at, size_t width)
+{
+    uint64_t v = 0;
+    for (size_t i = 0; i < width && *at + width <= f->size; i++)
+        v = v << 8 | f->bytes[*at + i];
+    *at += width;
+    return v;
+}
+
+void seata_wire_get_text(const struct seata_wire *f, size_t *at, size_t width, char text[64])
+{
+    const size_t size = seata_wire_get(f, at, width);
+    text[0] = 0;
+    if (*at + size <= f->size)
+        snprintf(text, 64, "%.*s", (int)size, (const char *)f->bytes + *at);
+    *at += size;
+}
+
 uint32_t seata_wire_size(const struct seata_wire *f)
 {
     uint32_t size = 0;
@@ -51,18 +83,24 @@ bool seata_wire_send(int fd, struct seata_wire *f)
     return send(fd, f->bytes, f->size, MSG_NOSIGNAL) == (ssize_t)f->size;
 }
 
+bool seata_wire_receive(int fd, struct seata_wire *f)
+{
+    f->size = 0;
+    for (size_t size = SEATA_WIRE_HEAD; f->size < size;
+         size = f->size < SEATA_WIRE_HEAD ? size : seata_wire_size(f)) {
+        const ssize_t n = size <= sizeof f->bytes ? recv(fd, f->bytes + f->size, size - f->size, 0) : -1;
+        if (n <= 0)
+            return false;
+        f->size += (size_t)n;
+    }
+    return true;
+}
+
 enum http_outcome seata_wire_ask(int fd, struct seata_wire *f)
 {
     if (!seata_wire_send(fd, f))
         return HTTP_REFUSED;
-    f->size = 0;
-    while (f->size < SEATA_WIRE_HEAD || f->size < seata_wire_size(f)) {
-        const ssize_t n = recv(fd, f->bytes + f->size, sizeof f->bytes - f->size, 0);
-        if (n <= 0)
-            return HTTP_UNKNOWN;
-        f->size += (size_t)n;
-    }
-    return HTTP_DONE;
+    return seata_wire_receive(fd, f) ? HTTP_DONE : HTTP_UNKNOWN;
 }
 
 int seata_wire_dial(const struct sut_node *node, const char *resource)

@@ -32,6 +32,14 @@ void seata_wire_begin(struct seata_wire *f, enum seata_wire_type type);
 void seata_wire_put(struct seata_wire *f, uint64_t v, size_t width);
 /* `width` of its size: 2 or 4. */
 void seata_wire_text(struct seata_wire *f, const char *text, size_t width);
+/* A successful answer to `request` without its fields, which follow. */
+void seata_wire_begin_answer(struct seata_wire *f, const struct seata_wire *request);
+bool seata_wire_is_answer(const struct seata_wire *f);
+/* Read the field at `*at` and move on.  Beyond the frame's end numbers are 0 and texts are empty. */
+uint64_t seata_wire_get(const struct seata_wire *f, size_t *at, size_t width);
+void seata_wire_get_text(const struct seata_wire *f, size_t *at, size_t width, char text[64]);
+/* Read exactly one frame.  False: the connection has ended, or was silent for ASK_MS. */
+bool seata_wire_receive(int fd, struct seata_wire *f);
 /* The size of the frame that begins there; 0: not known yet. */
 uint32_t seata_wire_size(const struct seata_wire *f);
 /* Fill in its size and send it. */

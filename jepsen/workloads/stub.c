@@ -129,9 +129,14 @@ static void late(uint64_t luck)
     nanosleep(&t, NULL);
 }
 
+const char *stub_header(void *request, const char *name)
+{
+    return MHD_lookup_connection_value(request, MHD_HEADER_KIND, name);
+}
+
 static const char *header(struct MHD_Connection *c, const char *name)
 {
-    const char *value = MHD_lookup_connection_value(c, MHD_HEADER_KIND, name);
+    const char *value = stub_header(c, name);
     return value != NULL ? value : "";
 }
 
@@ -139,9 +144,12 @@ static enum MHD_Result answer(struct stub *s, struct MHD_Connection *c, const st
 {
     static char failure[] = "FAILURE", empty[] = "";
     json_t *payload = body->n > 0 ? json_loadb(body->bytes, body->n, 0, NULL) : NULL;
-    const struct stub_call call = {header(c, "Assent-Xid"), header(c, "Assent-Branch"),
-                                   header(c, "Assent-Op"), strtoull(header(c, "Assent-Token"), NULL, 10),
-                                   payload};
+    const struct stub_call call = {header(c, "Assent-Xid"),
+                                   header(c, "Assent-Branch"),
+                                   header(c, "Assent-Op"),
+                                   strtoull(header(c, "Assent-Token"), NULL, 10),
+                                   payload,
+                                   c};
     stub_lock(s);
     uint64_t luck = chance(s, 1000), way = luck < s->trouble ? luck % 4 : 9;
     bool away = s->away;

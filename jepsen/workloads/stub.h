@@ -19,7 +19,10 @@ struct stub_call {
     const char *xid, *branch, *op;
     uint64_t token;
     const json_t *body; /* NULL: none */
+    void *request;      /* for stub_header(); NULL: the call did not come by HTTP */
 };
+/* A header of the call; NULL: there is none. */
+const char *stub_header(void *request, const char *name);
 
 /* What was done about a call the first time. */
 enum stub_what {

@@ -9,7 +9,9 @@ extern const struct workload workload_lamport, workload_tso, workload_sequence, 
     workload_seata, workload_seata_rows;
 
 #ifdef JEPSEN_DATABASES
-extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db;
+extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db,
+    workload_money_plain, workload_money_pooler, workload_money_failover, workload_money_lagging,
+    workload_money_switchover, workload_money_tenants, workload_money_reuse, workload_money_instances;
 #endif
 
 const struct workload *const workloads[] = {
@@ -46,6 +48,14 @@ const struct workload *const workloads[] = {
     &workload_xfer,
     &workload_at,
     &workload_orphan_db,
+    &workload_money_plain,
+    &workload_money_pooler,
+    &workload_money_failover,
+    &workload_money_lagging,
+    &workload_money_switchover,
+    &workload_money_tenants,
+    &workload_money_reuse,
+    &workload_money_instances,
 #endif
 };
 const uint32_t workloads_n = sizeof workloads / sizeof workloads[0];

@@ -54,6 +54,7 @@ static struct xfer *open_state(struct run *r, bool by_cluster, bool at)
         abort();
     x->by_cluster = by_cluster;
     x->banks.at = at;
+    x->banks.at_table = "marker";
     x->stub = stub_open(r, 30, business, x);
     stub_serves(x->stub, serve);
     banks_open(r, &x->banks, x->stub, CLEAN_S);
@@ -148,14 +149,15 @@ static bool work(struct xfer *x, const struct op *invoke)
 /* ---- the cluster does the work ---- */
 
 /* A marker and a changed balance, as database_prepare() writes them. */
-static json_t *sql_branch(const char *name, const char *sign, const char *account)
+static json_t *sql_branch(int bank, const char *sign, const char *account)
 {
     char change[128];
     snprintf(change, sizeof change,
              "update account set balance = balance %s :amount where id = :%s and balance %s :amount >= 0",
              sign, account, sign);
-    return json_pack("{s:s,s:s,s:[{s:s},{s:s}]}", "branch", name, "resource", name, "statements", "sql",
-                     "insert into marker values (:xid, 1)", "sql", change);
+    return json_pack("{s:s,s:s,s:[{s:s},{s:s}]}", "branch", bank_names[bank], "resource",
+                     bank_resources[bank], "statements", "sql", "insert into marker values (:xid, 1)", "sql",
+                     change);
 }
 
 static void teach(struct run *r, struct xfer *x, const struct sut_node *node, struct op *done)
@@ -164,7 +166,7 @@ static void teach(struct run *r, struct xfer *x, const struct sut_node *node, st
         banks_ask(node, "PUT", "/api/v1/business/transfer",
                   json_pack("{s:s,s:i,s:i,s:i,s:[o,o]}", "mode", x->banks.at ? "AT" : "XA", "timeoutMs",
                             CALL_MS, "retryBaseMs", 50, "retryCapMs", 500, "branches",
-                            sql_branch(bank_names[0], "-", "from"), sql_branch(bank_names[1], "+", "to")),
+                            sql_branch(0, "-", "from"), sql_branch(1, "+", "to")),
                   done);
     banks_registered(r, &x->banks, done);
 }

@@ -16,6 +16,9 @@ target_link_libraries(jepsen_workload_rows PUBLIC jepsen_workloads jepsen_refere
 foreach(part workloads transactions flows)
     assent_test(test_jepsen_${part} test_${part}.c LIBS jepsen_workload_rows LABEL jepsen)
 endforeach()
+if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
+    assent_test(test_jepsen_money test_money.c LIBS jepsen_workload_rows LABEL jepsen)
+endif()
 assent_test(test_jepsen_least test_least.c ${CMAKE_SOURCE_DIR}/jepsen/harness/least.c
     ${CMAKE_SOURCE_DIR}/jepsen/workloads/table.c LIBS jepsen_workload_rows LABEL jepsen)
 assent_test(test_jepsen_nemesis test_nemesis.c LIBS jepsen_plans LABEL jepsen)
