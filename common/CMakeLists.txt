@@ -10,6 +10,7 @@ add_library(assent_codec STATIC
     codec/command.c
     codec/command_respell.c
     codec/frame.c
+    codec/parameters.c
     codec/prepared.c
     codec/role.c
     codec/schema.c

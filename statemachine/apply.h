@@ -24,12 +24,13 @@ struct apply {
     struct codec_writer *out; /* the data map of the result; used only when the function returns ASSENT_OK */
     bool heard;               /* somebody gets what is in `out`, now or when the command comes again */
     char detail[256];         /* of a refusal, optional: a sentence for people */
-    struct session_book *sessions; /* session.c's own */
-    struct sm *sm;                 /* statemachine.c's own */
-    uint32_t events;               /* told of this command */
-    struct nest_queue *nest;       /* nest.c's own */
-    uint32_t audits;               /* put on record by this command */
-    bool catalogue;                /* `command` was made of a business type (business.c) */
+    struct session_book *sessions;     /* session.c's own */
+    struct sm *sm;                     /* statemachine.c's own */
+    uint32_t events;                   /* told of this command */
+    struct nest_queue *nest;           /* nest.c's own */
+    uint32_t audits;                   /* put on record by this command */
+    bool catalogue;                    /* `command` was made of a business type (business.c) */
+    struct assent_bytes business_data; /* with `catalogue`: what the execution has brought */
 };
 
 /* Tell whoever listens; fills position, number and time.  Inside a query: never. */

@@ -449,6 +449,9 @@ static int execute_once(struct sm *sm, struct apply *a)
         break;
     }
     code = execute(a);
+    if (code == ASSENT_BUSY && a->command->type == COMMAND_BUSINESS_EXECUTE &&
+        a->level >= LEVEL_BUSINESS_DATA)
+        return code; /* the leader checks its data again and repeats it */
     reply = codec_written(a->out);
     session_store(a, (struct assent_bytes){reply.base + start, reply.size - start});
     return code;

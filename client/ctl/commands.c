@@ -113,7 +113,7 @@ static const struct row rows[] = {
     {"business", "show", "GET", BASE "/business/{businessType}", "businessType", "what a business type is"},
     {"business", "put", "POST", BASE "/business/{businessType}", "businessType mode",
      "say what a business type is",
-     .fields = "description steps: branches: timeoutMs: concurrent: onFailure retryLimit: "
+     .fields = "description parameters: steps: branches: timeoutMs: concurrent: onFailure retryLimit: "
                "delayMs: headers: callTimeoutMs: " RETRY " order protocol"},
     {"business", "execute", "POST", BASE "/business/{businessType}/execute",
      "businessType businessData@? xid?", "execute a business type, whatever its mode",

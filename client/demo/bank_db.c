@@ -91,12 +91,14 @@ static bool register_type(struct stage *s)
     snprintf(try_url, sizeof(try_url), "%s/action", stage_peer(s, "fraud-check")->url);
     snprintf(cancel, sizeof(cancel), "%s/compensate", stage_peer(s, "fraud-check")->url);
     if (!play_type(s, TYPE,
-                   json_pack("{s:s, s:s, s:i, s:i, s:[o, o, {s:s, s:s, s:s, s:s, s:{s:s, s:i}}]}", "mode",
-                             "XA", "order", "forward", "timeoutMs", 120000, "retryCapMs", 1000, "branches",
-                             play_branch("debit", DATABASE_POSTGRESQL, debit),
+                   json_pack("{s:s, s:s, s:i, s:i, s:[o, o, {s:s, s:s, s:s, s:s, s:{s:s, s:i}}], s:[{s:s, "
+                             "s:s}, {s:s, s:s}, o]}",
+                             "mode", "XA", "order", "forward", "timeoutMs", 120000, "retryCapMs", 1000,
+                             "branches", play_branch("debit", DATABASE_POSTGRESQL, debit),
                              play_branch("credit", DATABASE_MARIADB, credit), "branch", "check", "tryUrl",
                              try_url, "confirmUrl", "", "cancelUrl", cancel, "payload", "account", "seen",
-                             "amount", 1)))
+                             "amount", 1, "parameters", "name", "from", "type", "string", "name", "to",
+                             "type", "string", play_amount("amount"))))
         return false;
     say(s, "The cluster learns what a transfer is: a statement for each database, and a fraud check.");
     show("  PostgreSQL: %s", debit);

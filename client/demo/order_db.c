@@ -73,9 +73,12 @@ static bool register_type(struct stage *s)
     }
     say(s, "Both tables are enrolled: triggers keep what a changed row was before.");
     if (!play_type(s, TYPE,
-                   json_pack("{s:s, s:i, s:i, s:[o, o]}", "mode", "AT", "timeoutMs", 120000, "retryCapMs",
-                             500, "branches", play_branch("stock", DATABASE_MARIADB, take),
-                             play_branch("payment", DATABASE_POSTGRESQL, pay))))
+                   json_pack("{s:s, s:i, s:i, s:[o, o], s:[{s:s, s:s}, o, {s:s, s:s}, o]}", "mode", "AT",
+                             "timeoutMs", 120000, "retryCapMs", 500, "branches",
+                             play_branch("stock", DATABASE_MARIADB, take),
+                             play_branch("payment", DATABASE_POSTGRESQL, pay), "parameters", "name", "item",
+                             "type", "string", play_amount("pieces"), "name", "customer", "type", "string",
+                             play_amount("price"))))
         return false;
     say(s, "The cluster learns what an order is: a statement for each database.");
     show("  MariaDB:    %s", take);

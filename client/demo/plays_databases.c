@@ -78,6 +78,11 @@ json_t *play_branch(const char *name, enum database d, const char *sql)
                      "sql", sql);
 }
 
+json_t *play_amount(const char *name)
+{
+    return json_pack("{s:s, s:s, s:i}", "name", name, "type", "integer", "minimum", 1);
+}
+
 static bool branch_is(const json_t *t, const char *branch, const char *status)
 {
     const json_t *b;

@@ -24,6 +24,8 @@ void play_databases_forget(struct stage *s, const char *type);
 bool play_type(struct stage *s, const char *type, json_t *body);
 /* A branch of it whose try is one statement. */
 json_t *play_branch(const char *name, enum database d, const char *sql);
+/* Declares a parameter that must be a positive integer. */
+json_t *play_amount(const char *name);
 
 /* Wait until a branch of the stage's transaction has the status. */
 bool play_wait_branch(struct stage *s, const char *branch, const char *status);

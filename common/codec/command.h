@@ -364,7 +364,8 @@ enum {
     BUSINESS_PUT_DELAY_MS,
     BUSINESS_PUT_NR, /* what a type is made of ends here */
     BUSINESS_PUT_BY = BUSINESS_PUT_NR,
-    BUSINESS_PUT_REASON
+    BUSINESS_PUT_REASON,
+    BUSINESS_PUT_PARAMETERS /* parameters.h */
 };
 enum { BUSINESS_REMOVE_TYPE, BUSINESS_REMOVE_BY, BUSINESS_REMOVE_REASON };
 enum {
@@ -378,8 +379,11 @@ enum {
     BUSINESS_EXECUTE_TRACEPARENT,
     BUSINESS_EXECUTE_CUSTOM_DATA,
     BUSINESS_EXECUTE_PARENT,
-    BUSINESS_EXECUTE_TRACESTATE
+    BUSINESS_EXECUTE_TRACESTATE,
+    BUSINESS_EXECUTE_CHECKED,  /* digest of the parameters that the leader checked the data against */
+    BUSINESS_EXECUTE_VIOLATION /* what it found; empty: nothing */
 };
+#define BUSINESS_VIOLATION_BYTES_MAX 256
 enum { QUERY_BUSINESS_TYPE, QUERY_BUSINESS_AFTER, QUERY_BUSINESS_LIMIT };
 /* A registered database: letters, digits, dots, _ and -. */
 #define RESOURCE_NAME_BYTES_MAX 64

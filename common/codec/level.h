@@ -46,6 +46,8 @@ enum {
     LEVEL_OUTCOMES = 8,           /* heuristic and unverified outcomes are stored as such */
     LEVEL_IN_DOUBT = 8,           /* a restore puts undecided transactions in doubt; resolve and settle */
     LEVEL_WORKFLOWS_NOT_BACK = 8, /* an operator cannot roll a workflow back */
+    LEVEL_BUSINESS_DATA = 8, /* types declare parameters; a branch knows that its payload is businessData */
+    LEVEL_SERVER_LISTS = 8,  /* the address of a resource may list several servers */
     LEVEL_NEWEST = 8
 };
 

@@ -1,6 +1,7 @@
 /* The fields of every command and query, as tables: names, kinds, bounds.  The doors, the client library and
  * the state machine check against the same rows. */
 #include "common/codec/command.h"
+#include "common/codec/parameters.h"
 
 /* Free text that people read: reasons, errors. */
 #define TEXT_BYTES_MAX 1024
@@ -430,6 +431,17 @@ static const struct field audit_fields[] = {
     WHO_AND_WHY(AUDIT_BY),
     END,
 };
+static const struct field parameter_fields[] = {
+    [PARAMETER_NAME] = NAME("name", REQ),
+    [PARAMETER_TYPE] = WORD("type", REQ, PARAMETER_TYPES),
+    [PARAMETER_MINIMUM] = {.name = "minimum", .kind = FIELD_JSON, .max = PARAMETER_BOUND_BYTES_MAX},
+    [PARAMETER_MAXIMUM] = {.name = "maximum", .kind = FIELD_JSON, .max = PARAMETER_BOUND_BYTES_MAX},
+    [PARAMETER_SCALE] = UINT("scale", 0, UINT32_MAX),
+    [PARAMETER_MIN_LENGTH] = UINT("minLength", 0, UINT32_MAX),
+    [PARAMETER_MAX_LENGTH] = UINT("maxLength", 0, UINT32_MAX),
+    [PARAMETER_OPTIONAL] = BOOL("optional", 0),
+    END,
+};
 static const struct field business_put_fields[] = {
     [BUSINESS_PUT_TYPE] = SCOPED("businessType", REQ),
     [BUSINESS_PUT_MODE] = WORD("mode", REQ, "TCC XA AT SAGA MESSAGE"),
@@ -450,6 +462,7 @@ static const struct field business_put_fields[] = {
     [BUSINESS_PUT_RETRY_LIMIT] = UINT("retryLimit", 0, UINT32_MAX - 1),
     [BUSINESS_PUT_DELAY_MS] = UINT("delayMs", 0, TIME_MS_MAX),
     WHO_AND_WHY(BUSINESS_PUT_BY),
+    [BUSINESS_PUT_PARAMETERS] = OBJECTS("parameters", SINCE(8), PARAMETERS_MAX, parameter_fields),
     END,
 };
 static const struct field business_remove_fields[] = {
@@ -469,6 +482,9 @@ static const struct field business_execute_fields[] = {
     [BUSINESS_EXECUTE_CUSTOM_DATA] = JSON("customData", FIELD_SECRET),
     [BUSINESS_EXECUTE_PARENT] = XID("parent", 0),
     [BUSINESS_EXECUTE_TRACESTATE] = TRACESTATE,
+    [BUSINESS_EXECUTE_CHECKED] = UINT("checked", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(8), 0),
+    [BUSINESS_EXECUTE_VIOLATION] =
+        TEXT("violation", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(8), BUSINESS_VIOLATION_BYTES_MAX),
     END,
 };
 /* 128 bytes hold every name of a database or a user; a path may be longer. */

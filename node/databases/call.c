@@ -46,14 +46,20 @@ static bool work_copy(struct databases_request *r, const struct sm_work *work, s
     return true;
 }
 
-/* What the application wrote down about its branch.  False: it is not usable. */
-static bool traces_read(struct task_call *c)
+/* What the application wrote down about its branch.  False: it is not usable.
+ *
+ * The parameters of statements and businessData say nothing about the branch, whatever their names.  Nor can
+ * a payload that was written before the try know the try's transaction. */
+static bool traces_read(struct task_call *c, const struct sm_work *work)
 {
-    char table[sizeof c->table];
-    payload_text(c->payload, "transaction", c->transaction, sizeof c->transaction);
+    const bool is_data = work->business_data || work->statements.size > 0;
+    char table[sizeof c->table] = "";
+    if (!is_data && !work->service_tries)
+        payload_text(c->payload, "transaction", c->transaction, sizeof c->transaction);
     if (strspn(c->transaction, "0123456789") != strlen(c->transaction))
         c->transaction[0] = 0;
-    payload_text(c->payload, "guard", table, sizeof table);
+    if (!is_data)
+        payload_text(c->payload, "guard", table, sizeof table);
     c->guarded = table[0] != 0 || c->statements.size > 0;
     snprintf(c->table, sizeof c->table, "%s", table[0] != 0 ? table : ASSENT_GUARD_BRANCH_TABLE);
     return sql_check_table_name(c->table);
@@ -72,7 +78,7 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
         task_refuse(r, SM_OUTCOME_FAILURE, "the xid or the name of the branch is too long for a database");
     } else if (c->at && r->pool != NULL && at_sql(bytes_of(dialects[r->pool->kind].name)) == NULL) {
         task_refuse(r, SM_OUTCOME_FAILURE, "there is no AT mode for %s", dialects[r->pool->kind].name);
-    } else if (!traces_read(c)) {
+    } else if (!traces_read(c, work)) {
         task_refuse(r, SM_OUTCOME_ERROR, "the payload's member \"guard\" is no name of a table");
     } else if (c->inspects) {
         c->op = SM_OP_CONFIRM;

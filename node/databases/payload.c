@@ -28,8 +28,7 @@ static char *string_decode(struct assent_bytes raw, size_t *size)
     return text;
 }
 
-/* Is the raw key, with its quotes, this name? */
-static bool key_is(struct assent_bytes key, struct assent_bytes name)
+bool payload_key_is(struct assent_bytes key, struct assent_bytes name)
 {
     if (key.size < 2)
         return false;
@@ -55,7 +54,7 @@ static bool member(struct assent_bytes payload, struct assent_bytes name, struct
         return false;
     json_enter(&c);
     while (json_next(&c, true, &key, &next))
-        if (key_is(key, name)) {
+        if (payload_key_is(key, name)) {
             *value = next;
             found = true;
         }
@@ -122,8 +121,7 @@ static bool is_number(struct assent_bytes raw)
     return raw.size > 0 && (raw.base[0] == '-' || (raw.base[0] >= '0' && raw.base[0] <= '9'));
 }
 
-/* Fill `out`; its text is NULL when that is not possible. */
-static void value_read(struct assent_bytes raw, struct conn_value *out)
+bool payload_decode(struct assent_bytes raw, struct conn_value *out)
 {
     struct text text;
     size_t size = raw.size;
@@ -144,6 +142,7 @@ static void value_read(struct assent_bytes raw, struct conn_value *out)
         base = strndup((const char *)raw.base, size);
     }
     out->text = (struct assent_bytes){(const uint8_t *)base, size};
+    return base != NULL;
 }
 
 bool payload_value(struct assent_bytes payload, struct assent_bytes name, struct conn_value *out,
@@ -162,10 +161,7 @@ bool payload_value(struct assent_bytes payload, struct assent_bytes name, struct
                  (const char *)name.base);
         return false;
     }
-    if (raw.base[0] == 'n')
-        return true;
-    value_read(raw, out);
-    if (out->text.base != NULL)
+    if (raw.base[0] == 'n' || payload_decode(raw, out))
         return true;
     snprintf(error, CONN_ERROR_BYTES_MAX, "the payload's member \"%.*s\" %s", (int)name.size,
              (const char *)name.base,

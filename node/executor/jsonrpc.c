@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "common/hex.h"
 
 bool jsonrpc_wanted(struct assent_bytes url)
@@ -75,7 +76,7 @@ char *jsonrpc_request(const struct jsonrpc_call *call, size_t *size, const char 
         return NULL;
     }
     if (inside.size > 0) {
-        if (inside.size < 2 || inside.base[0] != '{' || inside.base[inside.size - 1] != '}') {
+        if (inside.base[0] != '{' || !text_is_json(inside)) { /* or it could end `params` and name a method */
             *why = "the payload of a JSON-RPC branch must be an object";
             return NULL;
         }

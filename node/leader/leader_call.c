@@ -9,6 +9,7 @@
 #include "common/codec/command.h"
 #include "node/base/address.h"
 #include "node/executor/executor.h"
+#include "node/leader/business_check.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
 #include "node/replica/context.h"
@@ -131,6 +132,63 @@ static void on_propose(struct raftlog_propose *req, int status, struct assent_by
     call->term = req->term;
     call->cb(call, status, result, NULL);
 }
+
+/* ---- executing a business type ---- */
+
+#define CHECKS_MAX 3
+
+static void on_executed(struct raftlog_propose *req, int status, struct assent_bytes result);
+
+/* Propose `call->execution` with the verdict on its data; frees it unless that succeeds. */
+static int propose_execution(struct leader_call *call)
+{
+    struct node *node = call->node;
+    struct codec_writer checked;
+    int status = ASSENT_OK;
+    codec_writer_init(&checked);
+    call->checks++;
+    if (node_sm_enter(node)) {
+        status = business_check_command(node->sm, node->seal, call->execution, &checked, &call->why);
+        node_sm_leave(node);
+    }
+    memset(&call->wait, 0, sizeof call->wait);
+    call->wait.propose.data = call;
+    if (status == ASSENT_OK)
+        status = raftlog_propose(node->log, &call->wait.propose,
+                                 codec_written(&checked).size > 0 ? codec_written(&checked) : call->execution,
+                                 on_executed);
+    codec_writer_close(&checked);
+    if (status != ASSENT_OK)
+        free((void *)call->execution.base);
+    return status;
+}
+
+/* BUSY: an entry before it has changed the type. */
+static void on_executed(struct raftlog_propose *req, int status, struct assent_bytes result)
+{
+    struct leader_call *call = req->data;
+    struct codec_arena arena;
+    struct result decoded;
+    codec_arena_init(&arena);
+    bool outdated =
+        status == ASSENT_OK && result_decode(&arena, result, &decoded) && decoded.code == ASSENT_BUSY;
+    codec_arena_close(&arena);
+    if (!outdated || call->checks == CHECKS_MAX) {
+        free((void *)call->execution.base);
+        on_propose(req, status, result);
+    } else if ((status = propose_execution(call)) != ASSENT_OK) {
+        fail(call, status, call->why);
+    }
+}
+
+static int start_execution(struct leader_call *call, struct assent_bytes bytes)
+{
+    call->execution = (struct assent_bytes){copy_of(bytes).base, bytes.size};
+    call->checks = 0;
+    return propose_execution(call);
+}
+
+/* ---- other calls ---- */
 
 static void on_tso(struct tso_wait *wait, int status, uint64_t first)
 {
@@ -530,6 +588,8 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
             return status;
         if (is_refused(call, bytes))
             return ASSENT_OK;
+        if (command_type(bytes) == COMMAND_BUSINESS_EXECUTE)
+            return start_execution(call, bytes);
         call->wait.propose.data = call;
         return raftlog_propose(node->log, &call->wait.propose, bytes, on_propose);
     }

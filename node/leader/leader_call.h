@@ -57,6 +57,8 @@ struct leader_call {
     uint64_t member;
     uint64_t at_least; /* SNAPSHOT: see raftlog_take */
     char address[128];
+    struct assent_bytes execution; /* a BUSINESS_EXECUTE as it came; owned */
+    uint32_t checks;               /* of its data so far */
     struct call_bytes {
         uint8_t *base;
         size_t size;

@@ -90,7 +90,7 @@ static void on_tested(void *data, const struct databases_answer *answer)
     if (advice.size > 0)
         codec_pair_text(&w, "advice", advice);
     codec_cstr(&w, "warnings");
-    codec_list(&w, answer->rows - 2);
+    codec_list(&w, answer->rows > 2 ? answer->rows - 2 : 0);
     for (uint32_t i = 2; i < answer->rows; i++)
         codec_text(&w, cell_of(answer, i));
     call->cb(call, ASSENT_OK, &w, NULL);

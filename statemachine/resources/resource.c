@@ -16,8 +16,9 @@ enum { RESOURCE_FORMAT = 1 };
 #define RESOURCES_MAX      256
 #define LIST_LIMIT_DEFAULT 100u
 #define POOL_DEFAULT       16u
-/* Room for a port that the address did not name. */
-#define ADDRESS_ROOM (NODE_ADDRESS_BYTES_MAX + 8)
+#define SERVERS_MAX        8 /* in one address */
+/* Room for ports that the address did not name. */
+#define ADDRESS_ROOM (NODE_ADDRESS_BYTES_MAX + SERVERS_MAX * sizeof(":65535"))
 
 #define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #define DIGITS  "0123456789"
@@ -171,20 +172,30 @@ static bool take_port(struct assent_bytes *address, uint32_t *port)
     return *port > 0 && *port <= UINT16_MAX;
 }
 
-/* "host:port", or the path of a unix socket as it is. */
+/* "host:port", several of them with commas between, or the path of a unix socket as it is. */
 static int read_address(struct apply *a, const struct kind *kind, struct sm_resource *r,
                         char room[ADDRESS_ROOM])
 {
-    struct assent_bytes host = r->address = arg_bytes(a->command, RESOURCE_PUT_ADDRESS);
-    uint32_t port;
-    if (host.base[0] == '/')
+    struct assent_bytes list = r->address = arg_bytes(a->command, RESOURCE_PUT_ADDRESS);
+    const uint8_t *at = list.base, *end = list.base + list.size;
+    size_t size = 0;
+    if (list.base[0] == '/')
         return ASSENT_OK;
-    if (!take_port(&host, &port) || !host_ok(host))
-        return refuse(a, ASSENT_INVALID,
-                      "address: host:port as in db1:%u or [::1]:%u, or the absolute path of a unix socket",
-                      kind->port, kind->port);
-    snprintf(room, ADDRESS_ROOM, "%.*s:%u", (int)host.size, (const char *)host.base,
-             port != 0 ? port : kind->port);
+    for (uint32_t n = 0; at != NULL; n++) {
+        const uint8_t *comma = a->level >= LEVEL_SERVER_LISTS ? memchr(at, ',', (size_t)(end - at)) : NULL;
+        struct assent_bytes host = {at, (size_t)((comma != NULL ? comma : end) - at)};
+        uint32_t port;
+        if (n == SERVERS_MAX)
+            return refuse(a, ASSENT_INVALID, "address: at most %d servers", SERVERS_MAX);
+        if (!take_port(&host, &port) || !host_ok(host))
+            return refuse(
+                a, ASSENT_INVALID,
+                "address: host:port as in db1:%u or [::1]:%u, or the absolute path of a unix socket",
+                kind->port, kind->port);
+        size += (size_t)snprintf(room + size, ADDRESS_ROOM - size, "%s%.*s:%u", n > 0 ? "," : "",
+                                 (int)host.size, (const char *)host.base, port != 0 ? port : kind->port);
+        at = comma != NULL ? comma + 1 : NULL;
+    }
     r->address = bytes_of(room);
     return ASSENT_OK;
 }

@@ -51,6 +51,7 @@ struct branch_plan {
     uint32_t timeout_ms;
     enum sm_protocol protocol;
     bool protocol_given;
+    bool business_data;             /* at a database: the payload is the businessData of an execution */
     struct retry_policy retry;      /* base 0: the transaction's */
     uint32_t retry_given;           /* from a command: the values it names, as retry_given() has them */
     uint32_t acknowledge_ms;        /* 202 waits for an acknowledgement so long; 0: 202 is ONGOING */

@@ -116,6 +116,8 @@ int branch_parse(struct apply *a, const struct codec_node *args, uint32_t skip, 
     p->url[SM_OP_TRY] = codec_as_bytes(codec_at(args, TXN_BRANCH_TRY_URL - skip));
     assert(p->name.size > 0 && p->name.size <= ASSENT_NAME_BYTES_MAX); /* by schema */
     int rv = database_parse(a, args, skip, mode, p);
+    p->business_data = a->catalogue && a->level >= LEVEL_BUSINESS_DATA && database_has(p) &&
+                       p->payload.size > 0 && bytes_equal(p->payload, a->business_data);
     if (rv == ASSENT_OK)
         rv = branch_plan_check(a, args, TXN_BRANCH_OPTIONS - skip, p);
     if (rv == ASSENT_OK)
@@ -158,6 +160,7 @@ int branch_plan_check(struct apply *a, const struct codec_node *args, uint32_t o
 /* ---- the plan in the store ---- */
 
 enum { PLAN_FORMAT = 2 };
+#define PLAN_BUSINESS_DATA 0x40 /* in the protocol's byte */
 /* Bytes of the options that follow the payload. */
 #define PLAN_OPTIONS (1 + RETRY_ALL_BYTES + 4)
 
@@ -259,7 +262,8 @@ static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t 
         headers_put(&w, p->header_map);
     }
     row_put_bytes(&w, p->payload);
-    row_put_u8(&w, (uint8_t)((p->protocol_given ? 0x80 : 0) | (int)p->protocol));
+    row_put_u8(&w, (uint8_t)((p->protocol_given ? 0x80 : 0) | (p->business_data ? PLAN_BUSINESS_DATA : 0) |
+                             (int)p->protocol));
     retry_put(&w, &p->retry, RETRY_ALL);
     row_put_u32(&w, p->acknowledge_ms);
     if (statements > 0)
@@ -297,7 +301,8 @@ bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t
     p->payload = row_take_bytes(&r);
     uint8_t protocol = row_take_u8(&r);
     p->protocol_given = (protocol & 0x80) != 0;
-    p->protocol = (enum sm_protocol)(protocol & 0x7f);
+    p->business_data = (protocol & PLAN_BUSINESS_DATA) != 0;
+    p->protocol = (enum sm_protocol)(protocol & 0x3f);
     retry_take(&r, &p->retry, RETRY_ALL);
     p->acknowledge_ms = row_take_u32(&r);
     if (r.size > 0)

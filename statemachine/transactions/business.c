@@ -8,6 +8,7 @@
  * removed leaves what was executed before as it is. */
 #include <stdlib.h>
 
+#include "common/codec/parameters.h"
 #include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/sm.h"
@@ -95,10 +96,11 @@ static struct store_key business_key(struct assent_bytes type)
     return k;
 }
 
-/* A row: mode, description, arguments of the mode's command as a list. */
+/* A row: mode, description, arguments of the mode's command as a list; then the list of parameters, if it
+ * declares any. */
 struct business {
     enum txn_mode mode;
-    struct assent_bytes description, arguments; /* borrowed from the store */
+    struct assent_bytes description, arguments, parameters; /* borrowed from the store */
 };
 
 static struct business business_decode(struct assent_bytes value)
@@ -107,6 +109,7 @@ static struct business business_decode(struct assent_bytes value)
     b.mode = (enum txn_mode)row_take_u8(&value);
     b.description = row_take_bytes(&value);
     b.arguments = row_take_bytes(&value);
+    b.parameters = value.size > 0 ? row_take_bytes(&value) : value;
     assert(b.mode < TXN_MODE_NR && kinds[b.mode].apply != NULL);
     return b;
 }
@@ -210,6 +213,8 @@ static int run_inner(struct apply *a, struct assent_bytes bytes, int (*run)(stru
     if (rv == ASSENT_OK) {
         a->command = &inner;
         a->catalogue = true;
+        a->business_data = outer->type == COMMAND_BUSINESS_EXECUTE ? arg_bytes(outer, BUSINESS_EXECUTE_DATA)
+                                                                   : (struct assent_bytes){NULL, 0};
         rv = run(a);
         a->catalogue = false;
         a->command = outer;
@@ -263,14 +268,24 @@ static void business_save(struct apply *a, const struct store_key *key, enum txn
                           struct assent_bytes arguments)
 {
     struct assent_bytes description = arg_bytes(a->command, BUSINESS_PUT_DESCRIPTION);
-    size_t room = 1 + row_bytes_size(description) + row_bytes_size(arguments);
+    const struct codec_node *list = codec_at(a->command->args, BUSINESS_PUT_PARAMETERS);
+    struct codec_writer encoded;
+    codec_writer_init(&encoded);
+    if (codec_size(list) > 0)
+        put_node(&encoded, list);
+    struct assent_bytes parameters = codec_written(&encoded);
+    size_t room = 1 + row_bytes_size(description) + row_bytes_size(arguments) +
+                  (parameters.size > 0 ? row_bytes_size(parameters) : 0);
     struct row_writer w = {malloc(room), 0, room};
     assert(w.base != NULL);
     row_put_u8(&w, (uint8_t)mode);
     row_put_bytes(&w, description);
     row_put_bytes(&w, arguments);
+    if (parameters.size > 0)
+        row_put_bytes(&w, parameters);
     store_put(a->txn, STORE_BUSINESS, key_bytes(key), row_written(&w));
     free(w.base);
+    codec_writer_close(&encoded);
 }
 
 int business_put(struct apply *a)
@@ -283,6 +298,9 @@ int business_put(struct apply *a)
         rv = check_places(a, &kinds[mode], mode);
     if (rv != ASSENT_OK)
         return rv;
+    if (!parameters_validate(codec_at(a->command->args, BUSINESS_PUT_PARAMETERS), a->detail,
+                             sizeof(a->detail)))
+        return ASSENT_INVALID;
     bool there = store_get(a->txn, STORE_BUSINESS, key_bytes(&key), &value);
     if (!there && store_count(a->txn, STORE_BUSINESS) >= BUSINESS_TYPES_MAX)
         return refuse(a, ASSENT_LIMIT, "the catalogue holds %d business types", BUSINESS_TYPES_MAX);
@@ -470,6 +488,37 @@ static int execute(struct apply *a, const struct business *b)
     return rv;
 }
 
+static uint64_t digest_parameters(struct assent_bytes parameters)
+{
+    return parameters.size > 0 ? store_hash(parameters, 0) >> 1 | 1 : 0;
+}
+
+struct assent_bytes sm_business_parameters(struct sm *sm, struct assent_bytes type, uint64_t *digest)
+{
+    struct store_key key = business_key(type);
+    struct assent_bytes value, parameters = {NULL, 0};
+    if (store_get(sm_read(sm), STORE_BUSINESS, key_bytes(&key), &value))
+        parameters = business_decode(value).parameters;
+    *digest = digest_parameters(parameters);
+    return parameters;
+}
+
+/* Act on the leader's verdict (codec/parameters.h).  A transaction that exists is not begun again, so its
+ * repetition gets the stored status even if the declaration has changed since. */
+static int apply_verdict(struct apply *a, const struct business *b)
+{
+    struct assent_bytes violation = arg_bytes(a->command, BUSINESS_EXECUTE_VIOLATION);
+    struct assent_bytes xid = arg_bytes(a->command, BUSINESS_EXECUTE_XID);
+    struct txn existing;
+    if (b->parameters.size == 0)
+        return ASSENT_OK;
+    if (arg_uint(a->command, BUSINESS_EXECUTE_CHECKED, 0) != digest_parameters(b->parameters))
+        return refuse(a, ASSENT_BUSY, "the business type changed while businessData was checked");
+    if (violation.size == 0 || (xid.size > 0 && txn_load(a->txn, xid, &existing)))
+        return ASSENT_OK;
+    return refuse(a, ASSENT_INVALID, "%.*s", (int)violation.size, (const char *)violation.base);
+}
+
 int business_execute(struct apply *a)
 {
     struct assent_bytes type = arg_bytes(a->command, BUSINESS_EXECUTE_TYPE), value;
@@ -484,7 +533,8 @@ int business_execute(struct apply *a)
     struct business b = business_decode(value);
     if (mode != 0 && mode != b.mode)
         return refuse(a, ASSENT_INVALID, "the business type is a %s", txn_mode_name(b.mode));
-    return execute(a, &b);
+    rv = apply_verdict(a, &b);
+    return rv == ASSENT_OK ? execute(a, &b) : rv;
 }
 
 /* ---- reading ---- */
@@ -517,16 +567,38 @@ static void put_named(struct codec_writer *w, const struct field *fields, const 
     }
 }
 
+/* Each with all fields, so that they make a table. */
+static void put_parameters(struct codec_writer *w, const struct codec_node *list)
+{
+    const struct field *fields = command_schema(COMMAND_BUSINESS_PUT)->fields[BUSINESS_PUT_PARAMETERS].fields;
+    codec_list(w, codec_size(list));
+    for (uint32_t i = 0; i < codec_size(list); i++) {
+        const struct codec_node *parameter = codec_at(list, i);
+        codec_map(w, PARAMETER_FIELD_NR);
+        for (uint32_t k = 0; k < PARAMETER_FIELD_NR; k++) {
+            codec_cstr(w, fields[k].name);
+            if (k == PARAMETER_OPTIONAL)
+                codec_bool(w, codec_as_bool(codec_at(parameter, k)));
+            else
+                put_node(w, codec_at(parameter, k));
+        }
+    }
+}
+
 static void put_business(struct codec_writer *w, struct codec_arena *arena, struct assent_bytes name,
                          struct assent_bytes value)
 {
     struct business b = business_decode(value);
-    codec_map(w, 4);
+    codec_map(w, b.parameters.size > 0 ? 5 : 4);
     codec_pair_text(w, "businessType", name);
     codec_pair_cstr(w, "mode", txn_mode_name(b.mode));
     codec_pair_text(w, "description", b.description);
     codec_cstr(w, "template");
     put_named(w, command_schema(kinds[b.mode].command)->fields, codec_parse(arena, b.arguments));
+    if (b.parameters.size == 0)
+        return;
+    codec_cstr(w, "parameters");
+    put_parameters(w, codec_parse(arena, b.parameters));
 }
 
 static int query_one(struct apply *a, struct assent_bytes type)

@@ -228,6 +228,8 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     out->url = plan.url[out->op];
     out->payload = plan.payload;
     out->statements = plan.statements;
+    out->business_data = plan.business_data;
+    out->service_tries = plan.url[SM_OP_TRY].size > 0 && plan.statements.size == 0;
     out->prepared_id = (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_TRY && database_has(&plan) && database_of(out->url).size == 0)
         out->prepared_id = database_id(w->txn, out->xid, plan.name, &w->id);

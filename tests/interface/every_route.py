@@ -104,6 +104,8 @@ def catalogue(c, url):
     for mode in "TCC", "XA", "AT":
         c.putBusinessBusinessType(businessType=mode, mode=mode, branches=two, description="d")
     c.postBusinessBusinessType(businessType="saga", mode="SAGA", steps=[{"actionUrl": url, "compensateUrl": url}])
+    c.putBusinessBusinessType(businessType="typed", mode="SAGA", steps=[{"actionUrl": url}],
+                              parameters=[{"name": "amount", "type": "number", "minimum": 1, "scale": 2}])
     c.getBusiness()
     c.getBusinessBusinessType(businessType="saga")
     c.postBusinessBusinessTypeExecute(businessType="XA")

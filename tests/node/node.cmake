@@ -16,6 +16,7 @@ target_compile_definitions(test_node_routes PRIVATE API_MANUAL="${CMAKE_SOURCE_D
 assent_test(test_node_request api/http/test_request.c LIBS node_harness)
 assent_test(test_node_stream api/http/test_stream.c LIBS node_harness)
 assent_test(test_node_wait api/http/test_wait.c LIBS node_harness)
+assent_test(test_node_business_check leader/test_business_check.c LIBS node_harness)
 assent_test(test_node_business test_business.c LIBS node_harness)
 assent_test(test_node_alert telemetry/test_alert.c LIBS node_harness)
 assent_test(test_node_spans telemetry/test_spans.c LIBS node_harness)

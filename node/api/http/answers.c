@@ -3,6 +3,8 @@
  * Whoever gives an answer another field adds it here: test_openapi fails until then. */
 #include "node/api/http/answers.h"
 
+#include "common/codec/parameters.h"
+
 #include <string.h>
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
@@ -168,8 +170,11 @@ SHAPE(topics, "TopicPage", LIST("topics", topic), NEXT);
 SHAPE(business_changed, "BusinessTypeChanged", TEXT("businessType"), WORD("mode", MODES), UINT("branchCount"),
       BOOL("created"));
 SHAPE(business_removed, "BusinessTypeRemoved", TEXT("businessType"));
+SHAPE(parameter, "BusinessParameter", TEXT("name"), WORD("type", PARAMETER_TYPES), {"minimum", ANSWER_JSON},
+      {"maximum", ANSWER_JSON}, OR_NULL(UINT, "scale"), OR_NULL(UINT, "minLength"),
+      OR_NULL(UINT, "maxLength"), BOOL("optional"));
 SHAPE(business, "BusinessType", TEXT("businessType"), WORD("mode", MODES), TEXT("description"),
-      {"template", ANSWER_MEMBERS});
+      {"template", ANSWER_MEMBERS}, {"parameters", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &parameter});
 SHAPE(businesses, "BusinessTypePage", LIST("businessTypes", business), NEXT);
 
 /* ---- registered databases */

@@ -16,7 +16,8 @@
     "((" HEX ":){7}" HEX "|(" HEX ":){1,7}:|(" HEX ":){1,6}:" HEX "|(" HEX ":){1,5}(:" HEX "){1,2}|(" HEX    \
     ":){1,4}(:" HEX "){1,3}|(" HEX ":){1,3}(:" HEX "){1,4}|(" HEX ":){1,2}(:" HEX "){1,5}|" HEX ":(:" HEX    \
     "){1,6}|:((:" HEX "){1,7}|:)|::([Ff]{4}:)?(" BYTE "\\\\.){3}" BYTE ")(%" NAME ")?"
-#define PORT "([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
+#define PORT   "([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
+#define SERVER "([A-Za-z0-9._-]+|\\\\[[A-Za-z0-9:.%-]+\\\\])(:" PORT ")?"
 
 /* As seata_url_read() takes them: %XX stands for what would end the part or is in no URL. */
 #define PART     "([!\\\"$&-.0->@-~]|%([01][0-9A-F]|2[035F]|[37]F))+"
@@ -43,8 +44,7 @@ static const struct {
     {"/transaction/message/prepare", "queryUrl", URL_OR_NONE},
     {"/transaction/workflow/step", "op", "^[!-.0-~]+$"},
     {"/cluster/members", "address", "^(" NAME "|\\\\[(" NAME "|" IP6 ")\\\\]):" PORT "$"},
-    {"/resource/{resource}", "address",
-     "^(/[^\\\\x00-\\\\x1f\\\\x7f]*|([A-Za-z0-9._-]+|\\\\[[A-Za-z0-9:.%-]+\\\\])(:" PORT ")?)$"},
+    {"/resource/{resource}", "address", "^(/[^\\\\x00-\\\\x1f\\\\x7f]*|" SERVER "(," SERVER "){0,7})$"},
     {"/resource/{resource}", "passwordFile", "^/[^\\\\x00-\\\\x1f\\\\x7f]*$"},
     {"/resource/{resource}", "passwordVariable", "^[A-Za-z0-9_]+$"},
     {"/identities/{identity}", "tokenHash", "^([0-9a-f]{64})?$"},

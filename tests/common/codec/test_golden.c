@@ -144,6 +144,9 @@ static const struct {
     {COMMAND_BUSINESS_PUT, "{'businessType':'b','mode':'TCC','by':'ann','reason':'r'}"},
     {COMMAND_BUSINESS_PUT, "{'businessType':'b','mode':'XA','branches':[{'branch':'x','resource':'r',"
                            "'statements':[{'sql':'select 1'}]}]}"},
+    {COMMAND_BUSINESS_PUT,
+     "{'businessType':'b','mode':'SAGA','parameters':[{'name':'n','type':'number','minimum':1,'maximum':2,"
+     "'scale':3,'minLength':4,'maxLength':5,'optional':true}]}"},
     {COMMAND_BUSINESS_REMOVE, "{'businessType':'b'}"},
     {COMMAND_BUSINESS_REMOVE, "{'businessType':'b','by':'ann','reason':'r'}"},
     {COMMAND_AUDIT, "{'act':'member_add','subject':'4 h:1','by':'ann','reason':'r'}"},
@@ -163,6 +166,7 @@ static const struct {
      "{'businessType':'b','mode':'SAGA','xid':'x','businessKey':'k','businessData':{'a':1},'timeoutMs':1,"
      "'owner':'o','traceparent':'t','customData':{'c':2},'parent':'p'}"},
     {COMMAND_BUSINESS_EXECUTE, "{'businessType':'t','traceparent':'t','tracestate':'a=1,b=2'}"},
+    {COMMAND_BUSINESS_EXECUTE, "{'businessType':'b','checked':7,'violation':'v'}"},
     {COMMAND_FREEZE, "{'xid':'x','resource':'account:7','mode':'shared','waitMs':2000}"},
     {COMMAND_UNFREEZE, "{'xid':'x','resource':'account:7'}"},
     {COMMAND_UNFREEZE, "{'xid':'x','resource':'account:7','by':'ann','reason':'r'}"},

@@ -97,6 +97,31 @@ static void statements_are_prepared_once(void **state)
     world_exec("alter table account drop column more");
 }
 
+static void business_data_names_no_table_and_no_transaction(void **state)
+{
+    (void)state;
+    struct branch b = debit("data", "{\"from\": \"anna\", \"amount\": 1, \"guard\": \"chosen\"}");
+    account("anna", "1");
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+    assert_int_equal(
+        world_number("select count(*) from information_schema.tables where table_name = 'chosen'"), 0);
+    /* Branches that a service never prepared; PostgreSQL counts transaction 2 as committed. */
+    for (int i = 0; i < 2; i++) {
+        struct got got = {.done = false};
+        const struct sm_work work = {
+            .xid = bytes_of(i == 0 ? "data-0" : "data-1"),
+            .branch = bytes_of("b"),
+            .op = SM_OP_CANCEL,
+            .url = bytes_of("xa://bank"),
+            .payload = bytes_of(i == 0 ? "{\"guard\": \"Mr. Li\"}" : "{\"transaction\": 2}"),
+            .business_data = i == 0,
+            .service_tries = true};
+        databases_call(world_db, &work, 20000, on_got, &got);
+        expect(world_wait(&got), SM_OUTCOME_SUCCESS, "");
+    }
+}
+
 static void a_late_try_is_refused(void **state)
 {
     (void)state;
@@ -398,6 +423,7 @@ int main(void)
         cmocka_unit_test(a_try_waits_for_the_decision),
         cmocka_unit_test(statements_are_prepared_once),
         cmocka_unit_test(a_late_try_is_refused),
+        cmocka_unit_test(business_data_names_no_table_and_no_transaction),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
         cmocka_unit_test(a_constraint_at_the_end_refuses),

@@ -284,6 +284,8 @@ static void json_rpc_needs_a_method_and_an_object(void **state)
         {"http://h/?method=", "{}", "the URL of a JSON-RPC branch has no query parameter `method`"},
         {"http://h/?method=m", "[1]", "the payload of a JSON-RPC branch must be an object"},
         {"http://h/?method=m", "{", "the payload of a JSON-RPC branch must be an object"},
+        {"http://h/?method=m", "{},\"method\":\"other\",\"params\":{\"a\":1}",
+         "the payload of a JSON-RPC branch must be an object"},
     };
     struct call_form f;
     const char *why = NULL;

@@ -77,6 +77,22 @@ static void an_address_is_completed_by_its_kind(void **state)
     }
 }
 
+static void an_address_lists_servers_from_level_8(void **state)
+{
+#define LIST(address) "{'resource':'r','kind':'mariadb','address':'" address "','user':'u'}"
+    struct sm_harness *h = *state;
+    assert_int_equal(sm_run(h, COMMAND_RESOURCE_PUT, LIST("a,b")), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, "{'level':8}"), ASSENT_OK);
+    put(h, LIST("a,b:1,[::1]"));
+    assert_int_equal(sm_ask(h, QUERY_RESOURCES, "{'resource':'r'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "address"), "a:3306,b:1,[::1]:3306");
+    assert_int_equal(sm_run(h, COMMAND_RESOURCE_PUT, LIST("a,")), ASSENT_INVALID);
+    assert_int_equal(sm_run(h, COMMAND_RESOURCE_PUT, LIST(",a")), ASSENT_INVALID);
+    put(h, LIST("a,b,c,d,e,f,g,h"));
+    assert_int_equal(sm_run(h, COMMAND_RESOURCE_PUT, LIST("a,b,c,d,e,f,g,h,i")), ASSENT_INVALID);
+    assert_string_equal(sm_detail(h), "address: at most 8 servers");
+}
+
 static void what_cannot_be_reached_is_refused(void **state)
 {
     static const struct {
@@ -264,6 +280,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(put_registers_and_replaces),
         TEST(an_address_is_completed_by_its_kind),
+        TEST(an_address_lists_servers_from_level_8),
         TEST(what_cannot_be_reached_is_refused),
         TEST(a_removed_resource_is_gone),
         TEST(one_that_is_in_use_stays),

@@ -44,6 +44,20 @@ static void what_is_put_can_be_read_and_removed(void **state)
     assert_int_equal(sm_ask(h, QUERY_BUSINESS, "{'businessType':'order'}"), ASSENT_NOT_FOUND);
 }
 
+static void data_that_the_leader_has_not_checked_is_refused(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':8}");
+    ok(h, COMMAND_BUSINESS_PUT,
+       "{'businessType':'t','mode':'SAGA','steps':[{}],'parameters':[{'name':'n','type':'integer'}]}");
+    sm_reincarnate(h);
+    refused(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'t','businessData':{'n':1}}", ASSENT_BUSY,
+            "changed");
+    refused(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'t','checked':2}", ASSENT_BUSY, "changed");
+    ask(h, QUERY_BUSINESS, "{'businessType':'t'}");
+    assert_string_equal(sm_text(h, "parameters.0.type"), "integer");
+}
+
 static void what_could_not_be_executed_is_refused_when_it_is_put(void **state)
 {
     static const struct {
@@ -243,6 +257,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
         CASE(what_is_put_can_be_read_and_removed),
+        CASE(data_that_the_leader_has_not_checked_is_refused),
         CASE(what_could_not_be_executed_is_refused_when_it_is_put),
         CASE(an_execution_is_the_modes_own_with_the_data_in_its_places),
         CASE(every_mode_can_be_executed),

@@ -117,6 +117,32 @@ static void a_resource_stands_in_place_of_urls(void **state)
     assert_string_equal(sm_text(h, "status"), "COMMITTED");
 }
 
+/* Only the payload that the administrator wrote may name a table of guard rows. */
+static void a_branch_knows_that_its_payload_is_business_data(void **state)
+{
+    struct sm_harness *h = *state;
+    struct sm_work_cursor c = {0};
+    struct sm_work w;
+    char seen[64] = "";
+    ok(h, COMMAND_BUSINESS_PUT,
+       "{'businessType':'t','mode':'XA','branches':[{'branch':'data','resource':'a','tryUrl':'http://p/t'},"
+       "{'branch':'own','resource':'b','tryUrl':'http://p/t','payload':{'guard':'g'}}],'order':'parallel'}");
+    ok(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'t','xid':'old','businessData':{'guard':'x'}}");
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':8}");
+    ok(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'t','xid':'new','businessData':{'guard':'x'}}");
+    sm_reincarnate(h);
+    sm_work_begin(h->sm, &c);
+    for (size_t n = 0; sm_work_next(h->sm, &c, h->now_us, &w);) {
+        sm_work_load(h->sm, &c, &w);
+        assert_true(w.service_tries);
+        assert_int_equal(w.protocol, 0);
+        n += (size_t)snprintf(seen + n, sizeof seen - n, "%.*s=%d ", (int)w.branch.size,
+                              (const char *)w.branch.base, w.business_data);
+    }
+    sm_work_end(h->sm, &c);
+    assert_string_equal(seen, "data=0 own=0 data=1 own=0 ");
+}
+
 static void urls_may_be_written_out(void **state)
 {
     struct sm_harness *h = *state;
@@ -505,6 +531,7 @@ int main(void)
 #define CASE(f)   cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define BEFORE(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
         CASE(a_resource_stands_in_place_of_urls),
+        CASE(a_branch_knows_that_its_payload_is_business_data),
         CASE(urls_may_be_written_out),
         CASE(what_no_database_could_do_is_refused),
         CASE(a_name_too_long_for_a_database_is_refused),
