@@ -1,14 +1,22 @@
-# Writes a header with the statements of postgresql.sql and mariadb.sql, each with its part for Seata behind it, as lists
-# of C strings.  Lines of `--//` separate them; comments that have a line of their own stay out.
+# Writes a header with the statements of postgresql*.sql and mariadb*.sql as lists of C strings.
+# Lines of `--//` separate them; comments that have a line of their own stay out.
 #
 # On MariaDB the last one says what has been installed: assent_at_installed() gives AT_INSTALLED, the digest of all texts.
 # AT_ROUTINES is how many routines there are then.
 #     cmake -DFROM=folder -DOUT=header -P embed.cmake
 set(header "/* Made by embed.cmake. */\n")
+# The order of the parts.  On MariaDB the last two wait for open transactions, so rollbacks must not need them.
+set(parts_postgresql enrol seata restore)
+set(parts_mariadb restore enrol seata)
 foreach(kind postgresql mariadb)
     file(READ ${FROM}/${kind}.sql text)
-    file(READ ${FROM}/${kind}_seata.sql seata)
-    string(REPLACE "\n--\n" "\n-- \n" text "\n${text}--//\n${seata}")
+    foreach(part ${parts_${kind}})
+        if(EXISTS ${FROM}/${kind}_${part}.sql) # earlier releases, which tests install, have fewer
+            file(READ ${FROM}/${kind}_${part}.sql more)
+            string(APPEND text "--//\n${more}")
+        endif()
+    endforeach()
+    string(REPLACE "\n--\n" "\n-- \n" text "\n${text}")
     string(REGEX REPLACE "\n *-- [^\n]*" "" text "${text}")
     string(REGEX REPLACE "\n+" "\n" text "${text}")
     string(REGEX REPLACE "^\n|\n$" "" text "${text}")

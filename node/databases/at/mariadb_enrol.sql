@@ -1,0 +1,314 @@
+-- Enrolment on MariaDB: which tables can be covered, and the triggers that they get (mariadb.sql).
+-- Expressions of the triggers call it where there is no text of the row.
+create or replace function assent_at_too_large() returns longtext charset utf8mb4 no sql
+begin
+    signal sqlstate 'ZA004' set message_text = 'the row is too large to be kept: raise max_allowed_packet';
+    return null;
+end
+--//
+-- The same for a trigger, which refuses a row whose text does not fit into max_allowed_packet.  That is at
+-- least 1,024 bytes, and not to ask saves time.
+create or replace function assent_at_kept(t varchar(64) charset utf8mb4, side varchar(8) charset utf8mb4)
+returns longtext charset utf8mb4 reads sql data
+    return if((select sum(2 * octet_length(column_name) + 80 + 8 * ifnull(character_octet_length, 0)
+                          + if(data_type in ('bit', 'enum', 'set') or data_type like '%blob' or data_type like '%binary'
+                               or numeric_precision is null and datetime_precision is null and data_type <> 'date', 1000, 0))
+               from information_schema.columns where table_schema = database() and table_name = t) < 1000,
+              assent_at_image(t, side, false), concat('ifnull(', assent_at_image(t, side, false), ', assent_at_too_large())'))
+--//
+-- The condition that tells whether an update has changed the key.
+create or replace function assent_at_moved(t varchar(64) charset utf8mb4) returns longtext charset utf8mb4 reads sql data
+begin
+    declare columns longtext charset utf8mb4 default (
+        select if(sum(data_type not in ('tinyint', 'smallint', 'mediumint', 'int', 'bigint')) > 0, null,
+                  group_concat(concat('old.`', replace(column_name, '`', '``'), '` <> new.`', replace(column_name, '`', '``'), '`')
+                               separator ' or '))
+        from information_schema.columns where table_schema = database() and table_name = t and column_key = 'PRI');
+    return ifnull(columns, 'ASSENT_OLD_KEY <> ASSENT_NEW_KEY');
+end
+--//
+-- Why rows of a table could not be taken back exactly; NULL: they can.
+create or replace function assent_at_obstacle(t varchar(64) charset utf8mb4) returns text charset utf8mb4 reads sql data
+begin
+    declare why text charset utf8mb4;
+    declare kind, store varchar(64) charset utf8mb4;
+    for r in (select table_type, engine from information_schema.tables where table_schema = database() and table_name = t) do
+        set kind = r.table_type, store = r.engine;
+    end for;
+    if kind is null then
+        return 'there is no such table in this database';
+    end if;
+    if kind <> 'BASE TABLE' or t like 'assent\_at\_%' then
+        return concat('it is not an ordinary table (', lower(kind), ')');
+    end if;
+    if store <> 'InnoDB' then
+        set why = concat_ws('; ', why, concat('its engine ', store, ' has no transactions'));
+    end if;
+    if @@global.log_bin and @@global.binlog_format = 'STATEMENT' then
+        set why = concat_ws('; ', why, 'the server writes its binary log in the format "statement": set binlog_format to row');
+    end if;
+    if not exists (select 1 from information_schema.columns where table_schema = database() and table_name = t
+                   and column_key = 'PRI') and not assent_at_is_log(t) then
+        set why = concat_ws('; ', why, 'it has no primary key');
+    end if;
+    for c in (select column_name name, data_type type from information_schema.columns where table_schema = database()
+              and table_name = t and is_generated = 'NEVER'
+              and assent_at_literal('c', data_type, character_set_name) is null) do
+        set why = concat_ws('; ', why, concat('column ', c.name, ' has the type ', c.type, ', which cannot be written back'));
+    end for;
+    for f in (select constraint_name name, table_name child, referenced_table_name parent
+              from information_schema.referential_constraints where constraint_schema = database()
+              and (table_name = t or referenced_table_name = t)
+              and (delete_rule not in ('RESTRICT', 'NO ACTION') or update_rule not in ('RESTRICT', 'NO ACTION'))) do
+        set why = concat_ws('; ', why, concat('the foreign key ', f.name, ' from ', f.child, ' to ', f.parent,
+            ' changes rows by a cascade, and MariaDB fires no triggers for those'));
+    end for;
+    return why;
+end
+--//
+-- One of the three triggers of a table.  A key that changes counts as a row that went and a row
+-- that came.  All is written out in few statements, because each one costs more than what it
+-- computes; and with few calls, because a session that was reset reads every routine again that the
+-- triggers of its first statement name.  Variables of its own cost time in every row, and so does each table
+-- that it names, whether it comes to use it or not.  An UPDATE that finds no row takes half the time of a SELECT.
+create or replace function assent_at_trigger(t varchar(64) charset utf8mb4, n int, event varchar(6) charset utf8mb4)
+returns longtext charset utf8mb4 reads sql data
+begin
+    declare body longtext charset utf8mb4 default '
+create or replace trigger ASSENT_NAME after ASSENT_EVENT on ASSENT_TABLE for each row begin
+    work: loop
+        if @assent_at_second = unix_timestamp() and @assent_at_xid is not null and @assent_at_turns is null
+                and find_in_set(ASSENT_ID, @assent_at_seen) and @@in_transaction then
+            begin end; -- all is known
+        elseif @assent_at_xid is null then
+            update assent_at_lock set calls = calls + isnull(@assent_at_again := xid)
+                where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY)));
+            if @assent_at_seata is not null then
+                ASSENT_NOTE
+            end if;
+            leave work;
+        elseif not ifnull(@assent_at_now = now(6) and @assent_at_turns is not null and find_in_set(ASSENT_ID, @assent_at_seen), 0) then
+            if @@in_transaction = 0 or @assent_at_turns <> (ASSENT_TURNS) or not exists (select 1 from assent_at_branch
+                    where xid = @assent_at_xid and branch = @assent_at_branch and state = 1) then
+                set @assent_at_xid = null;
+                iterate work;
+            elseif not @assent_at_second <=> unix_timestamp() or ifnull(find_in_set(ASSENT_ID, @assent_at_seen), 0) = 0 then
+                if ASSENT_SHAPE <> (ASSENT_COLUMNS) then
+                    signal sqlstate ''ZA004'' set message_text = ASSENT_ALTERED;
+                end if;
+                set @assent_at_seen = concat(if(@assent_at_second <=> unix_timestamp(), @assent_at_seen, ''''), '','', ASSENT_ID),
+                    @assent_at_second = unix_timestamp();
+            end if;
+            set @assent_at_now = now(6);
+        end if;
+        insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old, new)
+            values (unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY))), ifnull(@assent_at_again := null, ASSENT_ID), @assent_at_xid,
+                next value for assent_at_seq, ASSENT_SHAPE, ASSENT_KEY, ASSENT_OLD_ROW, ASSENT_NEW_ROW)
+            on duplicate key update calls = calls + isnull(@assent_at_again := xid);
+        leave work;
+    end loop;
+    if @assent_at_again is not nullASSENT_OR_MOVED then
+        set @assent_at_met = not @assent_at_again <=> @assent_at_xid and @assent_at_again is not null;
+        ASSENT_MOVE
+        if @assent_at_xid is not null and @assent_at_again is not null then
+            insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old, new)
+                values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, ASSENT_SHAPE, ASSENT_LAST_KEY,
+                    ASSENT_WAS, ASSENT_NEW_ROW);
+        end if;
+        set @assent_at_again = null;
+        if @assent_at_met then
+            ASSENT_JUDGE
+        end if;
+    end if;
+end';
+    -- Somebody else holds the row.  A session that did not keep its promise may have left locks of a
+    -- transaction that has ended: they hold nothing.  A branch that is just being ended counts as open, and is
+    -- not waited for, because it may wait for this lock.
+    declare judge text charset utf8mb4 default 'set @assent_at_hash = '''';
+            judge: loop
+                set @assent_at_holder = null;
+                select hash, xid into @assent_at_hash, @assent_at_holder from assent_at_lock
+                    where hash in (unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY))),
+                                   unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)))) and hash > @assent_at_hash
+                    and xid not in (ifnull(@assent_at_xid, ''''), ifnull(@assent_at_restoring, ''''))
+                    and not (@assent_at_seata is not null and @assent_at_xid is null and xid like ''seata:%'')
+                    order by hash limit 1 lock in share mode;
+                if @assent_at_holder is null then
+                    leave judge;
+                end if;
+                begin
+                    declare continue handler for 1205 set @assent_at_met = 1;
+                    set statement innodb_lock_wait_timeout = 0 for select count(*) into @assent_at_met
+                        from assent_at_branch force index (primary) where xid = @assent_at_holder and state = 1 lock in share mode;
+                end;
+                if @assent_at_met > 0 then
+                    set @assent_at_said = replace(if(@assent_at_hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY))),
+                                                     ASSENT_OLD_KEY, ASSENT_NEW_KEY), ''`'', '''');
+                    repeat -- texts instead of hexadecimal digits
+                        set @assent_at_literal = regexp_substr(@assent_at_said, ''(_[a-z0-9]+ )?x''''[0-9A-F]*'''''');
+                        if @assent_at_literal <> '''' then
+                            set @assent_at_said = replace(@assent_at_said, @assent_at_literal, concat(''"'',
+                                ifnull(convert(unhex(regexp_substr(@assent_at_literal, ''(?<='''')[0-9A-F]*'')) using utf8mb4),
+                                       ''?''), ''"''));
+                        end if;
+                    until ifnull(@assent_at_literal, '''') = '''' end repeat;
+                    set @assent_at_said = concat(''row '', left(@assent_at_said, 150), '' of '', ASSENT_QUOTED,
+                        '' is held by the global transaction '', @assent_at_holder);
+                    signal sqlstate ''HY000'' set mysql_errno = 1205, message_text = @assent_at_said;
+                elseif @assent_at_xid is not null then
+                    update assent_at_lock set xid = @assent_at_xid, seq = null where hash = @assent_at_hash;
+                end if;
+            end loop;';
+    -- The key has changed: the row is held under both, and it went under the old one and came under the new one.
+    -- The lock under the old one may have just been made.
+    declare move text charset utf8mb4 default 'set @assent_at_went = null;
+        if ASSENT_MOVED and @assent_at_xid is null then
+            update assent_at_lock set calls = calls + 0 * (@assent_at_met := 1)
+                where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)));
+        elseif ASSENT_MOVED then
+            if @assent_at_again is null then
+                update assent_at_lock set new = null where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY)));
+            else
+                insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old)
+                    values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, ASSENT_SHAPE, ASSENT_OLD_KEY,
+                        ASSENT_OLD_ROW);
+            end if;
+            set @assent_at_again = null, @assent_at_went = 1;
+            insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, new)
+                values (unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY))), ASSENT_ID, @assent_at_xid,
+                    next value for assent_at_seq, ASSENT_SHAPE, ASSENT_NEW_KEY, ASSENT_NEW_ROW)
+                on duplicate key update calls = calls + isnull(@assent_at_again := xid);
+            if @assent_at_again <> @assent_at_xid then
+                set @assent_at_met = 1;
+            end if;
+        end if;';
+    declare old_key, new_key, old_row, new_row longtext charset utf8mb4 default 'null';
+    if event <> 'insert' then
+        set old_key = assent_at_image(t, 'old.', true);
+        set old_row = assent_at_kept(t, 'old.');
+    end if;
+    if event <> 'delete' then
+        set new_key = assent_at_image(t, 'new.', true);
+        set new_row = assent_at_kept(t, 'new.');
+    end if;
+    set body = replace(body, 'ASSENT_OR_MOVED', if(event = 'update', ' or ASSENT_MOVED', ''));
+    set body = replace(body, 'ASSENT_MOVE\n', if(event = 'update', concat(move, '\n'), '\n'));
+    set body = replace(body, 'ASSENT_MOVED', assent_at_moved(t));
+    set body = replace(body, 'ASSENT_LAST_KEY', if(event = 'delete', old_key, new_key));
+    set body = replace(body, 'ASSENT_WAS', if(event = 'update', concat('if(@assent_at_went, null, ', old_row, ')'), old_row));
+    set body = replace(body, 'ASSENT_KEY', if(event = 'insert', new_key, old_key));
+    set body = replace(replace(body, 'ASSENT_JUDGE', judge), 'ASSENT_QUOTED', quote(t));
+    set body = replace(body, 'ASSENT_NOTE', assent_at_note(old_key, new_key));
+    set body = replace(replace(body, 'ASSENT_OLD_KEY', old_key), 'ASSENT_NEW_KEY', new_key);
+    set body = replace(replace(body, 'ASSENT_OLD_ROW', old_row), 'ASSENT_NEW_ROW', new_row);
+    set body = replace(body, 'ASSENT_TURNS', 'select sum(variable_value) from information_schema.session_status
+                where variable_name in (''COM_BEGIN'', ''COM_COMMIT'', ''COM_ROLLBACK'', ''COM_XA_START'')');
+    set body = replace(body, 'ASSENT_COLUMNS', concat('select bit_xor(cast(conv(left(md5(concat_ws(''|'', ordinal_position,
+                column_name, column_type, ifnull(collation_name, ''''), column_key = ''PRI'', is_generated)), 16), 16, 10) as unsigned))
+                from information_schema.columns where table_schema = database() and table_name = ', quote(t)));
+    set body = replace(body, 'ASSENT_ALTERED', quote(concat('table ', t,
+        ' was altered after it was enrolled for global transactions: enrol it again')));
+    set body = replace(body, 'ASSENT_SHAPE', assent_at_shape(t));
+    set body = replace(body, 'ASSENT_NAME', concat('assent_at_', n, '_', event));
+    set body = replace(body, 'ASSENT_EVENT', event);
+    set body = replace(body, 'ASSENT_ID', n);
+    return replace(body, 'ASSENT_TABLE', concat('`', replace(t, '`', '``'), '`'));
+end
+--//
+-- MariaDB cannot truncate a table that a foreign key refers to.  This is an empty table with such a
+-- key.
+create or replace function assent_at_holder(t varchar(64) charset utf8mb4, n int) returns text charset utf8mb4
+reads sql data
+begin
+    declare k, definitions text charset utf8mb4 default '';
+    if exists (select 1 from information_schema.partitions where table_schema = database() and table_name = t
+               and partition_name is not null)
+       or exists (select 1 from information_schema.statistics where table_schema = database() and table_name = t
+                  and index_name = 'PRIMARY' and sub_part is not null) then
+        return 'do 0'; -- no foreign key can refer to it
+    end if;
+    for c in (select concat('`', replace(s.column_name, '`', '``'), '`') name, column_type, character_set_name chars,
+              collation_name from information_schema.statistics s join information_schema.columns c using
+              (table_schema, table_name, column_name) where s.table_schema = database() and s.table_name = t
+              and index_name = 'PRIMARY' order by seq_in_index) do
+        set k = concat(k, if(k = '', '', ','), c.name);
+        set definitions = concat(definitions, c.name, ' ', c.column_type,
+            ifnull(concat(' character set ', c.chars, ' collate ', c.collation_name), ''), ',');
+    end for;
+    return concat('create table if not exists assent_at_hold_', n, ' (', definitions, 'foreign key (', k,
+                  ') references `', replace(t, '`', '``'), '` (', k, ')) engine=InnoDB');
+end
+--//
+-- Enrol a table, or bring an enrolled one up to date: gives the statements that do it, one a row.
+create or replace procedure assent_at_enrol(t varchar(64) charset utf8mb4) modifies sql data
+plan: begin
+    declare n int;
+    declare why text charset utf8mb4;
+    -- information_schema leaves out a table while a statement changes it, such as an enrolment that was begun before:
+    -- a table that a transaction has read is not changed until that ends.
+    start transaction;
+    begin
+        declare continue handler for 1146 begin end; -- there is none: assent_at_obstacle() says so
+        execute immediate concat('do (select 1 from `', replace(t, '`', '``'), '` limit 0)');
+    end;
+    set why = assent_at_obstacle(t);
+    if why is not null then
+        rollback;
+        set why = left(concat(t, ' cannot be enrolled: ', why), 500);
+        signal sqlstate 'ZA004' set message_text = why;
+    end if;
+    insert into assent_at_enrolled (tbl, shape) values (t, assent_at_shape(t)) on duplicate key update number = number;
+    set n = (select id from assent_at_enrolled where tbl = t);
+    if assent_at_is_log(t) then
+        call assent_at_enrol_log(t, n);
+        commit;
+        leave plan;
+    end if;
+    select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
+    union all select assent_at_holder(t, n)
+    union all select assent_at_trigger(t, n, 'insert')
+    union all select assent_at_trigger(t, n, 'update')
+    union all select assent_at_trigger(t, n, 'delete')
+    union all select concat('update assent_at_enrolled set number = 2, shape = ', assent_at_shape(t), ' where id = ', n)
+    union all select 'set sql_mode = default';
+    commit;
+end
+--//
+-- Take a table out again, when no transaction needs its triggers any more: gives the statements,
+-- one a row.
+create or replace procedure assent_at_drop(t varchar(64) charset utf8mb4) modifies sql data
+begin
+    declare n int default (select id from assent_at_enrolled where tbl = t);
+    declare said text charset utf8mb4;
+    if n is null then
+        set said = concat(t, ' is not enrolled');
+        signal sqlstate 'ZA004' set message_text = said;
+    end if;
+    set said = (select concat(t, ' is still needed by the global transaction ', min(l.xid)) from assent_at_lock l
+                join assent_at_branch g force index (primary) on g.xid = l.xid and g.state = 1
+                where l.tbl = n or l.xid like 'seata:%' and assent_at_is_log(t));
+    if said is not null then
+        signal sqlstate 'HY000' set mysql_errno = 1205, message_text = said;
+    end if;
+    select concat('drop trigger if exists assent_at_', n, '_insert') as statement
+    union all select concat('drop trigger if exists assent_at_', n, '_update')
+    union all select concat('drop trigger if exists assent_at_', n, '_delete')
+    union all select concat('drop table if exists assent_at_hold_', n)
+    union all select concat('delete from assent_at_enrolled where id = ', n);
+end
+--//
+-- What stands between the enrolled tables and an exact way back; no rows: nothing.
+create or replace procedure assent_at_verify() reads sql data
+    select tbl as `table`, problem from (
+        select tbl, assent_at_obstacle(tbl) as problem from assent_at_enrolled
+        union all select tbl, 'it was altered: enrol it again' from assent_at_enrolled
+            where shape <> assent_at_shape(tbl)
+        union all select tbl, 'its triggers are missing or of another version: enrol it again' from assent_at_enrolled e
+            where number not in (1, 2) or if(assent_at_is_log(tbl), 2, 3) > (select count(*) from information_schema.triggers where trigger_schema = database()
+                and trigger_name in (concat('assent_at_', e.id, '_insert'), concat('assent_at_', e.id, '_update'),
+                                     concat('assent_at_', e.id, '_delete')))
+        union all select distinct e.tbl, concat('it was altered while ', u.xid,
+            ' could still be rolled back: only by hand now') from (select xid, tbl, shape from assent_at_undo
+                union select xid, tbl, shape from assent_at_lock where seq is not null) u join assent_at_enrolled e on e.id = u.tbl
+            where u.shape <> assent_at_shape(e.tbl)) p
+    where problem is not null order by tbl
