@@ -3,7 +3,7 @@
  *
  *   try      BEGIN -> begin() -> statements (call_try.c) -> COMMIT
  *   confirm  clear() (call_clear.c)
- *   cancel   restore()
+ *   cancel   restore(); if that fails, an upgrade of AT mode in the database (at_upgrade.h), then once more
  *
  * Each may be repeated: begin() knows a branch that has committed, and the others say "done"
  * again. */
@@ -88,9 +88,7 @@ static void try(struct databases_request *r)
 void call_at_ended(struct databases_request *r, const struct conn_answer *a, const char *result)
 {
     bool confirm = r->call.op == SM_OP_CONFIRM;
-    if (a->class == CONN_NO_TABLE && !confirm) {
-        task_end(r, SM_OUTCOME_SUCCESS); /* then no branch was ever here */
-    } else if (a->class == CONN_NO_TABLE) {
+    if (a->class == CONN_NO_TABLE && confirm) {
         task_say(r, MISSING);
         task_end(r, SM_OUTCOME_ERROR);
     } else if (a->class != CONN_DONE) {
@@ -110,9 +108,30 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
     }
 }
 
+static void restore(struct databases_request *r);
+
+/* A missing routine does not prove that no branch was here; only missing tables do. */
+static void on_upgraded(struct databases_request *r, enum at_upgrade_result result)
+{
+    if (result == AT_UPGRADE_DONE || result == AT_UPGRADE_ABSENT)
+        r->error[0] = 0;
+    if (result == AT_UPGRADE_UNDER_WAY)
+        task_say(r, "AT mode is being upgraded in this database");
+    if (result == AT_UPGRADE_DONE)
+        restore(r);
+    else
+        task_end(r, result == AT_UPGRADE_ABSENT ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR);
+}
+
 static void on_restored(struct databases_request *r, const struct conn_answer *a)
 {
-    call_at_ended(r, a, a->class == CONN_DONE ? rows_text(a->rows, 0, 2) : "");
+    if (a->class == CONN_DONE || a->class == CONN_LOST || a->class == CONN_AGAIN || r->call.retried) {
+        call_at_ended(r, a, a->class == CONN_DONE ? rows_text(a->rows, 0, 2) : "");
+        return;
+    }
+    r->call.retried = true;
+    task_say(r, "%s", a->error);
+    at_upgrade_run(r, on_upgraded);
 }
 
 static void restore(struct databases_request *r)

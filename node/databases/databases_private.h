@@ -8,6 +8,7 @@
  *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
  *   call_at.c           at://
+ *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
  *   call_clear.c        confirm of at://, for many at a time
  *   run.c               scan, run
  *   check.c             test
@@ -23,6 +24,7 @@
 
 #include <sys/queue.h>
 
+#include "node/databases/at_upgrade.h"
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
 #include "node/databases/dial.h"
@@ -148,6 +150,7 @@ struct databases_request {
     struct databases_answer answer;
     char error[DATABASES_ERROR_BYTES_MAX];
     struct task_call call;
+    struct at_upgrade upgrade;
     struct requests carried; /* that it runs for */
     struct databases_request *carrier;
     bool alone;                 /* it runs for nobody else */

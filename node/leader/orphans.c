@@ -14,6 +14,7 @@
 
 #include "common/planted.h"
 #include "node/databases/at/at.h"
+#include "node/databases/at_upgrade.h"
 #include "node/replica/context.h"
 #include "node/telemetry/alert.h"
 
@@ -22,6 +23,10 @@
 #define ALERT_TIMES 10u
 /* Rounds until a database is asked again whether AT mode is installed there. */
 #define AT_PAUSE 30u
+/* Until AT mode is checked for an upgrade again: after a success, and after a failure. */
+#define UPGRADE_PAUSE_MS   300000u
+#define UPGRADE_RETRY_MS   60000u
+#define UPGRADE_TIMEOUT_MS 30000u
 
 /* A branch as the last scan found it. */
 struct orphan {
@@ -52,6 +57,7 @@ struct orphans_place {
     const struct at_sql *at; /* NULL: this kind knows no AT mode */
     bool at_there;           /* it has answered as one that has it */
     uint32_t at_pause;       /* so many rounds go by without a look */
+    uint64_t upgrade_due_ms; /* loop time */
     uint32_t name_size;
     char name[PREPARED_PART_BYTES_MAX];
 };
@@ -408,10 +414,27 @@ static void on_scanned(void *data, const struct databases_answer *answer)
     row(o);
 }
 
+static void on_upgraded(void *data, const struct databases_answer *answer)
+{
+    struct orphans *o = data;
+    bool failed = answer->outcome != SM_OUTCOME_SUCCESS;
+    o->request = NULL;
+    o->at->upgrade_due_ms = uv_now(o->node->loop) + (failed ? UPGRADE_RETRY_MS : UPGRADE_PAUSE_MS);
+    if (failed && !answer->unreachable) /* the scan reports that */
+        log_write(&o->node->logger, LOG_WARNING, "at_not_upgraded", "resource=%.*s err=%s",
+                  (int)o->at->name_size, o->at->name, answer->error);
+    row(o);
+}
+
 /* Branches in AT mode are no prepared ones.  False: nobody looks for them now. */
 static bool scan_at(struct orphans *o)
 {
     struct orphans_place *p = o->at;
+    if (p->at != NULL && !p->failed && uv_now(o->node->loop) >= p->upgrade_due_ms) {
+        o->request =
+            at_upgrade_resource(o->node->databases, place_name(p), UPGRADE_TIMEOUT_MS, on_upgraded, o);
+        return o->request != NULL;
+    }
     if (p->at == NULL || p->at_pause > 0) {
         p->at_pause -= p->at_pause > 0;
         return false;

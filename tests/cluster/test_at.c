@@ -242,6 +242,22 @@ static void another_table_is_enrolled_beside_an_open_branch(void **state)
     json_decref(cluster_must(&c, "POST", "/resource/bank-b/at/drop", json_pack("{s:s}", "table", "stock")));
 }
 
+/* The next check is minutes away, so it does not disturb the test that follows. */
+static void a_new_leader_upgrades_the_databases(void **state)
+{
+    (void)state;
+    static const char *const installed =
+        "select count(*) from information_schema.routines where routine_name = 'assent_at_installed'";
+    for (int i = 0; i < 3; i++)
+        cluster_kill(&c.nodes[i]);
+    my_do("drop function assent_at_installed", 0);
+    cluster_start_all(&c);
+    for (int ms = 0; my_do(installed, 0) == 0; ms += 50) {
+        assert_true(ms < CLUSTER_PATIENCE_MS);
+        usleep(50000);
+    }
+}
+
 /* Somebody reads a table that the installation wants for itself.  The rows with tbl 0 are made before that:
  * one that is missing shows that the second call has not begun anew. */
 static void an_enrolment_that_takes_too_long_is_continued(void **state)
@@ -313,7 +329,7 @@ static void add_bank(const char *name, const char *kind, const char *address, co
 
 static int start(void **state)
 {
-    static const char *const flags[] = {"--election-ms", "2000", NULL};
+    static const char *const flags[] = {"--election-ms", "2000", "--orphan-after-ms", "4000", NULL};
     (void)state;
     guard_server_start(&pg, GUARD_SERVER_POSTGRESQL);
     guard_server_start(&my, GUARD_SERVER_MARIADB);
@@ -357,6 +373,7 @@ int main(void)
         cmocka_unit_test(whatever_dies_the_sum_stays),
         cmocka_unit_test(transfers_of_the_same_rows_all_get_through),
         cmocka_unit_test(another_table_is_enrolled_beside_an_open_branch),
+        cmocka_unit_test(a_new_leader_upgrades_the_databases),
         cmocka_unit_test(an_enrolment_that_takes_too_long_is_continued),
         cmocka_unit_test(a_table_is_enrolled_verified_and_dropped),
     };

@@ -10,10 +10,15 @@
 
 static const struct at_sql postgresql = {
     INSTALL(at_install_postgresql),
+    .present = "select 1 from assent_at.branch limit 0",
+    .installed = "select 1 from pg_catalog.pg_proc where pronamespace = to_regnamespace('assent_at') "
+                 "and obj_description(to_regclass('assent_at.release'), 'pg_class') = '" AT_DIGEST_postgresql
+                 "' having count(*) filter (where proname !~ '[0-9]$') >= " AT_ROUTINES_postgresql,
+    .renew = "select * from assent_at.renew()",
     .begin = "select assent_at.begin($1, $2, $3::bigint)",
     .end = "select assent_at.end()",
     .clear = "select * from assent_at.clear($1)",
-    .restore = "select * from assent_at.restore($1, $2)",
+    .restore = "select * from assent_at.restore_exactly($1, $2)",
     .scan = "select * from assent_at.scan($1::integer)",
     .free = "select assent_at.free($1)",
     .enrol = "select * from assent_at.enrol($1)",
@@ -22,14 +27,17 @@ static const struct at_sql postgresql = {
 };
 static const struct at_sql mariadb = {
     INSTALL(at_install_mariadb),
+    .present = "select 1 from assent_at_branch limit 0",
+    .short_waits = "set lock_wait_timeout = 1",
+    .renew = "call assent_at_renew()",
     .installed = "select 1 from information_schema.routines where routine_schema = database() "
-                 "and routine_name like 'assent\\_at\\_%' and assent_at_installed() = '" AT_INSTALLED
-                 "' having count(*) >= " AT_ROUTINES
+                 "and routine_name like 'assent\\_at\\_%' and assent_at_installed() = '" AT_DIGEST_mariadb
+                 "' having count(*) >= " AT_ROUTINES_mariadb
                  " and max(last_altered) = max(if(routine_name = 'assent_at_installed', last_altered, null))",
     .begin = "call assent_at_enter(?, ?, ?)",
     .end = "call assent_at_end()",
     .clear = "call assent_at_clear(?)",
-    .restore = "call assent_at_restore(?, ?)",
+    .restore = "call assent_at_restore_exactly(?, ?)",
     .scan = "call assent_at_scan(?)",
     .free = "call assent_at_free(?)",
     .enrol = "call assent_at_enrol(?)",

@@ -19,7 +19,8 @@
  * SQLSTATEs of our own, the same on both servers:
  *   ZA001  begin: the branch has committed before, so this is a repetition; run nothing
  *   ZA002  begin: the branch has been rolled back, or barred before it began
- *   ZA003  restore: somebody changed a row since; the message names it, and nothing is restored
+ *   ZA003  restore: a row was changed since, or cannot be written back; the message names it, and nothing
+ *          is restored
  *   ZA004  it cannot be done; the message says why and what to do */
 #ifndef NODE_DATABASES_AT_H
 #define NODE_DATABASES_AT_H
@@ -33,10 +34,17 @@ struct at_sql {
      * at any time.  ZA004: a newer version has been installed. */
     const char *const *install;
     uint32_t install_count;
-    /* (): a row, if all of them have run and nobody has changed anything since.  They wait for the open
-     * transactions of all enrolled tables, and others wait behind them, so who need not run them should not.
-     * NULL: they wait for nobody. */
+    /* (): a row, if all of them have run and nobody has changed anything since.  On MariaDB they wait for the
+     * open transactions of all enrolled tables, and others wait behind them, so who need not run them should
+     * not. */
     const char *installed;
+    /* (): fails for a missing table if no release was ever installed.  Routines may be missing all the same:
+     * mariadb-dump leaves them out by default. */
+    const char *present;
+    /* (): limits such waits to a second, until the session is reset.  NULL: not needed. */
+    const char *short_waits;
+    /* (): as `enrol`, for one enrolled table whose triggers are out of date.  No rows: there is none. */
+    const char *renew;
 
     /* (xid, branch, token) in the open transaction, before the work.  With an empty branch `xid` is the
      * whole name, its last part the branch.  A branch is one transaction, and begins once.  After that

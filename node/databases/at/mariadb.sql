@@ -27,7 +27,7 @@ create table if not exists assent_at_release (number int primary key, installed 
 engine=InnoDB
 --//
 begin not atomic
-    if (select max(number) from assent_at_release) > 2 then
+    if (select max(number) from assent_at_release) > 3 then
         signal sqlstate 'ZA004' set message_text = 'a newer version of assent has installed its procedures here';
     end if;
 end

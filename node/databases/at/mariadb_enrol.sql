@@ -24,7 +24,62 @@ begin
                   group_concat(concat('old.`', replace(column_name, '`', '``'), '` <> new.`', replace(column_name, '`', '``'), '`')
                                separator ' or '))
         from information_schema.columns where table_schema = database() and table_name = t and column_key = 'PRI');
-    return ifnull(columns, 'ASSENT_OLD_KEY <> ASSENT_NEW_KEY');
+    return concat('(', ifnull(columns, 'ASSENT_OLD_KEY <> ASSENT_NEW_KEY'), ')');
+end
+--//
+-- Locks go by the bytes of a key, but 'a', 'A' and 'a ' are one key in most collations, and an index may cover only a
+-- prefix.  Such a key has a second lock while its row is inserted, deleted or moved.  This is the expression for the name
+-- of that lock, which is the same for all equal keys; NULL: the table needs none.
+create or replace function assent_at_key_class(t varchar(64) charset utf8mb4, side varchar(8) charset utf8mb4)
+returns longtext charset utf8mb4 reads sql data
+begin
+    declare class longtext charset utf8mb4 default 'concat_ws('' '', ''~''';
+    declare cell text charset utf8mb4;
+    declare needed bool default false;
+    for c in (select concat(side, '`', replace(column_name, '`', '``'), '`') name, data_type, character_set_name chars,
+                     collation_name, character_maximum_length size,
+                     (select sub_part from information_schema.statistics s where s.table_schema = database() and s.table_name = t
+                      and s.index_name = 'PRIMARY' and s.column_name = k.column_name) part
+              from information_schema.columns k where table_schema = database() and table_name = t and column_key = 'PRI'
+              order by ordinal_position) do
+        set cell = if(c.part is null, c.name, concat('left(', c.name, ', ', c.part, ')'));
+        set cell = case
+            when c.chars is not null and c.data_type not in ('enum', 'set') and c.collation_name not like '%nopad\_bin' then
+                concat('md5(weight_string(', cell, ' as char(', 2 * ifnull(c.part, c.size), ')))') -- a letter may have two weights
+            when c.part is not null then concat('md5(', cell, ')')
+            when c.data_type in ('float', 'double') then concat(cell, ' + 0') end;
+        set needed = needed or cell is not null;
+        set class = concat(class, ', ', ifnull(cell, assent_at_literal(c.name, c.data_type, c.chars)));
+    end for;
+    return if(needed, concat(class, ')'), null);
+end
+--//
+-- The user's BEFORE triggers may change a row while it is restored: they set the time of the last change, or count
+-- versions.  Does the table have one for this event that no trigger of assent_at_pin() follows?
+create or replace function assent_at_lacks_pin(t varchar(64) charset utf8mb4, event varchar(6) charset utf8mb4) returns bool
+reads sql data
+    return ifnull((select trigger_name not like 'assent\_at\_%' from information_schema.triggers
+                   where event_object_schema = database() and event_object_table = t and action_timing = 'BEFORE'
+                   and locate(upper(event), event_manipulation) order by action_order desc limit 1), false)
+--//
+-- The trigger that fires after those and puts back the values that assent_at_write_row() is writing.  Only a session that
+-- is in assent_at_restore_exactly() has the row that it asks for.
+create or replace function assent_at_pin(t varchar(64) charset utf8mb4, n int, event varchar(6) charset utf8mb4)
+returns longtext charset utf8mb4 reads sql data
+begin
+    declare cells longtext charset utf8mb4;
+    declare i int default 0;
+    if not exists (select 1 from information_schema.triggers where event_object_schema = database() and event_object_table = t
+                   and action_timing = 'BEFORE' and locate(upper(event), event_manipulation)) then
+        return 'do 0';
+    end if;
+    for c in (select column_name name from information_schema.columns where table_schema = database() and table_name = t
+              and is_generated = 'NEVER' order by ordinal_position) do
+        set i = i + 1, cells = concat_ws(', ', cells, concat('new.`', replace(c.name, '`', '``'), '` = @assent_at_cell_', i));
+    end for;
+    return concat('create or replace trigger assent_at_', n, '_pin_', event, ' before ', event, ' on `', replace(t, '`', '``'),
+        '` for each row begin if @assent_at_pinned = ', n, ' then if exists (select 1 from assent_at_branch where xid = @assent_at_xid ',
+        'and branch = '''' and token = -connection_id()) then set ', cells, '; end if; end if; end');
 end
 --//
 -- Why rows of a table could not be taken back exactly; NULL: they can.
@@ -82,7 +137,7 @@ create or replace trigger ASSENT_NAME after ASSENT_EVENT on ASSENT_TABLE for eac
             begin end; -- all is known
         elseif @assent_at_xid is null then
             update assent_at_lock set calls = calls + isnull(@assent_at_again := xid)
-                where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY)));
+                where hash in (unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY)))ASSENT_INSERTED_CLASS);
             if @assent_at_seata is not null then
                 ASSENT_NOTE
             end if;
@@ -105,6 +160,7 @@ create or replace trigger ASSENT_NAME after ASSENT_EVENT on ASSENT_TABLE for eac
             values (unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY))), ifnull(@assent_at_again := null, ASSENT_ID), @assent_at_xid,
                 next value for assent_at_seq, ASSENT_SHAPE, ASSENT_KEY, ASSENT_OLD_ROW, ASSENT_NEW_ROW)
             on duplicate key update calls = calls + isnull(@assent_at_again := xid);
+        ASSENT_HOLD_CLASS
         leave work;
     end loop;
     if @assent_at_again is not nullASSENT_OR_MOVED then
@@ -129,7 +185,7 @@ end';
                 set @assent_at_holder = null;
                 select hash, xid into @assent_at_hash, @assent_at_holder from assent_at_lock
                     where hash in (unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY))),
-                                   unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)))) and hash > @assent_at_hash
+                                   unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)))ASSENT_BOTH_CLASSES) and hash > @assent_at_hash
                     and xid not in (ifnull(@assent_at_xid, ''''), ifnull(@assent_at_restoring, ''''))
                     and not (@assent_at_seata is not null and @assent_at_xid is null and xid like ''seata:%'')
                     order by hash limit 1 lock in share mode;
@@ -143,7 +199,7 @@ end';
                 end;
                 if @assent_at_met > 0 then
                     set @assent_at_said = replace(if(@assent_at_hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY))),
-                                                     ASSENT_OLD_KEY, ASSENT_NEW_KEY), ''`'', '''');
+                                                     ASSENT_OLD_KEY, ASSENT_LAST_KEY), ''`'', '''');
                     repeat -- texts instead of hexadecimal digits
                         set @assent_at_literal = regexp_substr(@assent_at_said, ''(_[a-z0-9]+ )?x''''[0-9A-F]*'''''');
                         if @assent_at_literal <> '''' then
@@ -164,7 +220,7 @@ end';
     declare move text charset utf8mb4 default 'set @assent_at_went = null;
         if ASSENT_MOVED and @assent_at_xid is null then
             update assent_at_lock set calls = calls + 0 * (@assent_at_met := 1)
-                where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)));
+                where hash in (unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY)))ASSENT_NEW_CLASS);
         elseif ASSENT_MOVED then
             if @assent_at_again is null then
                 update assent_at_lock set new = null where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY)));
@@ -181,7 +237,17 @@ end';
             if @assent_at_again <> @assent_at_xid then
                 set @assent_at_met = 1;
             end if;
+            ASSENT_MOVE_CLASS
         end if;';
+    -- The second locks of assent_at_key_class(), as hashes; NULL where the table or the event has none.
+    declare old_class longtext charset utf8mb4 default if(event = 'insert', null, assent_at_key_class(t, 'old.'));
+    declare new_class longtext charset utf8mb4 default if(event = 'delete', null, assent_at_key_class(t, 'new.'));
+    declare old_hash longtext charset utf8mb4 default concat('unhex(md5(concat(''ASSENT_ID '', ', old_class, ')))');
+    declare new_hash longtext charset utf8mb4 default concat('unhex(md5(concat(''ASSENT_ID '', ', new_class, ')))');
+    declare hold longtext charset utf8mb4 default concat('insert into assent_at_lock (hash, tbl, xid) values ',
+        nullif(concat_ws(', ', concat('(', old_hash, ', ASSENT_ID, @assent_at_xid)'), concat('(', new_hash, ', ASSENT_ID, @assent_at_xid)')), ''),
+        ' on duplicate key update calls = calls + if(xid = @assent_at_xid, 0, ',
+        if(event = 'update', '@assent_at_met := 1', 'isnull(@assent_at_again := xid)'), ');');
     declare old_key, new_key, old_row, new_row longtext charset utf8mb4 default 'null';
     if event <> 'insert' then
         set old_key = assent_at_image(t, 'old.', true);
@@ -193,12 +259,17 @@ end';
     end if;
     set body = replace(body, 'ASSENT_OR_MOVED', if(event = 'update', ' or ASSENT_MOVED', ''));
     set body = replace(body, 'ASSENT_MOVE\n', if(event = 'update', concat(move, '\n'), '\n'));
+    set body = replace(replace(body, 'ASSENT_JUDGE', judge), 'ASSENT_QUOTED', quote(t));
+    set body = replace(body, 'ASSENT_NOTE', assent_at_note_keys(old_key, new_key, old_class, new_class));
+    set body = replace(body, 'ASSENT_HOLD_CLASS', if(event = 'update', '', ifnull(hold, '')));
+    set body = replace(body, 'ASSENT_MOVE_CLASS', ifnull(hold, ''));
+    set body = replace(body, 'ASSENT_INSERTED_CLASS', if(event = 'insert', 'ASSENT_NEW_CLASS', ''));
+    set body = replace(body, 'ASSENT_NEW_CLASS', concat_ws(', ', '', new_hash));
+    set body = replace(body, 'ASSENT_BOTH_CLASSES', concat_ws(', ', '', old_hash, new_hash));
     set body = replace(body, 'ASSENT_MOVED', assent_at_moved(t));
     set body = replace(body, 'ASSENT_LAST_KEY', if(event = 'delete', old_key, new_key));
     set body = replace(body, 'ASSENT_WAS', if(event = 'update', concat('if(@assent_at_went, null, ', old_row, ')'), old_row));
     set body = replace(body, 'ASSENT_KEY', if(event = 'insert', new_key, old_key));
-    set body = replace(replace(body, 'ASSENT_JUDGE', judge), 'ASSENT_QUOTED', quote(t));
-    set body = replace(body, 'ASSENT_NOTE', assent_at_note(old_key, new_key));
     set body = replace(replace(body, 'ASSENT_OLD_KEY', old_key), 'ASSENT_NEW_KEY', new_key);
     set body = replace(replace(body, 'ASSENT_OLD_ROW', old_row), 'ASSENT_NEW_ROW', new_row);
     set body = replace(body, 'ASSENT_TURNS', 'select sum(variable_value) from information_schema.session_status
@@ -239,6 +310,31 @@ begin
                   ') references `', replace(t, '`', '``'), '` (', k, ')) engine=InnoDB');
 end
 --//
+-- The statements that give the enrolled table `n` its triggers, one a row.
+create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int) reads sql data
+    select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
+    union all select assent_at_holder(t, n)
+    union all select assent_at_trigger(t, n, 'insert')
+    union all select assent_at_trigger(t, n, 'update')
+    union all select assent_at_trigger(t, n, 'delete')
+    union all select assent_at_pin(t, n, 'insert')
+    union all select assent_at_pin(t, n, 'update')
+    union all select concat('update assent_at_enrolled set number = 3, shape = ', assent_at_shape(t), ' where id = ', n)
+    union all select 'set sql_mode = default'
+--//
+-- The statements that renew one table that needs it; no rows: none does.  Such a table was enrolled by an earlier release,
+-- or has a new BEFORE trigger.  One that was altered has to be enrolled again.
+create or replace procedure assent_at_renew() modifies sql data
+begin
+    start transaction;
+    for e in (select id, tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and shape = assent_at_shape(tbl)
+              and (number < 3 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')) order by rand() limit 1) do
+        execute immediate concat('do (select 1 from `', replace(e.tbl, '`', '``'), '` limit 0)'); -- see assent_at_enrol()
+        call assent_at_plan(e.tbl, e.id);
+    end for;
+    commit;
+end
+--//
 -- Enrol a table, or bring an enrolled one up to date: gives the statements that do it, one a row.
 create or replace procedure assent_at_enrol(t varchar(64) charset utf8mb4) modifies sql data
 plan: begin
@@ -264,13 +360,7 @@ plan: begin
         commit;
         leave plan;
     end if;
-    select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
-    union all select assent_at_holder(t, n)
-    union all select assent_at_trigger(t, n, 'insert')
-    union all select assent_at_trigger(t, n, 'update')
-    union all select assent_at_trigger(t, n, 'delete')
-    union all select concat('update assent_at_enrolled set number = 2, shape = ', assent_at_shape(t), ' where id = ', n)
-    union all select 'set sql_mode = default';
+    call assent_at_plan(t, n);
     commit;
 end
 --//
@@ -293,6 +383,8 @@ begin
     select concat('drop trigger if exists assent_at_', n, '_insert') as statement
     union all select concat('drop trigger if exists assent_at_', n, '_update')
     union all select concat('drop trigger if exists assent_at_', n, '_delete')
+    union all select concat('drop trigger if exists assent_at_', n, '_pin_insert')
+    union all select concat('drop trigger if exists assent_at_', n, '_pin_update')
     union all select concat('drop table if exists assent_at_hold_', n)
     union all select concat('delete from assent_at_enrolled where id = ', n);
 end
@@ -304,7 +396,7 @@ create or replace procedure assent_at_verify() reads sql data
         union all select tbl, 'it was altered: enrol it again' from assent_at_enrolled
             where shape <> assent_at_shape(tbl)
         union all select tbl, 'its triggers are missing or of another version: enrol it again' from assent_at_enrolled e
-            where number not in (1, 2) or if(assent_at_is_log(tbl), 2, 3) > (select count(*) from information_schema.triggers where trigger_schema = database()
+            where number not in (1, 2, 3) or if(assent_at_is_log(tbl), 2, 3) > (select count(*) from information_schema.triggers where trigger_schema = database()
                 and trigger_name in (concat('assent_at_', e.id, '_insert'), concat('assent_at_', e.id, '_update'),
                                      concat('assent_at_', e.id, '_delete')))
         union all select distinct e.tbl, concat('it was altered while ', u.xid,

@@ -1,115 +1,218 @@
 -- Rollback on MariaDB: restores the rows that the triggers of mariadb.sql have recorded.
--- Make the row with key `k` what `want` says; NULL: absent.  `had`: there is a row with this key.
-create or replace procedure assent_at_put(t varchar(70) charset utf8mb4, k text charset utf8mb4,
-    want longtext charset utf8mb4, had bool) modifies sql data
+--
+-- A rollback runs as one more branch of its transaction, with an empty name, so the triggers also record what the
+-- user's triggers write because of it.  It ends when every recorded row is as it was before its first change.
+-- Otherwise it fails and changes nothing.
+--
+-- Make the row with key `k` of the enrolled table `n` what `want` says; NULL: absent.  `had`: there is a row with this
+-- key.  `pin`: the user's triggers may not change it, see assent_at_pin().  `failure`: why a constraint or a trigger has
+-- refused it; NULL: none has.
+create or replace procedure assent_at_write_row(n int, t varchar(140) charset utf8mb4, k text charset utf8mb4,
+    want longtext charset utf8mb4, had bool, pin bool, out failure text charset utf8mb4) modifies sql data
 begin
-    declare command longtext charset utf8mb4 default case
+    declare command longtext charset utf8mb4;
+    declare cells longtext charset utf8mb4;
+    declare exit handler for 1062, 1451, 1452, 1586, 1644, 4025 begin
+        get diagnostics condition 1 failure = message_text;
+        set @assent_at_pinned = null;
+    end;
+    if pin and want is not null then
+        set cells = regexp_replace(want, '`(?:[^`]|``)*`=', '');
+        set command = concat('select ', cells, ' into @assent_at_cell_1');
+        for comma in 1..char_length(cells) - char_length(replace(cells, ',', '')) do -- no literal contains one
+            set command = concat(command, ', @assent_at_cell_', comma + 1);
+        end for;
+        execute immediate command;
+        set @assent_at_pinned = n;
+    end if;
+    set command = case
         when want is null then concat('delete from ', t, ' where ', k)
         when had then concat('update ', t, ' set ', want, ' where ', k)
         else concat('insert into ', t, ' set ', want) end;
     execute immediate command;
+    set @assent_at_pinned = null;
+end
+--//
+-- InnoDB does not delete a row that refers to itself.  Delete this one without its checks if no other row refers to it.
+create or replace procedure assent_at_delete_self_reference(n int, t varchar(64) charset utf8mb4, k text charset utf8mb4,
+    inout failure text charset utf8mb4) modifies sql data
+work: begin
+    declare quoted varchar(140) charset utf8mb4 default concat('`', replace(t, '`', '``'), '`');
+    for f in (select concat('`', replace(table_schema, '`', '``'), '`.`', replace(table_name, '`', '``'), '`') child,
+                     table_schema = database() and binary table_name = t own,
+                     group_concat(concat('c.`', replace(column_name, '`', '``'), '` = p.`', replace(referenced_column_name, '`', '``'), '`')
+                                  separator ' and ') refers
+              from information_schema.key_column_usage where referenced_table_schema = database()
+              and binary referenced_table_name = t group by table_schema, table_name, constraint_name) do
+        execute immediate concat('select count(*) - ', if(f.own, concat('(select count(*) from (select * from ', quoted, ' where ', k,
+            ') c join (select * from ', quoted, ' where ', k, ') p on ', f.refers, ')'), '0'), ' into @assent_at_found from ', f.child,
+            ' c join (select * from ', quoted, ' where ', k, ') p on ', f.refers, ' lock in share mode');
+        if @assent_at_found > 0 then
+            leave work;
+        end if;
+    end for;
+    set foreign_key_checks = 0;
+    call assent_at_write_row(n, quoted, k, null, true, false, failure);
+    set foreign_key_checks = 1;
 end
 --//
 -- A branch of the same transaction may commit while others are taken back: then all begins again.
 create or replace procedure assent_at_no_newcomer(x varchar(128) charset utf8mb4) reads sql data
 begin
     declare said text charset utf8mb4 default concat('another branch of ', x, ' has just committed');
-    if exists (select 1 from assent_at_branch where xid = x and state = 1) then
+    if exists (select 1 from assent_at_branch where xid = x and state = 1 and branch <> '') then
         signal sqlstate 'HY000' set mysql_errno = 1205, message_text = said;
     end if;
 end
 --//
--- Compare the rows that `x` changed with how it left them (newest), or with how it found them.  The
--- first one that differs is refused (newest), or all that differ are written again.
-create or replace procedure assent_at_compare(x varchar(128) charset utf8mb4, newest bool) modifies sql data
+-- The key `k` of integers with the values that it has in the image of a row.
+create or replace function assent_at_key_in(k text charset utf8mb4, image longtext charset utf8mb4) returns text charset utf8mb4
+deterministic
 begin
-    declare image longtext charset utf8mb4;
+    declare result, name text charset utf8mb4;
+    while k <> '' do
+        set name = regexp_substr(k, '^`(?:[^`]|``)*`=');
+        set k = regexp_replace(substring(k, char_length(name) + 1), '^-?[0-9]+( and )?', '');
+        set result = concat_ws(' and ', result, concat(name, substring_index(
+            substring(image, locate(concat(',', name) collate utf8mb4_bin, concat(',', image)) + char_length(name)), ',', 1)));
+    end while;
+    return result;
+end
+--//
+-- Copy the changes that are kept in locks to assent_at_undo.  Triggers of release 2 missed the change of a key of several
+-- integers, unless only its last column changed.  They recorded one key for both images, so read the keys from these.
+create or replace procedure assent_at_collect_changes(x varchar(128) charset utf8mb4) modifies sql data
+begin
+    declare integers text charset utf8mb4 default '^`(?:[^`]|``)*`=-?[0-9]+(?: and `(?:[^`]|``)*`=-?[0-9]+)+$';
+    insert ignore into assent_at_undo (seq, xid, branch, tbl, shape, op, old_key, new_key, old, new)
+        select seq, xid, ifnull(branch, ''), tbl, shape, if(old is null, 'i', if(new is null, 'd', 'u')),
+               if(old is null, null, if(held_key regexp integers, assent_at_key_in(held_key, old), held_key)),
+               if(new is null, null, if(held_key regexp integers, assent_at_key_in(held_key, new), held_key)), old, new
+        from assent_at_lock where xid = x and seq is not null;
+end
+--//
+-- Compare the rows that `x` changed with how it left them (newest), or with how it found them.  The
+-- first one that differs is refused (newest), or all that differ are written again: `differing` counts them, and
+-- `failure` names one.  A row whose key is only equal by its collation is another row.
+create or replace procedure assent_at_compare_rows(x varchar(128) charset utf8mb4, newest bool, out differing int,
+    out failure text charset utf8mb4) modifies sql data
+begin
+    declare image, key_image longtext charset utf8mb4;
     declare said text charset utf8mb4;
     declare last int default 0;
+    set differing = 0;
     for r in (select u.tbl, e.tbl name, concat('`', replace(e.tbl, '`', '``'), '`') quoted, u.k,
               if(newest, if(u.new_key = u.k, u.new, null), if(u.old_key = u.k, u.old, null)) want
-              from (select *, row_number() over (partition by tbl, k order by if(newest, -seq, seq)) place from (
+              from (select *, row_number() over (partition by tbl, md5(k) order by if(newest, -seq, seq)) place from (
                         select u.*, old_key k from assent_at_undo u where xid = x and old_key is not null
                         union all select u.*, new_key from assent_at_undo u
                         where xid = x and new_key is not null and not new_key <=> old_key) b) u
-              join assent_at_enrolled e on e.id = u.tbl where place = 1 order by u.tbl, u.k) do
+              join assent_at_enrolled e on e.id = u.tbl where place = 1 order by u.tbl, u.seq desc) do
         if r.tbl <> last then
-            set image = assent_at_image(r.name, '', false), last = r.tbl;
+            set image = assent_at_image(r.name, '', false), key_image = assent_at_image(r.name, '', true), last = r.tbl;
         end if;
-        set @assent_at_found = null;
-        execute immediate concat('select ', image, ' into @assent_at_found from ', r.quoted, ' where ', r.k, ' for update');
-        if not @assent_at_found <=> r.want and not newest then
-            call assent_at_put(r.quoted, r.k, r.want, @assent_at_found is not null);
-        elseif not @assent_at_found <=> r.want then
-            call assent_at_no_newcomer(x);
-            set said = concat('row ', left(assent_at_readable(r.k), 150), ' of ', r.name, ' was changed after ', x,
-                              ' had committed it; nothing was taken back');
-            signal sqlstate 'ZA003' set message_text = said;
+        set @assent_at_found = null, @assent_at_found_key = null;
+        execute immediate concat('select ', image, ', ', key_image, ' into @assent_at_found, @assent_at_found_key from ', r.quoted,
+                                 ' where ', r.k, ' for update');
+        if not binary if(r.want is null and binary @assent_at_found_key <> r.k, null, @assent_at_found) <=> r.want then
+            if newest then
+                call assent_at_no_newcomer(x);
+                set said = concat('row ', left(assent_at_readable(r.k), 150), ' of ', r.name, ' was changed after ', x,
+                                  ' had committed it; nothing was taken back');
+                signal sqlstate 'ZA003' set message_text = said;
+            end if;
+            call assent_at_write_row(r.tbl, r.quoted, r.k, r.want, @assent_at_found is not null, true, said);
+            if said like '%FOREIGN KEY%' and r.want is null and locate(concat('REFERENCES ', r.quoted), said)
+                    and locate(concat('.', r.quoted, ', '), said) then
+                call assent_at_delete_self_reference(r.tbl, r.name, r.k, said);
+            end if;
+            if said is not null or failure is null then
+                set failure = concat('row ', left(assent_at_readable(r.k), 150), ' of ', r.name, ' cannot be restored: ',
+                    ifnull(said, 'a trigger changes it; skip that trigger while @assent_at_restoring is set'));
+            end if;
+            set differing = differing + 1;
         end if;
     end for;
 end
 --//
--- Undo step by step, the last change first: every state on the way has existed, so constraints hold.
-create or replace procedure assent_at_take_back(x varchar(128) charset utf8mb4) modifies sql data
+create or replace procedure assent_at_restore_rows(x varchar(128) charset utf8mb4) modifies sql data
 begin
     declare said text charset utf8mb4;
-    declare exit handler for 1062, 1451, 1452, 4025 begin
-        get diagnostics condition 1 said = message_text;
-        set said = left(concat('the rows of ', x, ' cannot be taken back: ', said), 500);
-        signal sqlstate 'ZA003' set message_text = said;
-    end;
+    declare differing, fewest int;
+    declare stalled int default 0;
+    call assent_at_collect_changes(x);
     set said = (select min(e.tbl) from (select distinct tbl, shape from assent_at_undo where xid = x) u
                 left join assent_at_enrolled e on e.id = u.tbl where not u.shape <=> assent_at_shape(e.tbl));
     if said is not null then
         set said = concat('table ', said, ' was altered after ', x, ' had changed it: take its rows back by hand');
         signal sqlstate 'ZA004' set message_text = said;
     end if;
-    call assent_at_compare(x, true);
-    for u in (select op, old_key, new_key, old, concat('`', replace(e.tbl, '`', '``'), '`') t
+    call assent_at_compare_rows(x, true, differing, said);
+    -- Undo step by step, the last change first: every state on the way has existed, so constraints hold.  A step may fail
+    -- all the same, because a trigger of the user has done it already.
+    for u in (select e.id, op, old_key, new_key, old, concat('`', replace(e.tbl, '`', '``'), '`') t
               from assent_at_undo u join assent_at_enrolled e on e.id = u.tbl where xid = x order by seq desc) do
-        call assent_at_put(u.t, ifnull(u.new_key, u.old_key), u.old, u.op <> 'd');
+        call assent_at_write_row(u.id, u.t, ifnull(u.new_key, u.old_key), u.old, u.op <> 'd', false, said);
     end for;
-    -- Triggers of the user's own ran too, and may have changed rows that were back already.
-    if exists (select 1 from information_schema.triggers where trigger_schema = database()
-               and trigger_name not like 'assent\_at\_%' and event_object_table in (
-                   select e.tbl from assent_at_undo u join assent_at_enrolled e on e.id = u.tbl where u.xid = x)) then
-        call assent_at_compare(x, false);
-    end if;
+    -- Triggers that write other tables take a round each, so some rounds may pass without progress.
+    repeat
+        call assent_at_collect_changes(x);
+        call assent_at_compare_rows(x, false, differing, said);
+        set stalled = if(differing >= fewest, stalled + 1, 0), fewest = least(ifnull(fewest, differing), differing);
+        if stalled = 10 then
+            set said = left(said, 500);
+            signal sqlstate 'ZA003' set message_text = said;
+        end if;
+    until differing = 0 end repeat;
 end
 --//
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
-create or replace procedure assent_at_restore(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
+create or replace procedure assent_at_restore_exactly(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
 modifies sql data
 begin
     declare s int;
     declare wait_s int default @@innodb_lock_wait_timeout;
     declare zone varchar(64) default @@time_zone;
+    declare checks bool default @@foreign_key_checks;
     declare exit handler for sqlexception begin
         rollback;
-        set @assent_at_restoring = null, innodb_lock_wait_timeout = wait_s, time_zone = zone;
+        set @assent_at_restoring = null, @assent_at_xid = null, @assent_at_pinned = null, innodb_lock_wait_timeout = wait_s,
+            time_zone = zone, foreign_key_checks = checks;
         resignal;
     end;
-    set innodb_lock_wait_timeout = 2, time_zone = '+00:00', @assent_at_xid = null, @assent_at_restoring = x;
+    set innodb_lock_wait_timeout = 2, time_zone = '+00:00', @assent_at_restoring = x, @assent_at_xid = x, @assent_at_branch = '',
+        @assent_at_turns = null;
     set transaction isolation level read committed;
     start transaction;
     insert into assent_at_branch (xid, branch, state, token) values (x, b, 4, 0) on duplicate key update calls = calls + 1;
     set s = (select state from assent_at_branch where xid = x and branch = b for update);
     if s = 1 then
         update assent_at_branch set state = 3, update_time = now(6) where xid = x and state = 1;
-        insert into assent_at_undo (seq, xid, branch, tbl, shape, op, old_key, new_key, old, new)
-            select seq, xid, ifnull(branch, ''), tbl, shape, if(old is null, 'i', if(new is null, 'd', 'u')),
-                   if(old is null, null, held_key), if(new is null, null, held_key), old, new
-            from assent_at_lock where xid = x and seq is not null;
-        call assent_at_take_back(x);
+        insert into assent_at_branch (xid, branch, state, token) values (x, '', 1, -connection_id());
+        call assent_at_restore_rows(x);
+        delete from assent_at_branch where xid = x and branch = '';
         delete from assent_at_undo where xid = x;
         delete from assent_at_lock where xid = x;
         call assent_at_no_newcomer(x);
     end if;
     commit;
-    set @assent_at_restoring = null, innodb_lock_wait_timeout = wait_s, time_zone = zone;
+    set @assent_at_restoring = null, @assent_at_xid = null, innodb_lock_wait_timeout = wait_s, time_zone = zone,
+        foreign_key_checks = checks;
     select x as xid, b as branch, if(s = 2, 'COMMITTED', 'DONE') as result;
 end
 --//
-insert ignore into assent_at_release (number) values (2)
+-- The name that nodes of earlier releases call.  Newer nodes do not, because in a database that is not upgraded yet it
+-- does not verify its result.
+create or replace procedure assent_at_restore(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
+modifies sql data
+    call assent_at_restore_exactly(x, b)
+--//
+drop procedure if exists assent_at_take_back
+--//
+drop procedure if exists assent_at_compare
+--//
+drop procedure if exists assent_at_put
+--//
+insert ignore into assent_at_release (number) values (3)

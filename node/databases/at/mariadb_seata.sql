@@ -16,11 +16,16 @@ create or replace function assent_at_is_log(t varchar(64) charset utf8mb4) retur
 --//
 -- What the triggers of other tables do in a marked session, once for each row.  Each transaction of the
 -- session begins its own list, in two parts, because a longer one takes longer to grow.  One that is full
--- grows no more, and assent_at_logged() refuses it.
-create or replace function assent_at_note(old_key longtext charset utf8mb4, new_key longtext charset utf8mb4)
+-- grows no more, and assent_at_logged() refuses it.  The classes are those of assent_at_key_class().
+create or replace function assent_at_note_keys(old_key longtext charset utf8mb4, new_key longtext charset utf8mb4,
+    old_class longtext charset utf8mb4, new_class longtext charset utf8mb4)
 returns longtext charset utf8mb4 deterministic
 begin
     declare item text charset utf8mb4 default ', '',[ASSENT_ID,"'', md5(concat(''ASSENT_ID '', ?)), ''"]''';
+    declare classes longtext charset utf8mb4 default concat_ws('', replace(item, '?', old_class), replace(item, '?', new_class));
+    if old_class is not null and new_class is not null then
+        set classes = concat(', if(ASSENT_MOVED, concat(''''', classes, '), '''')');
+    end if;
     return concat('if @@in_transaction = 1 then
             if not @assent_at_noted_at <=> now(6) then
                 if not @assent_at_noted_turns <=> (ASSENT_TURNS) then
@@ -31,13 +36,16 @@ begin
             end if;
             if @assent_at_noted_rows < 10000 then
                 set @assent_at_noting = concat(@assent_at_noting', if(old_key = 'null', '', replace(item, '?', old_key)),
-                    if(new_key = 'null', '', replace(item, '?', new_key)), '), @assent_at_noted_rows = @assent_at_noted_rows + 1;
+                    if(new_key = 'null', '', replace(item, '?', new_key)), classes,
+                    '), @assent_at_noted_rows = @assent_at_noted_rows + 1;
                 if @assent_at_noted_rows % 64 = 0 then
                     set @assent_at_noted = concat(@assent_at_noted, @assent_at_noting), @assent_at_noting = '''';
                 end if;
             end if;
         end if;');
 end
+--//
+drop function if exists assent_at_note
 --//
 -- A row that another transaction of Seata held is taken over: the coordinator has let it go, and its
 -- undo_log is about to be cleared.  Within a transaction it stays with its first branch, which is the last
@@ -82,7 +90,7 @@ create or replace procedure assent_at_enrol_log(t varchar(64) charset utf8mb4, n
         join information_schema.triggers g on g.trigger_schema = database() and g.event_object_table = e.tbl
         and g.trigger_name like 'assent\_at\_%' and g.action_statement not like '%@assent\_at\_seata%'
         where not assent_at_is_log(e.tbl)
-    union all select concat('update assent_at_enrolled set number = 2, shape = ', assent_at_shape(t), ' where id = ', n)
+    union all select concat('update assent_at_enrolled set number = 3, shape = ', assent_at_shape(t), ' where id = ', n)
     union all select 'set sql_mode = default'
 --//
 set sql_mode = default

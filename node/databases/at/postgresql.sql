@@ -17,7 +17,7 @@
 -- of a table stay as they are until it is enrolled again.  A line of `--//` separates the statements.
 do $$ begin
     if to_regclass('assent_at.release') is not null then
-        if (select max(number) from assent_at.release) > 2 then
+        if (select max(number) from assent_at.release) > 3 then
             raise exception 'a newer version of assent has installed its functions here' using errcode = 'ZA004';
         end if;
     end if;
@@ -34,8 +34,6 @@ create table if not exists assent_at.branch (
     update_time timestamp with time zone not null default now(), owner name not null default session_user,
     primary key (xid, branch))
 --//
-create index if not exists branch_open on assent_at.branch (create_time) where state = 1
---//
 create table if not exists assent_at.enrolled (
     id integer generated always as identity primary key, tbl regclass not null unique, pk text not null,
     number integer not null)
@@ -48,6 +46,7 @@ create table if not exists assent_at.undo (
     primary key (xid, seq))
 --//
 -- With a `seq` it also has the first change of the row, if that kept its key: columns of `undo`.
+-- A key that begins with `~` stands for all keys that the primary key treats as equal, see key_class().
 create table if not exists assent_at.lock (
     tbl integer not null, key text not null, xid text not null, primary key (tbl, key))
 --//
@@ -58,7 +57,15 @@ do $$ begin
     end if;
 end $$
 --//
-create index if not exists lock_xid on assent_at.lock (xid)
+-- CREATE INDEX IF NOT EXISTS would wait for open branches even where the index exists.
+do $$ begin
+    if to_regclass('assent_at.branch_open') is null then
+        create index branch_open on assent_at.branch (create_time) where state = 1;
+    end if;
+    if to_regclass('assent_at.lock_xid') is null then
+        create index lock_xid on assent_at.lock (xid);
+    end if;
+end $$
 --//
 create table if not exists assent_at.release (number integer primary key, installed timestamptz not null default now())
 --//
@@ -67,12 +74,20 @@ create or replace function assent_at.key(k text) returns text language sql stabl
 $$ select case when pg_catalog.octet_length(k) operator(pg_catalog.<=) 1000 then k
    else pg_catalog.left(k, 200) operator(pg_catalog.||) '...' operator(pg_catalog.||) pg_catalog.md5(k) end $$
 --//
--- What the text of a record depends on: names, types and order of the columns.
-create or replace function assent_at.shape(rel oid) returns bigint language plpgsql stable as $$
+-- What the text of a record depends on: names, types and order of the columns.  Types that are not
+-- built in get new OIDs when a dump is restored, so they all count as one.  Releases 1 and 2 used every OID.
+create or replace function assent_at.hash_columns(rel oid, every_oid boolean) returns bigint language plpgsql stable as $$
 begin
-    return (select hashtextextended(string_agg(attname || ' ' || atttypid || ' ' || atttypmod, ',' order by attnum), 0)
+    return (select hashtextextended(string_agg(attname || ' ' || case when atttypid < 16384 or every_oid then atttypid else 0 end
+                                               || ' ' || atttypmod, ',' order by attnum), 0)
             from pg_catalog.pg_attribute where attrelid = rel and attnum > 0 and not attisdropped);
 end $$
+--//
+create or replace function assent_at.shape(rel oid) returns bigint language sql stable as
+$$ select assent_at.hash_columns(rel, false) $$
+--//
+create or replace function assent_at.has_shape(rel oid, shape bigint) returns boolean language sql stable as
+$$ select coalesce(shape in (assent_at.hash_columns(rel, false), assent_at.hash_columns(rel, true)), false) $$
 --//
 -- The same for a constant `rel`, which the planner computes once: name `rel` in the same expression,
 -- and the plan is made anew when the table is altered.  NULL where the snapshot may be older than that.
@@ -106,7 +121,8 @@ create or replace function assent_at.settings(rel regclass) returns text languag
 --//
 create or replace function assent_at.refuse(tbl integer, key text, holder text) returns void language plpgsql as $$
 begin
-    raise exception 'row % of % is held by the global transaction %', key,
+    raise exception '% of % is held by the global transaction %',
+        case when pg_catalog.starts_with(key, '~') then 'a row with an equal key' else 'row ' || key end,
         (select e.tbl::text from assent_at.enrolled e where e.id = refuse.tbl), holder
         using errcode = 'lock_not_available', hint = 'Try again when that transaction has ended.';
 end $$
@@ -133,7 +149,7 @@ end $$
 --//
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  An empty `branch`: `xid` is the whole name of the branch, and its last part is the branch.
-create or replace function assent_at.begin(xid text, branch text default '', token bigint default 0)
+create or replace function assent_at.enter(xid text, branch text default '', token bigint default 0)
 returns void language plpgsql security definer as $$
 begin
     if (branch operator(pg_catalog.<>) '') is not true then
@@ -153,6 +169,17 @@ begin
         perform assent_at.watch(xid, branch);
     end if;
 end $$
+--//
+-- The name that applications call.  psql 14 and later count the words BEGIN, CASE and END in CREATE FUNCTION
+-- to find the end of the statement.  They count this name too, and would read the rest of a dump as its body.
+-- The slice supplies an END without a CASE: psql reads `:CASE` as a variable that is not set, and leaves it alone.
+-- The planner reduces all of it to the call.  Servers before 14 have no such function bodies.
+do $do$ begin
+    execute 'create or replace function assent_at.begin(xid text, branch text default '''', token bigint default 0) '
+        'returns void language sql ' || case when current_setting('server_version_num')::integer >= 140000 then
+        $$return case ('{}'::integer[])[1:case when true then 1 end] when '{}' then assent_at.enter(xid, branch, token) end$$
+        else $$as 'select assent_at.enter(xid, branch, token)'$$ end;
+end $do$
 --//
 -- Only MariaDB has something to do here.
 create or replace function assent_at.end() returns void language sql as $$ $$
@@ -199,7 +226,11 @@ create or replace function assent_at.check_truncate() returns trigger language p
 set search_path = pg_catalog, pg_temp as $$
 declare
     l record;
+    root regclass := (select e.tbl from assent_at.enrolled e where e.id = tg_argv[0]::integer);
 begin
+    if root is distinct from coalesce(pg_partition_root(tg_relid), tg_relid::regclass) then
+        return null; -- a partition that was detached
+    end if;
     if coalesce(current_setting('assent_at.xid', true), '') <> '' then
         raise exception 'a branch of a global transaction cannot truncate %: use DELETE', tg_relid::regclass
             using errcode = 'ZA004';
@@ -208,7 +239,10 @@ begin
         raise exception '% is enrolled for global transactions: truncate it at read committed', tg_relid::regclass
             using errcode = 'ZA004';
     end if;
-    select * into l from assent_at.lock where tbl = tg_argv[0]::integer limit 1;
+    -- Locks of Java services do not tell their partition.
+    select h.tbl, h.key, h.xid into l from assent_at.lock h
+        where h.tbl = tg_argv[0]::integer and (root = tg_relid or starts_with(h.xid, 'seata:'))
+        union all select u.tbl, coalesce(u.old_key, u.new_key), u.xid from assent_at.undo u where u.rel = tg_relid limit 1;
     if found then
         perform assent_at.refuse(l.tbl, l.key, l.xid);
     end if;
@@ -228,8 +262,8 @@ begin
 end $$
 --//
 -- A writer that belongs to no branch changed rows: refuse it if one of them is held.  `gone` are
--- their keys before, `come` after.  While rows are taken back, `assent_at.restoring` names the
--- transaction, and only its own rows may be changed or deleted: a cascade would otherwise reach
+-- their keys before, `come` after.  An operator who repairs rows names the transaction in
+-- `assent_at.restoring`; then only its own rows may be changed or deleted: a cascade would otherwise reach
 -- rows that others have added since.
 create or replace function assent_at.check_keys(tbl integer, gone text[], come text[]) returns void language plpgsql
 set search_path = pg_catalog, pg_temp as $$
@@ -293,37 +327,70 @@ begin
     return pg_catalog.current_setting('assent_at.xid', true) operator(pg_catalog.<>) '';
 end $$
 --//
--- The shape of the table that a trigger fires for; looked up once a transaction.
+-- Partitions do not inherit statement triggers.  Is this one without the trigger for TRUNCATE?
+create or replace function assent_at.lacks_truncate_check(rel oid) returns boolean language plpgsql stable as $$
+begin
+    return exists (select from pg_catalog.pg_class c where c.oid = rel and c.relispartition and c.relkind = 'r' and not exists (
+        select from pg_catalog.pg_trigger t where t.tgrelid = rel and t.tgname = 'RI_assent_at_truncate'));
+end $$
+--//
+create or replace function assent_at.add_truncate_check(rel regclass) returns void language plpgsql as $$
+begin
+    execute format('create trigger "RI_assent_at_truncate" before truncate on %s for each statement '
+                   'execute function assent_at.check_truncate(%s)', rel,
+                   (select e.id from assent_at.enrolled e where e.tbl = coalesce(pg_catalog.pg_partition_root(rel), rel)));
+end $$
+--//
+-- The shape of the table that a trigger fires for; looked up once a transaction.  A partition that was added
+-- after the enrolment gets its TRUNCATE check here if that needs no wait, and otherwise from renew().
 create or replace function assent_at.shape_noted(rel oid) returns bigint language plpgsql
 set search_path = pg_catalog, pg_temp as $$
 begin
-    return coalesce(nullif(current_setting('assent_at.shape_' || rel, true), ''),
-                    set_config('assent_at.shape_' || rel, assent_at.shape(rel)::text, true));
+    if current_setting('assent_at.shape_' || rel, true) <> '' then
+        return current_setting('assent_at.shape_' || rel);
+    end if;
+    if assent_at.lacks_truncate_check(rel) then
+        begin
+            execute format('lock table %s in share row exclusive mode nowait', rel::regclass);
+            perform assent_at.add_truncate_check(rel);
+        exception when lock_not_available or duplicate_object or insufficient_privilege then
+            null;
+        end;
+    end if;
+    return set_config('assent_at.shape_' || rel, assent_at.hash_columns(rel, false)::text, true);
+end $$
+--//
+-- Hold up to two keys for the branch, or refuse it.
+create or replace function assent_at.hold(tbl integer, old_key text, new_key text) returns void language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+declare
+    x text := current_setting('assent_at.xid');
+    k text;
+begin
+    if coalesce(current_setting('assent_at.wait_ms', true), '') not in ('', '0') then
+        perform assent_at.wait_for(tbl, old_key, new_key, x);
+    end if;
+    foreach k in array array[old_key, nullif(new_key, old_key)] loop
+        continue when k is null;
+        insert into assent_at.lock as l (tbl, key, xid) values (hold.tbl, k, x)
+            on conflict on constraint lock_pkey do update set xid = l.xid where l.xid = excluded.xid;
+        if not found then
+            perform assent_at.refuse_key(hold.tbl, k);
+        end if;
+    end loop;
 end $$
 --//
 -- Keep a change whose row may be held already, or has another key now.
 create or replace function assent_at.capture(tbl integer, rel oid, shape bigint, op text, old_key text, new_key text,
     old text, new text) returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
-    x text := current_setting('assent_at.xid');
     o text := assent_at.key(old_key);
     n text := assent_at.key(new_key);
-    k text;
 begin
-    if coalesce(current_setting('assent_at.wait_ms', true), '') not in ('', '0') then
-        perform assent_at.wait_for(tbl, o, n, x);
-    end if;
-    foreach k in array array[o, nullif(n, o)] loop
-        continue when k is null;
-        insert into assent_at.lock as l (tbl, key, xid) values (capture.tbl, k, x)
-            on conflict on constraint lock_pkey do update set xid = l.xid where l.xid = excluded.xid;
-        if not found then
-            perform assent_at.refuse_key(capture.tbl, k);
-        end if;
-    end loop;
+    perform assent_at.hold(tbl, o, n);
     insert into assent_at.undo (xid, branch, tbl, rel, shape, op, old_key, new_key, old, new)
-        values (x, current_setting('assent_at.branch'), capture.tbl, capture.rel, capture.shape, left(capture.op, 1)::"char",
-                o, n, capture.old, capture.new);
+        values (current_setting('assent_at.xid'), current_setting('assent_at.branch'), capture.tbl, capture.rel, capture.shape,
+                left(capture.op, 1)::"char", o, n, capture.old, capture.new);
 end $$
 --//
 -- Branches that have committed and wait for the decision, the oldest first: columns of a scan for

@@ -1,4 +1,22 @@
 -- Enrolment on PostgreSQL: which tables can be covered, and the triggers that they get (postgresql.sql).
+--
+-- The tables that hold its rows: itself, or its partitions.
+create or replace function assent_at.leaves(rel regclass) returns setof regclass language sql stable as $$
+    select c.oid::regclass from pg_catalog.pg_class c where c.relkind = 'r'
+    and c.oid = any (rel::oid || array(select relid::oid from pg_catalog.pg_partition_tree(rel))) $$
+--//
+-- The name of a table may be that of a built-in type, such as line or money, which comes first in the search path.
+create or replace function assent_at.row_type(rel oid) returns regtype language sql stable as
+$$ select reltype::regtype from pg_catalog.pg_class where oid = rel $$
+--//
+-- What would hide rows of one of these from a rollback, or replace its statements.
+create or replace function assent_at.filters(rel regclass) returns setof text language sql stable as $$
+    select format('row security of %s applies to %I: give that role BYPASSRLS', rel, current_user)
+        where pg_catalog.row_security_active(rel)
+    union all select format('the rule %I replaces %s on %s', rulename,
+                            case ev_type when '2' then 'UPDATE' when '3' then 'INSERT' else 'DELETE' end, rel)
+        from pg_catalog.pg_rewrite where ev_class = rel and is_instead and ev_type <> '1' and ev_enabled in ('O', 'A') $$
+--//
 -- Why rows of a table could not be taken back exactly; no rows: they can.
 create or replace function assent_at.obstacles(rel regclass) returns setof text language plpgsql stable as $$
 declare
@@ -21,6 +39,9 @@ begin
     if c.relpersistence <> 'p' then
         return next 'it is temporary or unlogged, so a crash empties it';
     end if;
+    return query select format('its partition %s is unlogged, so a crash empties it', p)
+        from assent_at.leaves(rel) p join pg_catalog.pg_class k on k.oid = p where p <> rel and k.relpersistence <> 'p';
+    return query select f from assent_at.leaves(rel) p, assent_at.filters(p) f where not assent_at.is_log(rel);
     if not exists (select from pg_catalog.pg_index where indrelid = rel and indisprimary) and not assent_at.is_log(rel) then
         return next 'it has no primary key';
     end if;
@@ -41,12 +62,59 @@ begin
     end if;
 end $$
 --//
--- The key's columns in their order; `side` is put before each: 'old.', 't.'.
+-- The columns of the key's index in their order, INCLUDE columns too; `side` is put before each: 'old.', 't.'.
 create or replace function assent_at.key_columns(rel regclass, side text) returns text language sql stable as $$
     select string_agg(side || quote_ident(a.attname), ', ' order by k.n)
     from pg_catalog.pg_index i cross join unnest(i.indkey::int2[]) with ordinality k (attnum, n)
     join pg_catalog.pg_attribute a on a.attrelid = rel and a.attnum = k.attnum
     where i.indrelid = rel and i.indisprimary $$
+--//
+-- The columns that the primary key compares.  type: the one below all domains.  equals: the operator of the index.
+-- exact: equal values have equal texts.
+create or replace function assent_at.key_parts(rel regclass)
+returns table (n bigint, name name, type regtype, equals text, exact boolean) language sql stable as $$
+    with recursive part as (
+        select k.n, a.attname, a.atttypid as type, a.atttypmod as typmod, a.attcollation, k.class
+        from pg_catalog.pg_index i cross join unnest(i.indkey::int2[], i.indclass::oid[]) with ordinality k (attnum, class, n)
+        join pg_catalog.pg_attribute a on a.attrelid = rel and a.attnum = k.attnum
+        where i.indrelid = rel and i.indisprimary and k.n <= i.indnkeyatts
+        union all select p.n, p.attname, t.typbasetype, t.typtypmod, p.attcollation, p.class
+        from part p join pg_catalog.pg_type t on t.oid = p.type and t.typtype = 'd')
+    select p.n, p.attname, p.type::regtype,
+           coalesce((select format('operator(%s.%s)', o.oprnamespace::regnamespace, o.oprname) from pg_catalog.pg_opclass c
+                     join pg_catalog.pg_am m on m.oid = c.opcmethod and m.amname = 'btree'
+                     join pg_catalog.pg_amop s on s.amopfamily = c.opcfamily and s.amopstrategy = 3
+                         and s.amoplefttype = c.opcintype and s.amoprighttype = c.opcintype
+                     join pg_catalog.pg_operator o on o.oid = s.amopopr where c.oid = p.class), '='),
+           (t.typtype = 'e' or p.type = any ('{numeric,bpchar}'::regtype[]) and p.typmod >= 0 or p.type = any (
+               '{int2,int4,int8,oid,bool,uuid,date,time,timestamp,timestamptz,text,varchar,name,bytea,inet,cidr,macaddr}'::regtype[]))
+           and not exists (select from pg_catalog.pg_collation l where l.oid = p.attcollation and not l.collisdeterministic)
+    from part p join pg_catalog.pg_type t on t.oid = p.type and t.typtype <> 'd' $$
+--//
+-- Locks go by the text of a key, but 1.0 and 1.00 are one key, and so are 'a' and 'A' in citext.  Such a key has a
+-- second lock while its row is inserted, deleted or moved.  This is the expression for the name of that lock, which is
+-- the same for all equal keys; NULL: the table needs none.
+create or replace function assent_at.key_class(rel regclass, side text) returns text language plpgsql as $$
+declare
+    p record;
+    cell text;
+    cells text;
+begin
+    for p in select * from assent_at.key_parts(rel) order by n loop
+        cell := side || quote_ident(p.name);
+        if not p.exact then
+            begin
+                execute format('select pg_catalog.hash_array_extended(array[(null::%s).%I], 0)', assent_at.row_type(rel), p.name);
+                cell := format('pg_catalog.hash_array_extended(array[%s], 0)', cell);
+            exception when undefined_function or undefined_object then
+                null; -- the type has no hash function, so its text has to do
+            end;
+        end if;
+        cells := concat_ws(', ', cells, cell);
+    end loop;
+    return case when cells <> assent_at.key_columns(rel, side) then
+        format('assent_at.key(''~'' operator(pg_catalog.||) row(%s)::pg_catalog.text)', cells) end;
+end $$
 --//
 -- Can no key be too long for the index?
 create or replace function assent_at.key_is_short(rel regclass) returns boolean language sql stable as $$
@@ -57,51 +125,29 @@ create or replace function assent_at.key_is_short(rel regclass) returns boolean 
 -- Names only those that exist, because DROP TRIGGER keeps even readers out.
 create or replace function assent_at.drop_triggers(rel regclass) returns void language plpgsql as $$
 declare
-    t name;
+    t record;
 begin
-    for t in select tgname from pg_catalog.pg_trigger where tgrelid = rel
-             and tgname like 'RI\_assent\_at\_%' loop
-        execute format('drop trigger %I on %s', t, rel);
+    for t in select tgname, tgrelid from pg_catalog.pg_trigger
+             where tgrelid = rel and tgname like 'RI\_assent\_at\_%' or tgrelid in (select assent_at.leaves(rel))
+             and (tgname = 'RI_assent_at_truncate' or tgname like '%~assent\_at\_pin') loop
+        execute format('drop trigger %I on %s', t.tgname, t.tgrelid::regclass);
     end loop;
 end $$
 --//
--- Enrol a table, or bring an enrolled one up to date.  All is done when it returns; it has no plan
--- to run.
-create or replace function assent_at.enrol(tbl text) returns setof text language plpgsql
-set lock_timeout = '5s' as $$
+-- Write the two trigger functions of the enrolled table `n`.
+create or replace function assent_at.write_functions(rel regclass, n integer) returns void language plpgsql as $$
 declare
-    rel regclass := to_regclass(tbl);
-    n integer;
-    reasons text;
-    old_key text;
-    new_key text;
-    event text;
-    rows text;
-    settings text;
+    settings text := assent_at.settings(rel);
+    old_key text := assent_at.key_columns(rel, 'old.');
+    new_key text := assent_at.key_columns(rel, 'new.');
+    old_class text := assent_at.key_class(rel, 'old.');
+    new_class text := assent_at.key_class(rel, 'new.');
 begin
-    if rel is null then
-        raise exception 'there is no table %', tbl using errcode = 'ZA004';
-    end if;
-    select string_agg(o, '; ') into reasons from assent_at.obstacles(rel) o;
-    if reasons is not null then
-        raise exception '% cannot be enrolled: %', rel, reasons using errcode = 'ZA004';
-    end if;
-    if assent_at.is_log(rel) then
-        perform assent_at.enrol_log(rel);
-        return;
-    end if;
-    settings := assent_at.settings(rel);
-    old_key := assent_at.key_columns(rel, 'old.');
-    new_key := assent_at.key_columns(rel, 'new.');
-    insert into assent_at.enrolled as e (tbl, pk, number) values (rel, assent_at.key_columns(rel, ''), 2)
-        on conflict on constraint enrolled_tbl_key do update set pk = excluded.pk, number = excluded.number
-        returning e.id into n;
-
     execute format($f$
 create or replace function assent_at.capture_%1$s() returns trigger language plpgsql security definer %4$s as $body$
 declare
     shape pg_catalog.int8;
-begin
+begin%8$s
     -- Most rows are changed once, keep their key, and have the columns that they had when this was made.
     if assent_at.shape_known(%6$s::pg_catalog.oid) operator(pg_catalog.=) %5$s and tg_relid operator(pg_catalog.=) %6$s::pg_catalog.oid
        and (tg_op operator(pg_catalog.<>) 'UPDATE' or row(%2$s)::pg_catalog.text operator(pg_catalog.=) row(%3$s)::pg_catalog.text)%7$s then
@@ -125,7 +171,12 @@ begin
     return null;
 end $body$ $f$, n, old_key, new_key, settings, assent_at.shape(rel), rel::oid, case when not assent_at.key_is_short(rel) then
         format(' and pg_catalog.octet_length(case when tg_op operator(pg_catalog.=) ''INSERT'' then row(%s) else row(%s) end'
-               '::pg_catalog.text) operator(pg_catalog.<=) 1000', new_key, old_key) end);
+               '::pg_catalog.text) operator(pg_catalog.<=) 1000', new_key, old_key) end,
+        case when old_class is not null then format($f$
+    if tg_op operator(pg_catalog.<>) 'UPDATE' or row(%s)::pg_catalog.text operator(pg_catalog.<>) row(%s)::pg_catalog.text then
+        perform assent_at.hold(%s, case when tg_op operator(pg_catalog.<>) 'INSERT' then %s end,
+                               case when tg_op operator(pg_catalog.<>) 'DELETE' then %s end);
+    end if;$f$, old_key, new_key, n, old_class, new_class) end);
 
     -- Once a statement, over all its rows at a time; tables of partitions allow it only row by row.
     execute format($f$
@@ -135,6 +186,7 @@ set enable_seqscan = off as $body$
 declare
     gone pg_catalog.text[];
     come pg_catalog.text[];
+    classes pg_catalog.text[];
 begin
     if pg_catalog.current_setting('assent_at.xid', true) operator(pg_catalog.<>) '' then
         return null; -- the other trigger holds the rows
@@ -147,25 +199,34 @@ begin
     end if;
     if tg_level operator(pg_catalog.=) 'ROW' then
         if tg_op operator(pg_catalog.<>) 'INSERT' then
-            gone := array[assent_at.key(row(%2$s)::pg_catalog.text)];
+            gone := array[assent_at.key(row(%2$s)::pg_catalog.text)];%5$s
         end if;
         if tg_op operator(pg_catalog.<>) 'DELETE' then
-            come := array[assent_at.key(row(%3$s)::pg_catalog.text)];
+            come := array[assent_at.key(row(%3$s)::pg_catalog.text)];%6$s
         end if;
     else
         if tg_op operator(pg_catalog.<>) 'INSERT' then
-            gone := array(select assent_at.key(row(%2$s)::pg_catalog.text) from old_rows old);
+            gone := array(select assent_at.key(row(%2$s)::pg_catalog.text) from old_rows old);%7$s
         end if;
         if tg_op operator(pg_catalog.<>) 'DELETE' then
-            come := array(select assent_at.key(row(%3$s)::pg_catalog.text) from new_rows new);
+            come := array(select assent_at.key(row(%3$s)::pg_catalog.text) from new_rows new);%8$s
         end if;
     end if;
-    perform assent_at.check_keys(%1$s, gone, come);
+    perform assent_at.check_keys(%1$s, gone, pg_catalog.array_cat(come, classes));
     return null;
-end $body$ $f$, n, old_key, new_key, settings);
-
-    -- Triggers fire in the order of their names.  These come after those of foreign keys, so that
-    -- the rows of a cascade are taken back after the row that caused it, and before the user's own.
+end $body$ $f$, n, old_key, new_key, settings,
+        ' classes := array[' || old_class || '];', ' classes := pg_catalog.array_append(classes, ' || new_class || ');',
+        ' classes := array(select ' || old_class || ' from old_rows old);',
+        ' classes := pg_catalog.array_cat(classes, array(select ' || new_class || ' from new_rows new));');
+end $$
+--//
+-- Triggers fire in the order of their names.  These come after those of foreign keys, so that
+-- the rows of a cascade are taken back after the row that caused it, and before the user's own.
+create or replace function assent_at.create_triggers(rel regclass, n integer) returns void language plpgsql as $$
+declare
+    event text;
+    rows text;
+begin
     perform assent_at.drop_triggers(rel);
     execute format('create trigger "RI_assent_at_capture" after insert or update or delete on %s for each row '
                    'when (assent_at.inside()) execute function assent_at.capture_%s()', rel, n);
@@ -176,11 +237,95 @@ end $body$ $f$, n, old_key, new_key, settings);
                        when (select relkind from pg_catalog.pg_class where oid = rel) = 'p' then 'for each row'
                        else 'referencing ' || rows || ' for each statement' end, n);
     end loop;
-    execute format('create trigger "RI_assent_at_truncate" before truncate on %s for each statement '
-                   'execute function assent_at.check_truncate(%s)', rel, n);
+    perform assent_at.add_truncate_check(rel);
     -- A session that plays a replica skips ordinary triggers.  A branch must not; replication has
     -- no xid.
     execute format('alter table %s enable always trigger "RI_assent_at_capture"', rel);
+end $$
+--//
+-- The user's BEFORE triggers may change a row while it is restored: they set the time of the last change, or count
+-- versions.  This trigger fires after them and puts back the image that write_image() is writing.  Only a session
+-- that could disable those triggers anyway may use it.
+create or replace function assent_at.pin_image() returns trigger language plpgsql as $$
+declare
+    c record;
+begin
+    select relowner, reltype into c from pg_catalog.pg_class where oid = tg_relid;
+    if pg_catalog.pg_trigger_depth() = 1 and pg_catalog.pg_has_role(session_user, c.relowner, 'member') then
+        execute format('select (v.r).* from (select $1::%s as r offset 0) v', c.reltype::regtype) into new
+            using pg_catalog.current_setting('assent_at.image');
+    end if;
+    return new;
+end $$
+--//
+-- The name that pin_image() needs to fire last in a table that holds rows; NULL: it does, or is not needed.
+create or replace function assent_at.missing_pin(rel regclass) returns text language sql stable as $$
+    select case when t.tgname < '~' then '' else left(t.tgname, 15) end || '~assent_at_pin'
+    from (select tgname, tgfoid from pg_catalog.pg_trigger where tgrelid = rel and tgtype & 3 = 3 and tgtype & 20 <> 0
+          order by tgname desc limit 1) t
+    where t.tgfoid <> 'assent_at.pin_image'::regproc $$
+--//
+create or replace function assent_at.add_pin(rel regclass) returns void language plpgsql as $$
+declare
+    name text := assent_at.missing_pin(rel);
+begin
+    if name is not null and not exists (select from pg_catalog.pg_trigger where tgrelid = rel and tgname = name) then
+        execute format('create trigger %I before insert or update on %s for each row when (pg_catalog.current_setting('
+                       '''assent_at.image'', true) operator(pg_catalog.<>) '''') execute function assent_at.pin_image()', name, rel);
+    end if;
+end $$
+--//
+-- Give an enrolled table what this release has for it.  Unlike create_triggers() it does not keep readers out.
+create or replace function assent_at.renew_table(id integer) returns void language plpgsql set lock_timeout = '1s' as $$
+declare
+    e assent_at.enrolled;
+begin
+    select * into strict e from assent_at.enrolled r where r.id = renew_table.id for update;
+    perform assent_at.write_functions(e.tbl, e.id);
+    if e.number < 2 then
+        perform assent_at.create_triggers(e.tbl, e.id);
+    end if;
+    perform assent_at.add_truncate_check(p) from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p);
+    update assent_at.enrolled r set number = 3 where r.id = e.id;
+end $$
+--//
+-- The statement that renews one table that needs it; no row: none does.  Such a table was enrolled by an earlier
+-- release, has a new partition, or has another OID than its functions know, as after the restore of a dump.
+create or replace function assent_at.renew() returns setof text language sql as $$
+    select format('select assent_at.renew_table(%s)', e.id) from assent_at.enrolled e
+    where e.pk = assent_at.key_columns(e.tbl, '') and (e.number < 3
+        or exists (select from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p))
+        or not exists (select from pg_catalog.pg_proc f where f.oid = to_regproc('assent_at.capture_' || e.id)
+                       and strpos(f.prosrc, 'shape_known(' || e.tbl::oid || '::') > 0))
+    order by random() limit 1 $$
+--//
+-- Enrol a table, or bring an enrolled one up to date.  All is done when it returns; it has no plan
+-- to run.
+create or replace function assent_at.enrol(tbl text) returns setof text language plpgsql
+set lock_timeout = '5s' as $$
+declare
+    rel regclass := to_regclass(tbl);
+    n integer;
+    reasons text;
+begin
+    if rel is null then
+        raise exception 'there is no table %', tbl using errcode = 'ZA004';
+    end if;
+    select string_agg(o, '; ') into reasons from assent_at.obstacles(rel) o;
+    if reasons is not null then
+        raise exception '% cannot be enrolled: %', rel, reasons using errcode = 'ZA004';
+    end if;
+    if assent_at.is_log(rel) then
+        perform assent_at.enrol_log(rel);
+        return;
+    end if;
+    insert into assent_at.enrolled as e (tbl, pk, number) values (rel, assent_at.key_columns(rel, ''), 3)
+        on conflict on constraint enrolled_tbl_key do update set pk = excluded.pk, number = excluded.number
+        returning e.id into n;
+    perform assent_at.write_functions(rel, n);
+    perform assent_at.create_triggers(rel, n);
+    perform assent_at.add_truncate_check(p) from assent_at.leaves(rel) p where assent_at.lacks_truncate_check(p);
+    perform assent_at.add_pin(p) from assent_at.leaves(rel) p;
 end $$
 --//
 -- Take a table out again, when no transaction needs its triggers any more.
@@ -230,7 +375,7 @@ begin
             problem := 'its primary key has changed: enrol it again';
             return next;
         end if;
-        if e.number not in (1, 2) then
+        if e.number not in (1, 2, 3) then
             problem := 'its triggers are of another version: enrol it again';
             return next;
         end if;
@@ -238,5 +383,5 @@ begin
     return query
         select u.rel::text, format('it was altered while %s could still be rolled back: only by hand now', u.xid)
         from (select xid, rel, shape from assent_at.undo union select xid, rel, shape from assent_at.lock where seq is not null) u
-        where u.shape is distinct from assent_at.shape(u.rel) group by u.rel, u.xid;
+        where not assent_at.has_shape(u.rel, u.shape) group by u.rel, u.xid;
 end $$

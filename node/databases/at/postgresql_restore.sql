@@ -1,25 +1,34 @@
 -- Rollback on PostgreSQL: restores the rows that the triggers of postgresql.sql have recorded.
--- One row for each key that `xid` changed in `rel`: what the row has to be, as a text of `rel`, or
--- NULL if it has to be absent; `image` is any text of `rel` that has this key.  newest: as the
--- transaction left the row; otherwise: as it found it.
-create or replace function assent_at.images(xid text, rel regclass, newest boolean)
-returns table (key text, want text, image text) language sql stable as $$
-    select distinct on (k.key) k.key,
-           case when newest and u.new_key = k.key then u.new when not newest and u.old_key = k.key then u.old end,
-           case when u.new_key = k.key then u.new else u.old end
-    from assent_at.undo u cross join lateral (select u.old_key union select u.new_key) k (key)
-    where u.xid = images.xid and u.rel = images.rel and k.key is not null
-    order by k.key, case when newest then -u.seq else u.seq end $$
+--
+-- A rollback runs as one more branch of its transaction, so the triggers record what it writes, and also what the
+-- user's triggers, rules and cascades write because of it.  Each record takes one image of a row away and adds one.
+-- The rows are restored exactly when all records together cancel out.  Otherwise the rollback fails and changes nothing.
+--
+-- Copy the changes that are kept in locks to `undo`.
+create or replace function assent_at.collect_changes(xid text) returns void language sql as $$
+    insert into assent_at.undo (xid, seq, branch, tbl, rel, shape, op, old_key, new_key, old, new) overriding system value
+        select l.xid, l.seq, l.branch, l.tbl, l.rel, l.shape,
+               case when l.old is null then 'I' when l.new is null then 'D' else 'U' end::"char",
+               case when l.old is not null then l.key end, case when l.new is not null then l.key end, l.old, l.new
+        from assent_at.lock l where l.xid = $1 and l.seq is not null on conflict do nothing $$
 --//
-create or replace function assent_at.same_key(rel regclass) returns text language sql stable as $$
-    select string_agg(format('t.%1$I = (v.w).%1$I', a.attname), ' and ')
-    from pg_catalog.pg_index i join pg_catalog.pg_attribute a on a.attrelid = rel and a.attnum = any (i.indkey)
-    where i.indrelid = rel and i.indisprimary $$
+-- The images that the records of `xid` have added (surplus > 0) or taken away (< 0) in all.  This does not depend on
+-- their order, which is not that of the changes where statements of triggers run within other statements.
+create or replace function assent_at.net_changes(xid text)
+returns table (rel regclass, key text, image text, surplus bigint, seq bigint) language sql stable as $$
+    select u.rel, min(c.key), c.image collate "C", sum(c.n), max(u.seq)
+    from assent_at.undo u cross join lateral (values (u.old_key, u.old, -1), (u.new_key, u.new, 1)) c (key, image, n)
+    where u.xid = $1 and c.image is not null group by 1, 3 having sum(c.n) <> 0 $$
 --//
--- Statements that write rows of a table: `source` gives rows v (r, w), where r is the row to write,
--- and w is any row that has the key of the one to change or remove.
-create or replace function assent_at.statements(rel regclass, source text, out put text, out change text, out remove text)
-language sql stable as $$
+-- The condition that the rows t and v.w have equal keys.
+create or replace function assent_at.equal_keys(rel regclass) returns text language sql stable as $$
+    select string_agg(format('t.%1$I::%2$s %3$s (v.w).%1$I::%2$s', name, format_type(type, -1), equals), ' and ')
+    from assent_at.key_parts(rel) $$
+--//
+-- Statements that write rows of a table: `source` gives rows v (r, w), where r is the row to write.  `target` is the
+-- condition for the row t to change or remove.  change: NULL if no column can be updated.
+create or replace function assent_at.row_statements(rel regclass, source text, target text,
+    out put text, out change text, out remove text) language sql stable as $$
     with c as (
         select string_agg(quote_ident(attname), ', ' order by attnum) names,
                string_agg('(v.r).' || quote_ident(attname), ', ' order by attnum) cells,
@@ -27,29 +36,30 @@ language sql stable as $$
                    filter (where attidentity <> 'a') sets
         from pg_catalog.pg_attribute where attrelid = rel and attnum > 0 and not attisdropped and attgenerated = '')
     select format('insert into %s (%s) overriding system value select %s from %s', rel, names, cells, source),
-           format('update %s t set %s from %s where %s', rel, sets, source, assent_at.same_key(rel)),
-           format('delete from %s t using %s where %s', rel, source, assent_at.same_key(rel))
+           format('update only %s t set ', rel) || sets || format(' from %s where %s', source, target),
+           format('delete from only %s t using %s where %s', rel, source, target)
     from c $$
 --//
--- Do the rows that `xid` changed in `rel` look as it left them (newest), or as it found them?
--- Gives the keys of those that do not.  Locks the rows.
-create or replace function assent_at.differing(xid text, rel regclass, newest boolean)
-returns table (key text, want text, image text, present boolean) language plpgsql
+-- Lock the rows that `xid` has left in `rel`.  Gives the key of one that is no longer as it left it; NULL: none.
+create or replace function assent_at.find_dirty_row(xid text, rel regclass) returns text language plpgsql
 set search_path = pg_catalog, pg_temp set datestyle = 'ISO, YMD' set intervalstyle = postgres
 set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content set timezone = 'UTC' as $$
 declare
-    same text := assent_at.same_key(rel);
-    found text := format('(select i.*, i.image::%s as w from assent_at.images($1, $2, $3) i offset 0) v', rel);
+    key text;
 begin
-    execute format('select from %s join %s t on %s for update of t', found, rel, same) using xid, rel, newest;
-    return query execute format('select v.key, v.want, v.image, (t.*)::text is not null from %s '
-        'left join %s t on %s where (t.*)::text is distinct from v.want', found, rel, same) using xid, rel, newest;
+    execute format('select v.key from (select c.*, c.image::%3$s as w from assent_at.net_changes($1) c '
+        'where c.rel = $2 and c.surplus > 0 offset 0) v left join lateral (select (t.*)::text as image from only %1$s t '
+        'where %2$s for update) f on true where f.image is distinct from v.image limit 1',
+        rel, assent_at.equal_keys(rel), assent_at.row_type(rel)) into key using xid, rel;
+    return key;
 end $$
 --//
 -- Undo step by step, the last change first: every state on the way has existed, so constraints
 -- hold.  Changes of the same kind that follow each other in one table are one step.  Where a unique
 -- index refuses such a step, since values went from row to row, it is taken row by row.
-create or replace function assent_at.replay(xid text) returns void language plpgsql
+-- Steps that fail are left to repair_rows(): rows of a cascade are recorded after their cause, and the user's triggers
+-- may have done a step already.  So are tables with a deferrable primary key, whose keys were not unique on the way.
+create or replace function assent_at.replay_changes(xid text) returns void language plpgsql
 set datestyle = 'ISO, YMD' set intervalstyle = postgres
 set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content set timezone = 'UTC' as $$
 declare
@@ -60,69 +70,121 @@ begin
     for run in
         with u as (
             select seq, rel, case when op = 'U' and old_key <> new_key then 'K' || seq else op::text end as kind
-            from assent_at.undo u where u.xid = replay.xid),
-        r as (select *, row_number() over (order by seq) - row_number() over (partition by rel, kind order by seq) part from u)
-        select rel, left(kind, 1) kind, min(seq) low, max(seq) high from r group by rel, r.kind, part order by low desc loop
-        select case run.kind when 'I' then s.remove when 'D' then s.put else s.change end into command
-            from assent_at.statements(run.rel, format('(select distinct on (coalesce(u.old_key, u.new_key)) u.old::%1$s as r, '
-                'u.new::%1$s as w from assent_at.undo u where u.xid = $1 and u.seq between $2 and $3 '
-                'order by coalesce(u.old_key, u.new_key), u.seq offset 0) v', run.rel)) s;
-        if run.low = run.high then
-            execute command using xid, run.low, run.high;
-            continue;
-        end if;
+            from assent_at.undo u where u.xid = replay_changes.xid),
+        r as (select *, row_number() over (order by seq) - row_number() over (partition by rel, kind order by seq) part from u),
+        s as materialized (
+            select t.rel, s.* from (select distinct rel from u) t cross join assent_at.row_statements(t.rel, format(
+                '(select distinct on (coalesce(u.old_key, u.new_key)) u.old::%1$s as r, u.new::%1$s as w from assent_at.undo u '
+                'where u.xid = $1 and u.seq between $2 and $3 order by coalesce(u.old_key, u.new_key), u.seq offset 0) v',
+                assent_at.row_type(t.rel)), assent_at.equal_keys(t.rel)) s
+            where exists (select from pg_catalog.pg_index i where i.indrelid = t.rel and i.indisprimary and i.indimmediate))
+        select case g.kind when 'I' then s.remove when 'D' then s.put else s.change end command, g.low, g.high
+        from (select rel, kind, min(seq) low, max(seq) high from r group by rel, kind, part) g join s using (rel)
+        order by g.low desc loop
+        continue when run.command is null;
         begin
-            execute command using xid, run.low, run.high;
-        exception when unique_violation then
-            for step in select u.seq from assent_at.undo u where u.xid = replay.xid and u.seq between run.low and run.high
-                        order by u.seq desc loop
-                execute command using xid, step, step;
+            execute run.command using xid, run.low, run.high;
+        exception when unique_violation or exclusion_violation then
+            for step in select u.seq from assent_at.undo u where u.xid = replay_changes.xid and run.low < run.high
+                        and u.seq between run.low and run.high order by u.seq desc loop
+                begin
+                    execute run.command using xid, step, step;
+                exception when integrity_constraint_violation or raise_exception then
+                    null;
+                end;
             end loop;
+        when integrity_constraint_violation or raise_exception then
+            null;
         end;
     end loop;
 end $$
 --//
--- Write the rows that are not yet as the transaction found them, until all are.  There are some when
---   triggers of the user's own ran while rows came back, and changed others that were back already;
---   a foreign key has refused the steps: rows that a cascade changed are written down after its cause.
--- A row that cannot be written yet waits for the next round.
-create or replace function assent_at.settle(xid text) returns void language plpgsql
+-- What write_image() runs for a table; $1 is an image, $2 a row.
+--   find          the row that has the key of $1, its image, and whether UPDATE can make $1 of it
+--   cascades      deleting a row would change others
+create or replace function assent_at.image_statements(rel regclass,
+    out find text, out put text, out change text, out remove text, out cascades boolean) language sql stable as $$
+    select format('select t.ctid, assent_at.text_of(t.*) = $1 as same, %s as updatable from only %s t, %s where %s '
+                  'order by 2 desc limit 1',
+                  (select coalesce(string_agg(format('t.%1$I = (v.w).%1$I', attname), ' and '), 'true') from pg_catalog.pg_attribute
+                   where attrelid = rel and attidentity = 'a' and not attisdropped), rel, source, assent_at.equal_keys(rel)),
+           s.put, s.change, s.remove,
+           exists (select from pg_catalog.pg_constraint where confrelid = rel and confdeltype in ('c', 'n', 'd'))
+    from format('(select $1::%1$s as r, $1::%1$s as w offset 0) v', assent_at.row_type(rel)) source,
+         assent_at.row_statements(rel, source, 't.ctid = $2') s $$
+--//
+-- Make a table contain a row with this image (wanted), or none.  `s`: its image_statements().  A row that cannot be
+-- updated is deleted, and the next round inserts it: it has exchanged a unique value with another row, or has a new
+-- value in an identity column.
+create or replace function assent_at.write_image(s record, image text, wanted boolean) returns void language plpgsql as $$
+declare
+    t record;
+begin
+    execute s.find into t using image;
+    perform set_config('assent_at.image', case when wanted then image else '' end, true);
+    if t.ctid is null then
+        if wanted then
+            execute s.put using image;
+        end if;
+    elsif not wanted then
+        if t.same then
+            execute s.remove using image, t.ctid;
+        end if;
+    elsif not t.updatable then
+        execute s.remove using image, t.ctid;
+    elsif not t.same then
+        begin
+            execute s.change using image, t.ctid;
+        exception when unique_violation or exclusion_violation then
+            if s.cascades then
+                raise;
+            end if;
+            execute s.remove using image, t.ctid;
+        end;
+    end if;
+    perform set_config('assent_at.image', '', true);
+end $$
+--//
+-- Write rows until the records of `xid` cancel out, or fail.  A row that cannot be written yet waits for the next
+-- round.  Triggers that write other tables take a round each, so some rounds may pass without progress.
+create or replace function assent_at.repair_rows(xid text) returns void language plpgsql
 set datestyle = 'ISO, YMD' set intervalstyle = postgres
 set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content set timezone = 'UTC' as $$
 declare
-    d record;
-    rel regclass;
+    c record;
     s record;
-    open_before bigint;
-    open_now bigint;
-    refusal text;
+    rel regclass;
+    remaining bigint;
+    fewest bigint;
+    stalled integer := 0;
+    failure text;
 begin
-    for round in 1..1000 loop
-        open_now := 0;
-        refusal := null;
-        for rel in select distinct u.rel from assent_at.undo u where u.xid = settle.xid loop
-            select * into s from assent_at.statements(rel, format('(select $1::%1$s as r, $2::%1$s as w offset 0) v', rel));
-            for d in select * from assent_at.differing(xid, rel, false) loop
-                open_now := open_now + 1;
-                begin
-                    if d.want is null then
-                        execute s.remove using d.want, d.image;
-                    elsif d.present then
-                        execute s.change using d.want, d.image;
-                    else
-                        execute s.put using d.want, d.image;
-                    end if;
-                exception when integrity_constraint_violation then
-                    refusal := sqlerrm;
-                end;
-            end loop;
+    loop
+        perform assent_at.collect_changes(xid);
+        remaining := 0;
+        failure := null;
+        for c in select * from assent_at.net_changes(xid) n order by n.rel, n.surplus, n.seq desc loop
+            remaining := remaining + 1;
+            if c.rel is distinct from rel then
+                rel := c.rel;
+                select * into s from assent_at.image_statements(rel);
+                perform assent_at.add_pin(rel);
+            end if;
+            begin
+                perform assent_at.write_image(s, c.image, c.surplus < 0);
+            exception when integrity_constraint_violation or raise_exception or insufficient_privilege then
+                failure := format('row %s of %s cannot be restored: %s', c.key, rel, sqlerrm);
+            end;
         end loop;
-        exit when open_now = 0 or (round > 3 and open_now >= open_before);
-        open_before := open_now;
+        exit when remaining = 0;
+        stalled := case when remaining >= fewest then stalled + 1 else 0 end;
+        fewest := least(fewest, remaining);
+        if stalled = 10 then
+            raise exception '%', coalesce(failure, format('row %s of %s cannot be restored: %s', c.key, rel, coalesce(
+                (select min(f) from assent_at.filters(rel) f),
+                'a trigger prevents it; skip that trigger while assent_at.restoring is set'))) using errcode = 'ZA003';
+        end if;
     end loop;
-    if refusal is not null then
-        raise integrity_constraint_violation using message = refusal;
-    end if; -- otherwise a trigger changes each row that is written, such as the time of its last change
 end $$
 --//
 -- A branch of the same transaction may commit while others are taken back: then all begins again.
@@ -133,34 +195,40 @@ begin
     end if;
 end $$
 --//
-create or replace function assent_at.take_back(xid text) returns void language plpgsql as $$
+-- Fail unless a rollback can begin in this table.
+create or replace function assent_at.check_restorable(xid text, rel regclass, shapes bigint[]) returns void language plpgsql as $$
 declare
-    r record;
-    d record;
+    key text;
 begin
-    for r in select u.rel, min(u.shape) low, max(u.shape) high from assent_at.undo u
-             where u.xid = take_back.xid group by u.rel order by u.rel loop
-        if r.low <> r.high or r.low is distinct from assent_at.shape(r.rel) then
-            raise exception 'table % was altered after % had changed it: take its rows back by hand', r.rel, xid
-                using errcode = 'ZA004';
-        end if;
-        select * into d from assent_at.differing(xid, r.rel, true) limit 1;
-        if found then
-            perform assent_at.no_newcomer(xid);
-            raise exception 'row % of % was changed after % had committed it; nothing was taken back', d.key, r.rel, xid
-                using errcode = 'ZA003';
-        end if;
-    end loop;
-    perform set_config('assent_at.restoring', xid, true);
+    if exists (select from unnest(shapes) s where not assent_at.has_shape(rel, s)) then
+        raise exception 'table % was altered after % had changed it: take its rows back by hand', rel, xid using errcode = 'ZA004';
+    end if;
+    if assent_at.equal_keys(rel) is null or not exists (select from pg_catalog.pg_trigger where tgrelid = rel
+            and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A')) then
+        raise exception 'table % has lost its primary key or its triggers: enrol it again', rel using errcode = 'ZA004';
+    end if;
+    key := assent_at.find_dirty_row(xid, rel);
+    if key is not null then
+        perform assent_at.no_newcomer(xid);
+        raise exception 'row % of % %', key, rel, case when pg_catalog.row_security_active(rel)
+            then 'was changed or is hidden: ' || (select max(f) from assent_at.filters(rel) f)
+            else format('was changed after %s had committed it; nothing was taken back', xid) end using errcode = 'ZA003';
+    end if;
+end $$
+--//
+create or replace function assent_at.restore_rows(xid text) returns void language plpgsql as $$
+begin
+    perform assent_at.collect_changes(xid);
+    perform assent_at.check_restorable(xid, t.rel, t.shapes) from (select u.rel, array_agg(distinct u.shape) shapes
+        from assent_at.undo u where u.xid = restore_rows.xid group by u.rel order by u.rel) t;
+    perform set_config('assent_at.restoring', xid, true), set_config('assent_at.xid', xid, true),
+            set_config('assent_at.branch', '', true), set_config('assent_at.wait_ms', '0', true);
     set constraints all deferred;
-    begin
-        perform assent_at.replay(xid);
-    exception when foreign_key_violation then
-        null; -- settle() finds another order
-    end;
-    perform assent_at.settle(xid);
+    perform assent_at.replay_changes(xid);
+    perform assent_at.repair_rows(xid);
     set constraints all immediate;
-    perform set_config('assent_at.restoring', '', true);
+    perform assent_at.repair_rows(xid); -- deferred triggers have only just run
+    perform set_config('assent_at.restoring', '', true), set_config('assent_at.xid', '', true);
 exception when integrity_constraint_violation then
     raise exception 'the rows of % cannot be taken back: %', xid, sqlerrm using errcode = 'ZA003';
 end $$
@@ -168,8 +236,8 @@ end $$
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
-create or replace function assent_at.restore(x text, b text) returns table (xid text, branch text, result text)
-language plpgsql set lock_timeout = '2s' set enable_seqscan = off as $$
+create or replace function assent_at.restore_exactly(x text, b text) returns table (xid text, branch text, result text)
+language plpgsql set lock_timeout = '2s' set enable_seqscan = off set jit = off as $$
 #variable_conflict use_column
 declare
     s smallint;
@@ -179,13 +247,7 @@ begin
     if s = 1 then
         perform from assent_at.branch g where g.xid = x order by g.branch for update;
         update assent_at.branch g set state = 3, update_time = now() where g.xid = x and g.state = 1;
-        insert into assent_at.undo (xid, seq, branch, tbl, rel, shape, op, old_key, new_key, old, new)
-            overriding system value
-            select l.xid, l.seq, l.branch, l.tbl, l.rel, l.shape,
-                   case when l.old is null then 'I' when l.new is null then 'D' else 'U' end::"char",
-                   case when l.old is not null then l.key end, case when l.new is not null then l.key end, l.old, l.new
-            from assent_at.lock l where l.xid = x and l.seq is not null;
-        perform assent_at.take_back(x);
+        perform assent_at.restore_rows(x);
         delete from assent_at.lock l where l.xid = x;
         delete from assent_at.undo u where u.xid = x;
         perform assent_at.no_newcomer(x);
@@ -193,12 +255,20 @@ begin
     return query select x, b, case s when 2 then 'COMMITTED' else 'DONE' end;
 end $$
 --//
+-- The name that nodes of earlier releases call.  Newer nodes do not, because in a database that is not upgraded yet it
+-- does not verify its result.
+create or replace function assent_at.restore(x text, b text) returns table (xid text, branch text, result text)
+language sql as $$ select * from assent_at.restore_exactly(x, b) $$
+--//
+drop function if exists assent_at.take_back, assent_at.settle, assent_at.replay, assent_at.differing, assent_at.statements,
+    assent_at.same_key, assent_at.images
+--//
 -- What only the coordinator's user may do.
 do $$ declare f regprocedure; begin
     for f in select oid from pg_catalog.pg_proc where pronamespace = 'assent_at'::regnamespace
-             and proname not in ('begin', 'end', 'inside') loop
+             and proname not in ('begin', 'enter', 'end', 'inside') loop
         execute format('revoke all on function %s from public', f);
     end loop;
 end $$
 --//
-insert into assent_at.release (number) values (2) on conflict do nothing
+insert into assent_at.release (number) values (3) on conflict do nothing

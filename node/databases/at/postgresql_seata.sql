@@ -71,7 +71,7 @@ create or replace function assent_at.enrol_log(rel regclass) returns void langua
 declare
     old regclass;
 begin
-    insert into assent_at.enrolled (tbl, pk, number) values (rel, '', 2) on conflict do nothing;
+    insert into assent_at.enrolled (tbl, pk, number) values (rel, '', 3) on conflict do nothing;
     perform assent_at.drop_triggers(rel);
     execute format('create trigger "RI_assent_at_logged" after insert on %s for each row when (new.log_status = 0) '
                    'execute function assent_at.logged()', rel);

@@ -35,6 +35,20 @@ static const char *joined(const struct at_reply *reply)
     return *text;
 }
 
+const char *at_format(const char *format, ...)
+{
+    static char *texts[4096];
+    static unsigned next;
+    char *text = NULL;
+    va_list args;
+    va_start(args, format);
+    int size = vasprintf(&text, format, args);
+    va_end(args);
+    assert_true(size >= 0);
+    free(texts[next % 4096]);
+    return texts[next++ % 4096] = text;
+}
+
 static unsigned count(const char *const args[3])
 {
     unsigned n = 0;
@@ -77,16 +91,18 @@ const char *at_fails(void *conn, const char *sql, const char *state)
     return at_call_fails(conn, sql, NULL, NULL, NULL, state);
 }
 
-/* Run the rows of a plan, as the node does. */
-static void plan(void *conn, const char *sql, const char *table)
+/* Run the rows of a plan, as the node does.  False: it has none. */
+static bool plan(void *conn, const char *sql, const char *table)
 {
     struct at_reply reply = {.rows = 0};
-    at_db->ask(conn, sql, &table, 1, &reply);
+    at_db->ask(conn, sql, &table, table != NULL, &reply);
     if (reply.state[0] != '\0')
-        fail_msg("%s of %s: %s %s", sql, table, reply.state, reply.error);
+        fail_msg("%s of %s: %s %s", sql, table != NULL ? table : "any table", reply.state, reply.error);
     for (unsigned i = 0; i < reply.rows; i++)
         at_do(conn, reply.cells[i]);
+    bool any = reply.rows > 0;
     at_reply_free(&reply);
+    return any;
 }
 void at_enrol(void *conn, const char *table)
 {
@@ -101,6 +117,46 @@ void at_install(void *conn)
 {
     for (uint32_t i = 0; i < at_texts->install_count; i++)
         at_do(conn, at_texts->install[i]);
+}
+
+void at_upgrade(void *conn)
+{
+    struct at_reply reply = {.rows = 0};
+    at_db->ask(conn, at_texts->installed, NULL, 0, &reply);
+    bool installed = reply.rows > 0;
+    at_reply_free(&reply);
+    if (!installed)
+        at_install(conn);
+    for (int tables = 0; plan(conn, at_texts->renew, NULL); tables++)
+        assert_true(tables < 50);
+}
+
+void at_branch(void *conn, const char *xid, const char *name, const char *const *work)
+{
+    at_do(conn, "begin");
+    at_call(conn, at_db->begin, xid, name, "1");
+    for (; *work != NULL; work++)
+        at_do(conn, *work);
+    at_do(conn, "commit");
+}
+
+void at_restore(void *conn, const char *xid)
+{
+    assert_string_equal(at_call(conn, at_texts->restore, xid, "b", NULL), at_format("%s|b|DONE\n", xid));
+}
+
+void at_trigger(void *conn, const char *name, const char *event, const char *body)
+{
+    if (!at_is_postgresql()) {
+        at_do(conn, at_format("create trigger %s %s for each row begin %s; end", name, event, body));
+        return;
+    }
+    if (strncmp(body, AT_SET, strlen(AT_SET)) == 0)
+        body += strlen(AT_SET);
+    at_do(conn, at_format("create function %s() returns trigger language plpgsql as $$ begin %s; "
+                          "if tg_op = 'DELETE' then return old; end if; return new; end $$",
+                          name, body));
+    at_do(conn, at_format("create trigger \"%s\" %s for each row execute function %s()", name, event, name));
 }
 
 void at_begin(void *conn, const char *xid)
@@ -462,9 +518,16 @@ int at_claims_run(void)
     return at_run("at: one session", tests);
 }
 
-int at_claims_all(void)
+int at_claims_all(int (*own)(void))
 {
-    int failures = at_claims_released_run(); /* the others begin on nothing */
-    return failures + at_claims_run() + at_claims_writers_run() + at_claims_random_run() +
-           at_claims_seata_run();
+    /* The first leaves nothing behind, and the second enrols acc before any other table. */
+    int (*const groups[])(void) = {at_claims_released_run, at_claims_run,          at_claims_dump_run,
+                                   at_claims_writers_run,  at_claims_random_run,   at_claims_seata_run,
+                                   at_claims_exact_run,    at_claims_property_run, own};
+    int failures = 0;
+    if (getenv("ASSENT_AT_SEEDS") != NULL)
+        return at_claims_property_run();
+    for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)
+        failures += groups[i]();
+    return failures;
 }

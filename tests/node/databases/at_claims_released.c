@@ -2,31 +2,16 @@
  * triggers, and take these at any time. */
 #include "at_claims.h"
 
-#include "released/at_install.h"
+#include "at_released.h"
 
-static void run_all(void *conn, const char *const *sql, size_t n)
-{
-    for (size_t i = 0; i < n; i++)
-        at_do(conn, sql[i]);
-}
-
-/* A work of `xid` that is committed, and waits for its decision. */
-static void branch(void *conn, const char *xid, const char *name, const char *const *work)
-{
-    at_do(conn, "begin");
-    at_call(conn, at_db->begin, xid, name, "1");
-    for (; *work != NULL; work++)
-        at_do(conn, *work);
-    at_do(conn, "commit");
-}
-#define BRANCH(conn, xid, name, ...) branch((conn), (xid), (name), (const char *const[]){__VA_ARGS__, NULL})
+static unsigned release; /* under test */
 
 static void released_install(void *conn)
 {
-    if (at_db->kind[0] == 'p')
-        run_all(conn, at_install_postgresql, sizeof at_install_postgresql / sizeof *at_install_postgresql);
-    else
-        run_all(conn, at_install_mariadb, sizeof at_install_mariadb / sizeof *at_install_mariadb);
+    size_t n;
+    const char *const *sql = at_released_statements(release, at_is_postgresql(), &n);
+    for (size_t i = 0; i < n; i++)
+        at_do(conn, sql[i]);
     at_do(conn, "create table parent (id int primary key, v int)");
     at_do(conn, "create table child (id int primary key, p int, foreign key (p) references parent (id))");
     at_enrol(conn, "parent");
@@ -46,14 +31,16 @@ static void tables_of_an_older_version_work_on(void **state)
     void *conn = *state;
     released_install(conn);
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
-    BRANCH(conn, "x:before", "b", "update parent set v = 1 where id = 1", "delete from child where id = 1");
-    BRANCH(conn, "x:stays", "b", "update parent set v = 7 where id = 4");
+    AT_BRANCH(conn, "x:before", "b", "update parent set v = 1 where id = 1",
+              "delete from child where id = 1");
+    AT_BRANCH(conn, "x:stays", "b", "update parent set v = 7 where id = 4");
 
     at_install(conn);
     assert_string_equal(at_do(conn, at_texts->verify), "");
     at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
-    BRANCH(conn, "x:between", "b", "update parent set v = 2 where id = 2", "insert into parent values (5, 5)",
-           "insert into child values (5, 5)", "update parent set id = 30 where id = 3");
+    AT_BRANCH(conn, "x:between", "b", "update parent set v = 2 where id = 2",
+              "insert into parent values (5, 5)", "insert into child values (5, 5)",
+              "update parent set id = 30 where id = 3");
     at_fails(conn, "delete from parent where id = 30", "55P03");
     at_call(conn, at_texts->restore, "x:between", "b", NULL);
     at_call(conn, at_texts->restore, "x:before", "b", NULL);
@@ -67,18 +54,18 @@ static void a_table_takes_new_triggers_while_rows_are_held(void **state)
 {
     void *conn = *state;
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
-    BRANCH(conn, "x:both", "b", "update parent set v = 1 where id = 1", "insert into parent values (6, 6)",
-           "insert into child values (6, 6)");
+    AT_BRANCH(conn, "x:both", "b", "update parent set v = 1 where id = 1", "insert into parent values (6, 6)",
+              "insert into child values (6, 6)");
     at_enrol(conn, "child");
     at_fails(conn, "update child set p = 1 where id = 6", "55P03");
-    BRANCH(conn, "x:both", "c", "insert into parent values (7, 7)", "insert into child values (7, 7)",
-           "update parent set v = 2 where id = 1", "update child set p = 7 where id in (1, 6)",
-           "delete from child where id = 6", "delete from parent where id = 6");
+    AT_BRANCH(conn, "x:both", "c", "insert into parent values (7, 7)", "insert into child values (7, 7)",
+              "update parent set v = 2 where id = 1", "update child set p = 7 where id in (1, 6)",
+              "delete from child where id = 6", "delete from parent where id = 6");
     at_enrol(conn, "parent");
     at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
-    BRANCH(conn, "x:both", "d", "update parent set v = 3 where id < 3", "delete from child where id = 7",
-           "update child set p = 3 where id = 1", "delete from parent where id = 7",
-           "insert into parent values (6, 0)", "update child set p = 6 where id = 2");
+    AT_BRANCH(conn, "x:both", "d", "update parent set v = 3 where id < 3", "delete from child where id = 7",
+              "update child set p = 3 where id = 1", "delete from parent where id = 7",
+              "insert into parent values (6, 0)", "update child set p = 6 where id = 2");
     assert_string_equal(at_do(conn, at_texts->verify), "");
     at_call(conn, at_texts->restore, "x:both", "b", NULL);
     both_are(conn, parents, children);
@@ -88,7 +75,7 @@ static void a_table_takes_new_triggers_while_rows_are_held(void **state)
 static void a_table_of_an_older_version_is_dropped(void **state)
 {
     void *conn = *state;
-    BRANCH(conn, "x:drop", "b", "update child set p = 3 where id = 1");
+    AT_BRANCH(conn, "x:drop", "b", "update child set p = 3 where id = 1");
     at_call_fails(conn, at_texts->drop, "child", NULL, NULL, "55P03");
     at_call(conn, at_texts->clear, "[[\"x:drop\", \"b\"]]", NULL, NULL);
     at_drop(conn, "child");
@@ -96,17 +83,57 @@ static void a_table_of_an_older_version_is_dropped(void **state)
     at_do(conn, "update parent set v = 1");
 }
 
+/* These transactions could not be rolled back by that release, or not exactly. */
+static void open_transactions_get_the_corrections(void **state)
+{
+    static const char *const tables[] = {"line", "journal", "named"};
+    const char *before[3];
+    void *conn = *state;
+    released_install(conn);
+    if (at_is_postgresql())
+        at_do(conn, "create type color as enum ('red')");
+    at_do(conn, AT_PG("create table named (k numeric, c color, primary key (k) include (c))",
+                      "create table named (k varchar(9) primary key, c enum('red'))"));
+    at_do(conn, "create table line (v int, a int, b int, primary key (a, b))");
+    at_do(conn, "create table journal (id serial primary key, amount int)");
+    at_do(conn, "insert into line values (1, 1, 1), (2, 2, 2), (3, -3, 3)");
+    at_do(conn, AT_PG("insert into named values (1.0), (2.0)", "insert into named (k) values ('a'), ('b')"));
+    at_trigger(conn, "book", "after update on line", "insert into journal (amount) values (new.v - old.v)");
+    for (int i = 0; i < 3; i++) {
+        at_enrol(conn, tables[i]);
+        before[i] = at_table(conn, tables[i]);
+    }
+    AT_BRANCH(conn, "x:stuck", "b", "update line set v = 9 where a = 2", "update line set a = a + 10",
+              "update line set v = 0, a = 20 where a = 11", "insert into line values (4, 1, 1)",
+              AT_PG("update named set k = 1.00 where k = 1", "update named set k = 'A' where k = 'a'"));
+    at_upgrade(conn);
+    assert_string_equal(at_do(conn, at_texts->verify), "");
+    at_fails(conn, "delete from named", "55P03");
+    AT_BRANCH(conn, "x:stuck", "c", "delete from named");
+    at_fails(conn, AT_PG("insert into named values (2.00)", "insert into named (k) values ('B')"), "55P03");
+    at_call(conn, AT_PG("select * from assent_at.restore($1, $2)", "call assent_at_restore(?, ?)"), "x:stuck",
+            "b", NULL); /* as a node of that release calls it */
+    for (int i = 0; i < 3; i++)
+        assert_string_equal(at_table(conn, tables[i]), before[i]);
+}
+
+static int remove_all(void **state)
+{
+    for (const char *const *sql = at_db->anew; *sql != NULL; sql++)
+        at_do(*state, *sql);
+    return 0;
+}
+
 int at_claims_released_run(void)
 {
-    void *conn = at_db->connect();
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_prestate(tables_of_an_older_version_work_on, conn),
-        cmocka_unit_test_prestate(a_table_takes_new_triggers_while_rows_are_held, conn),
-        cmocka_unit_test_prestate(a_table_of_an_older_version_is_dropped, conn),
+        cmocka_unit_test(tables_of_an_older_version_work_on),
+        cmocka_unit_test(a_table_takes_new_triggers_while_rows_are_held),
+        cmocka_unit_test_teardown(a_table_of_an_older_version_is_dropped, remove_all),
+        cmocka_unit_test_teardown(open_transactions_get_the_corrections, remove_all),
     };
-    int failures = cmocka_run_group_tests_name("at: enrolled by an older version", tests, NULL, NULL);
-    for (const char *const *sql = at_db->anew; *sql != NULL; sql++) /* the other claims begin on nothing */
-        at_do(conn, *sql);
-    at_db->disconnect(conn);
+    int failures = 0;
+    for (release = 1; release <= AT_RELEASED_NEWEST; release++)
+        failures += at_run(at_format("at: enrolled by release %u", release), tests);
     return failures;
 }

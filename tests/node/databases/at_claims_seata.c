@@ -202,6 +202,40 @@ static void too_many_rows_are_refused(void **state)
     at_db->disconnect(java);
 }
 
+static void a_deleted_key_is_held_in_every_spelling(void **state)
+{
+    void *conn = *state, *java = service();
+    make_log(conn);
+    at_do(conn, AT_PG("create table spelt (k numeric primary key)",
+                      "create table spelt (k varchar(9) primary key)"));
+    at_enrol(conn, "spelt");
+    at_do(conn, AT_PG("insert into spelt values (1.0), (2.0)", "insert into spelt values ('a'), ('b')"));
+    work(java, "10.0.0.5:8091:16", 1,
+         AT_PG("delete from spelt where k = 1", "delete from spelt where k = 'a'"));
+    work(java, "10.0.0.5:8091:16", 2, "update spelt set k = '3'");
+    const char *retake = AT_PG("insert into spelt values (1.00)", "insert into spelt values ('A')");
+    at_fails(conn, retake, "55P03");
+    at_fails(conn, AT_PG("insert into spelt values (2.00)", "insert into spelt values ('B')"), "55P03");
+    forget(java, "10.0.0.5:8091:16", 2);
+    forget(java, "10.0.0.5:8091:16", 1);
+    at_do(conn, retake);
+    at_db->disconnect(java);
+}
+
+static void any_part_of_a_changed_key_is_held(void **state)
+{
+    void *conn = *state, *java = service();
+    make_log(conn);
+    at_do(conn, "create table paired (a int, b int, primary key (a, b))");
+    at_enrol(conn, "paired");
+    at_do(conn, "insert into paired values (1, 1)");
+    work(java, "10.0.0.5:8091:17", 1, "update paired set a = 2");
+    at_fails(conn, "delete from paired", "55P03");
+    at_fails(conn, "insert into paired values (1, 1)", "55P03");
+    forget(java, "10.0.0.5:8091:17", 1);
+    at_db->disconnect(java);
+}
+
 /* Tables that an earlier version has enrolled get new triggers with the log. */
 static void older_triggers_are_renewed(void **state)
 {
@@ -229,6 +263,8 @@ int at_claims_seata_run(void)
         cmocka_unit_test(only_what_a_transaction_has_changed_is_held),
         cmocka_unit_test(a_session_that_is_not_marked_is_told_so),
         cmocka_unit_test(too_many_rows_are_refused),
+        cmocka_unit_test(a_deleted_key_is_held_in_every_spelling),
+        cmocka_unit_test(any_part_of_a_changed_key_is_held),
         cmocka_unit_test(older_triggers_are_renewed),
     };
     return at_run("at: rows of Java services", tests);

@@ -30,6 +30,31 @@ static void *connect_mariadb(void)
         }
     }
 }
+static void *connect_mariadb_to(const char *database)
+{
+    MYSQL *conn = connect_mariadb();
+    assert_int_equal(mysql_select_db(conn, database), 0);
+    return conn;
+}
+static void run_tool(char *tool, char *database, char *const options[2])
+{
+    char *const argv[] = {tool,     "--no-defaults", "-S",       server.socket, "-uroot",
+                          database, options[0],      options[1], NULL};
+    if (!guard_server_run(&server, argv))
+        guard_server_fail(&server, tool);
+}
+/* By default a dump has the triggers, but no routines. */
+static void *copy_mariadb(unsigned way, bool *has_routines)
+{
+    char *name = way == 0 ? "plain" : "whole";
+    void *conn = connect_mariadb();
+    at_do(conn, at_format("create database %s", name));
+    mysql_close(conn);
+    *has_routines = way == 1;
+    run_tool("mariadb-dump", "at", (char *[2]){"--result-file=dump", *has_routines ? "--routines" : NULL});
+    run_tool("mariadb", name, (char *[2]){"--abort-source-on-error", "--execute=source dump"});
+    return connect_mariadb_to(name);
+}
 static void disconnect_mariadb(void *conn)
 {
     mysql_close(conn);
@@ -193,6 +218,9 @@ static void values_of_every_type_come_back_exactly(void **state)
     at_do(conn, "set sql_mode = 'NO_AUTO_VALUE_ON_ZERO'"); /* zero dates, and an enum without a value */
     at_do(conn, "set names utf8mb4");
     at_do(conn, sql);
+    /* so that rows are also written by way of assent_at_pin() */
+    at_trigger(conn, "touch", "before insert on kinds",
+               "if @assent_at_restoring is not null then set new.`c 0` = 1; end if");
     at_enrol(conn, "kinds");
     at_do(conn, "set sql_mode = 'NO_AUTO_VALUE_ON_ZERO'");
     at_do(conn, "set timestamp = 1700000000");
@@ -381,6 +409,20 @@ static void any_account_may_write_branches(void **state)
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
+/* Otherwise any writer could undo what the table's triggers set. */
+static void only_a_rollback_can_pin_values(void **state)
+{
+    void *conn = *state;
+    at_do(conn, "create table signed (id int primary key, author text)");
+    at_trigger(conn, "sign", "before insert on signed", "set new.author = 'clerk'");
+    at_enrol(conn, "signed");
+    at_do(conn, "set @assent_at_cell_1 = 1, @assent_at_cell_2 = 'other', "
+                "@assent_at_pinned = (select id from assent_at_enrolled where tbl = 'signed')");
+    at_do(conn, "insert into signed (id) values (1)");
+    at_do(conn, "set @assent_at_pinned = null");
+    assert_string_equal(at_table(conn, "signed"), "1|clerk\n");
+}
+
 static atomic_bool altered_enough;
 
 static void *alter_again_and_again(void *conn)
@@ -444,6 +486,7 @@ static int run_own(void)
         cmocka_unit_test(who_forgets_the_end_holds_up_nobody),
         cmocka_unit_test(one_call_begins_and_one_ends_all),
         cmocka_unit_test(any_account_may_write_branches),
+        cmocka_unit_test(only_a_rollback_can_pin_values),
         cmocka_unit_test(an_installation_is_known_until_somebody_changes_it),
         cmocka_unit_test(keys_of_texts_and_several_columns_work),
         cmocka_unit_test(a_table_that_somebody_alters_can_be_enrolled),
@@ -458,7 +501,9 @@ int main(void)
     static const struct at_db mariadb = {
         .kind = "mariadb",
         .connect = connect_mariadb,
+        .connect_to = connect_mariadb_to,
         .disconnect = disconnect_mariadb,
+        .copy = copy_mariadb,
         .ask = ask_mariadb,
         .begin = "call assent_at_begin(?, ?, ?)",
         .waiting = "select count(*) from information_schema.innodb_trx where trx_state = 'LOCK WAIT'",
@@ -473,8 +518,7 @@ int main(void)
     at_texts = at_sql((struct assent_bytes){(const uint8_t *)"mariadb", 7});
     setenv("TZ", "Europe/Berlin", 1); /* the server's time zone */
     guard_server_start(&server, GUARD_SERVER_MARIADB);
-    int failures = at_claims_all();
-    failures += run_own();
+    int failures = at_claims_all(run_own);
     guard_server_stop(&server);
     return failures;
 }

@@ -15,6 +15,34 @@ static void *connect_pq(void)
 {
     return pq_open(&server);
 }
+static void *connect_pq_to(const char *database)
+{
+    PGconn *conn = PQconnectdb(at_format(
+        "host=%s user=guard dbname=%s options='-c client_min_messages=error'", server.socket, database));
+    assert_int_equal(PQstatus(conn), CONNECTION_OK);
+    return conn;
+}
+static void run_tool(char *tool, char *database, char *const options[3])
+{
+    char *const argv[] = {tool,     "-h",       server.socket, "-U",       "guard", "-d",
+                          database, options[0], options[1],    options[2], NULL};
+    if (!guard_server_run(&server, argv))
+        guard_server_fail(&server, tool);
+}
+static void *copy_pq(unsigned way, bool *has_routines)
+{
+    char *name = way == 0 ? "plain" : "custom";
+    void *conn = connect_pq();
+    at_do(conn, at_format("create database %s", name));
+    PQfinish(conn);
+    run_tool("pg_dump", "postgres", (char *[3]){way == 0 ? "-Fp" : "-Fc", "--file=dump"});
+    if (way == 0)
+        run_tool("psql", name, (char *[3]){"-Xq", "--set=ON_ERROR_STOP=1", "--file=dump"});
+    else
+        run_tool("pg_restore", name, (char *[3]){"--exit-on-error", "dump"});
+    *has_routines = true;
+    return connect_pq_to(name);
+}
 static void disconnect_pq(void *conn)
 {
     PQfinish(conn);
@@ -484,17 +512,21 @@ static int run_own(void)
         cmocka_unit_test(clearing_reads_no_other_branches),
         cmocka_unit_test(any_role_may_write_branches),
     };
-    return at_run("at: postgresql", tests);
+    int failures = at_run("at: postgresql", tests);
+    return failures + at_claims_postgresql_run();
 }
 
 int main(void)
 {
-    static const char *const anew[] = {"drop schema assent_at cascade", "drop table child",
-                                       "drop table parent", NULL};
+    static const char *const anew[] = {"drop schema assent_at cascade", "drop schema public cascade",
+                                       "create schema public", "grant usage on schema public to public",
+                                       NULL};
     static const struct at_db pq = {
         .kind = "postgresql",
         .connect = connect_pq,
+        .connect_to = connect_pq_to,
         .disconnect = disconnect_pq,
+        .copy = copy_pq,
         .ask = ask_pq,
         .begin = "select assent_at.begin($1, $2, $3::bigint)",
         .waiting = "select count(*) from pg_locks where not granted",
@@ -508,8 +540,7 @@ int main(void)
     at_db = &pq;
     at_texts = at_sql((struct assent_bytes){(const uint8_t *)"postgresql", 10});
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
-    int failures = at_claims_all();
-    failures += run_own();
+    int failures = at_claims_all(run_own);
     guard_server_stop(&server);
     return failures;
 }

@@ -107,7 +107,7 @@ static void many_begin(const char *name)
 static long held(const char *name)
 {
     char sql[160];
-    snprintf(sql, sizeof sql, "select count(*) from %s where xid like '%%:%s-%%'",
+    snprintf(sql, sizeof sql, "select count(*) from %s where seq is not null and xid like '%%:%s-%%'",
              PG("assent_at.lock", "assent_at_lock"), name);
     return world_number(sql);
 }

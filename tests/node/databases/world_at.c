@@ -34,15 +34,19 @@ static void run_all(const struct assent_bytes *sql, uint32_t n)
         fail_msg("%s", got.error);
 }
 
-void world_enrol(const char *table)
+void world_install(const char *const *sql, uint32_t n)
 {
-    const struct at_sql *texts = at_sql(world_resource.kind);
-    const struct assent_bytes sql = bytes_of(texts->enrol), arg = bytes_of(table);
-    struct assent_bytes statements[64];
-    assert_true(texts->install_count <= 64);
-    for (uint32_t i = 0; i < texts->install_count; i++)
-        statements[i] = bytes_of(texts->install[i]);
-    run_all(statements, texts->install_count);
+    struct assent_bytes statements[128];
+    assert_true(n <= 128);
+    for (uint32_t i = 0; i < n; i++)
+        statements[i] = bytes_of(sql[i]);
+    run_all(statements, n);
+}
+
+void world_enrol_table(const char *table)
+{
+    const struct assent_bytes sql = bytes_of(at_sql(world_resource.kind)->enrol), arg = bytes_of(table);
+    struct assent_bytes statements[16];
     given.done = false;
     databases_run(world_db, bytes_of("bank"), &sql, 1, &arg, 1, 16, 20000, on_given, NULL);
     while (!given.done)
@@ -52,4 +56,11 @@ void world_enrol(const char *table)
         statements[i] = bytes_of(given.sql[i]);
     if (given.n > 0) /* PostgreSQL needs none */
         run_all(statements, given.n);
+}
+
+void world_enrol(const char *table)
+{
+    const struct at_sql *texts = at_sql(world_resource.kind);
+    world_install(texts->install, texts->install_count);
+    world_enrol_table(table);
 }

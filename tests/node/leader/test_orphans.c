@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/codec/bytes.h"
+#include "node/databases/at_upgrade.h"
 #include "node/databases/databases.h"
 #include "node/leader/orphans.h"
 #include "node/node_app.h"
@@ -27,7 +28,7 @@ struct databases_request {
     uv_timer_t timer;
     databases_cb cb;
     void *data;
-    enum { SCAN, SCAN_AT, TEST, CALL } kind;
+    enum { SCAN, SCAN_AT, UPGRADE, TEST, CALL } kind;
     char name[200]; /* of CALL: what is finished */
     const char *how;
 };
@@ -43,7 +44,7 @@ static struct {
     bool without_at;          /* AT mode is not installed */
     const char *error;        /* of every call; NULL: none */
     const char *heuristic;    /* how a branch had ended before; NULL: as decided */
-    uint32_t calls, scans, scans_at;
+    uint32_t calls, scans, scans_at, upgrades;
 } db;
 
 static char tag[20];
@@ -116,6 +117,8 @@ static void on_answer(uv_timer_t *timer)
         scan(&answer, cells);
     } else if (r->kind == SCAN_AT) {
         scan_at(&answer, cells);
+    } else if (r->kind == UPGRADE) {
+        db.upgrades++;
     } else if (r->kind == CALL) {
         finish(r, &answer);
     } else if (db.error != NULL) {
@@ -203,6 +206,13 @@ struct databases_request *databases_test(struct databases *dbs, struct assent_by
 {
     assert_true(resource.size == 6 && timeout_ms > 0);
     return request(dbs, TEST, cb, data);
+}
+
+struct databases_request *at_upgrade_resource(struct databases *dbs, struct assent_bytes resource,
+                                              uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    assert_true(resource.size == 6 && timeout_ms > 0);
+    return request(dbs, UPGRADE, cb, data);
 }
 
 void databases_drop(struct databases_request *r)
@@ -382,6 +392,7 @@ static void a_database_without_at_mode_is_seldom_asked_for_it(void **state)
     db.without_at = true;
     rounds(12);
     assert_int_equal(db.scans_at, 1);
+    assert_int_equal(db.upgrades, 1);
     assert_int_equal(h.node[0].orphans->metrics.failures, 0);
 }
 

@@ -1,0 +1,21 @@
+/* Selects among the lists that embed.cmake makes of the released scripts. */
+#include "at_released.h"
+
+#include "released/1/at_install.h"
+#include "released/2/at_install.h"
+
+#define LIST(list)                                                                                           \
+    {                                                                                                        \
+        (list), sizeof(list) / sizeof *(list)                                                                \
+    }
+
+const char *const *at_released_statements(unsigned release, bool postgresql, size_t *n)
+{
+    static const struct {
+        const char *const *sql;
+        size_t n;
+    } lists[AT_RELEASED_NEWEST][2] = {{LIST(at_install_mariadb_1), LIST(at_install_postgresql_1)},
+                                      {LIST(at_install_mariadb_2), LIST(at_install_postgresql_2)}};
+    *n = lists[release - 1][postgresql].n;
+    return lists[release - 1][postgresql].sql;
+}
