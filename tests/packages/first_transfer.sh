@@ -8,9 +8,9 @@ ASSENT_ENDPOINTS=$(assentctl local endpoints --dir "$2")
 export ASSENT_ENDPOINTS
 page=$(grep -rlx '## The first transfer' "$PWD/docs")
 dir=$(mktemp -d)
-pids='' as_owner=''
-# shellcheck disable=SC2086 # a list
-trap '[ -z "$pids" ] || kill $pids; wait; rm -rf "$dir"' EXIT
+postgres='' mariadb='' as_owner=''
+# SIGINT, because after SIGTERM PostgreSQL waits for the connections of the nodes.
+trap 'kill -INT $postgres || true; kill $mariadb || true; wait; rm -rf "$dir"' EXIT
 cd "$dir"
 if [ "$(id -u)" = 0 ]; then
     chown nobody "$dir"
@@ -21,11 +21,11 @@ maria() { mariadb --no-defaults -S "$dir/maria.sock" -u root -N "$@"; }
 
 $as_owner initdb -D pg -U postgres -A trust -N >/dev/null
 $as_owner postgres -D pg -k "$dir" -c listen_addresses= -c max_prepared_transactions=100 >pg.log 2>&1 &
-pids=$!
+postgres=$!
 $as_owner mariadb-install-db --no-defaults --datadir="$dir/maria" --skip-test-db \
     --auth-root-authentication-method=normal >/dev/null
 $as_owner mariadbd --no-defaults --datadir="$dir/maria" --socket="$dir/maria.sock" --skip-networking >maria.log 2>&1 &
-pids="$pids $!"
+mariadb=$!
 tries=0
 until pg -c 'select 1' >/dev/null 2>&1 && maria -e 'select 1' >/dev/null 2>&1; do
     tries=$((tries + 1))
