@@ -41,6 +41,7 @@ add_library(assent_statemachine STATIC
     transactions/branch.c
     transactions/branch_plan.c
     transactions/business.c
+    transactions/business_query.c
     transactions/database.c
     transactions/database_use.c
     transactions/doubt.c

@@ -6,6 +6,8 @@
  * arguments again with the xid, the key and the data in their places and runs the mode's own
  * function: execution, refusals and idempotency are the mode's.  A type that is changed or
  * removed leaves what was executed before as it is. */
+#include "statemachine/transactions/business.h"
+
 #include <stdlib.h>
 
 #include "common/codec/parameters.h"
@@ -16,9 +18,7 @@
 #include "statemachine/transactions/txn_begin.h"
 
 /* Types of all namespaces together. */
-#define BUSINESS_TYPES_MAX  65536
-#define BUSINESS_LIMIT      100
-#define BUSINESS_PAGE_BYTES (2u * 1024 * 1024)
+#define BUSINESS_TYPES_MAX 65536
 /* Place of the payload in a branch of a begin and in a step. */
 #define MEMBER_PAYLOAD SAGA_STEP_PAYLOAD
 static_assert((int)TXN_BRANCH_PAYLOAD - (int)TXN_BRANCH_BRANCH == (int)SAGA_STEP_PAYLOAD,
@@ -86,7 +86,7 @@ static const struct kind {
                           MESSAGE_OPTIONS + OPTION_PARENT, 0},
 };
 
-static struct store_key business_key(struct assent_bytes type)
+struct store_key business_key(struct assent_bytes type)
 {
     struct assent_bytes ns, name = scoped_name(type, &ns);
     struct store_key k;
@@ -96,14 +96,7 @@ static struct store_key business_key(struct assent_bytes type)
     return k;
 }
 
-/* A row: mode, description, arguments of the mode's command as a list; then the list of parameters, if it
- * declares any. */
-struct business {
-    enum txn_mode mode;
-    struct assent_bytes description, arguments, parameters; /* borrowed from the store */
-};
-
-static struct business business_decode(struct assent_bytes value)
+struct business business_decode(struct assent_bytes value)
 {
     struct business b;
     b.mode = (enum txn_mode)row_take_u8(&value);
@@ -114,10 +107,15 @@ static struct business business_decode(struct assent_bytes value)
     return b;
 }
 
-static int not_found(struct apply *a, struct assent_bytes type)
+int business_not_found(struct apply *a, struct assent_bytes type)
 {
     type = scoped_name(type, NULL);
     return refuse(a, ASSENT_NOT_FOUND, "no business type %.*s", (int)type.size, (const char *)type.base);
+}
+
+const struct field *business_fields(enum txn_mode mode)
+{
+    return command_schema(kinds[mode].command)->fields;
 }
 
 /* Programs tell by this answer that a cluster has no databases. */
@@ -146,7 +144,7 @@ static uint32_t arguments_of(const struct kind *kind)
     return TRACESTATE_AT(kind->parent - OPTION_PARENT);
 }
 
-static void put_node(struct codec_writer *w, const struct codec_node *n)
+void business_put_node(struct codec_writer *w, const struct codec_node *n)
 {
     switch (codec_kind(n)) {
     case CODEC_BOOL:
@@ -170,13 +168,13 @@ static void put_node(struct codec_writer *w, const struct codec_node *n)
     case CODEC_LIST:
         codec_list(w, codec_size(n));
         for (uint32_t i = 0; i < codec_size(n); i++)
-            put_node(w, codec_at(n, i));
+            business_put_node(w, codec_at(n, i));
         return;
     case CODEC_MAP:
         codec_map(w, codec_size(n));
         for (uint32_t i = 0; i < codec_size(n); i++) {
-            put_node(w, codec_key_at(n, i));
-            put_node(w, codec_value_at(n, i));
+            business_put_node(w, codec_key_at(n, i));
+            business_put_node(w, codec_value_at(n, i));
         }
         return;
     case CODEC_NIL:
@@ -198,7 +196,7 @@ static void put_members(struct codec_writer *w, const struct codec_node *list, c
             n = MEMBER_PAYLOAD + 1;
         codec_list(w, n);
         for (uint32_t k = 0; k < n; k++)
-            put_node(w, fill && k == MEMBER_PAYLOAD ? data : codec_at(member, k));
+            business_put_node(w, fill && k == MEMBER_PAYLOAD ? data : codec_at(member, k));
     }
 }
 
@@ -260,7 +258,7 @@ static void put_arguments(struct apply *a, struct codec_writer *w, const struct 
         else if (i == kind->execute && i > 0)
             codec_bool(w, true);
         else
-            put_node(w, p->from != BUSINESS_PUT_NR ? codec_at(a->command->args, p->from) : NULL);
+            business_put_node(w, p->from != BUSINESS_PUT_NR ? codec_at(a->command->args, p->from) : NULL);
     }
 }
 
@@ -272,7 +270,7 @@ static void business_save(struct apply *a, const struct store_key *key, enum txn
     struct codec_writer encoded;
     codec_writer_init(&encoded);
     if (codec_size(list) > 0)
-        put_node(&encoded, list);
+        business_put_node(&encoded, list);
     struct assent_bytes parameters = codec_written(&encoded);
     size_t room = 1 + row_bytes_size(description) + row_bytes_size(arguments) +
                   (parameters.size > 0 ? row_bytes_size(parameters) : 0);
@@ -338,88 +336,12 @@ int business_remove(struct apply *a)
     struct assent_bytes type = arg_bytes(a->command, BUSINESS_REMOVE_TYPE);
     struct store_key key = business_key(type);
     if (!store_del(a->txn, STORE_BUSINESS, key_bytes(&key)))
-        return not_found(a, type);
+        return business_not_found(a, type);
     audit_act(a, "business_remove", (struct assent_bytes){NULL, 0}, scoped_name(type, NULL),
               BUSINESS_REMOVE_BY);
     codec_map(a->out, 1);
     codec_pair_text(a->out, "businessType", scoped_name(type, NULL));
     return ASSENT_OK;
-}
-
-/* ---- who names a database ---- */
-
-static bool branch_uses(const struct codec_node *branch, struct assent_bytes resource)
-{
-    return bytes_equal(codec_as_bytes(codec_at(branch, TXN_BRANCH_RESOURCE - TXN_BRANCH_BRANCH)), resource) ||
-           bytes_equal(
-               database_of(codec_as_bytes(codec_at(branch, TXN_BRANCH_CONFIRM_URL - TXN_BRANCH_BRANCH))),
-               resource);
-}
-
-/* `where` has the namespace and the type.  True: stop. */
-typedef bool (*branch_visitor)(void *data, struct sm_statement where, const struct codec_node *branch);
-
-/* Visit the branches at the resource until the visitor stops.  Few rows hold the name at all, so few are
- * taken apart. */
-static bool visit_branches(struct store_txn *store, struct assent_bytes resource, branch_visitor visit,
-                           void *data)
-{
-    struct codec_arena arena;
-    struct store_cursor cursor;
-    struct assent_bytes key, value;
-    bool stopped = false;
-    codec_arena_init(&arena);
-    store_cursor_open(&cursor, store, STORE_BUSINESS);
-    for (bool there = store_cursor_seek(&cursor, (struct assent_bytes){NULL, 0}, &key, &value);
-         there && !stopped; there = store_cursor_next(&cursor, &key, &value)) {
-        struct business b = business_decode(value);
-        if (!txn_two_phase(b.mode) ||
-            memmem(b.arguments.base, b.arguments.size, resource.base, resource.size) == NULL)
-            continue;
-        const struct codec_node *list = codec_at(codec_parse(&arena, b.arguments), TXN_BEGIN_BRANCHES);
-        struct sm_statement where = {.type = key};
-        bool taken = key_take_text(&where.type, &where.ns);
-        assert(taken);
-        for (uint32_t i = 0; i < codec_size(list) && !stopped; i++)
-            stopped = branch_uses(codec_at(list, i), resource) && visit(data, where, codec_at(list, i));
-    }
-    store_cursor_close(&cursor);
-    codec_arena_close(&arena);
-    return stopped;
-}
-
-static bool keep_type(void *data, struct sm_statement where, const struct codec_node *branch)
-{
-    (void)branch;
-    *(struct assent_bytes *)data = where.type;
-    return true;
-}
-
-bool business_uses(struct store_txn *store, struct assent_bytes resource, struct assent_bytes *type)
-{
-    return visit_branches(store, resource, keep_type, type);
-}
-
-struct statement_reader {
-    sm_statement_cb cb;
-    void *data;
-};
-
-static bool report_statements(void *data, struct sm_statement where, const struct codec_node *branch)
-{
-    const struct statement_reader *reader = data;
-    const struct codec_node *list = codec_at(branch, TXN_BRANCH_STATEMENTS - TXN_BRANCH_BRANCH);
-    where.branch = codec_as_bytes(codec_at(branch, 0));
-    for (uint32_t i = 0; i < codec_size(list); i++) {
-        where.sql = codec_as_bytes(codec_at(codec_at(list, i), STATEMENT_SQL));
-        reader->cb(reader->data, &where);
-    }
-    return false;
-}
-
-void sm_resource_statements(struct sm *sm, struct assent_bytes resource, sm_statement_cb cb, void *data)
-{
-    (void)visit_branches(sm_read(sm), resource, report_statements, &(struct statement_reader){cb, data});
 }
 
 /* ---- execute ---- */
@@ -461,7 +383,7 @@ static void put_execution(struct apply *a, struct codec_writer *w, const struct 
         else if (codec_kind(n) != CODEC_NIL && (i == TXN_BEGIN_XID || i == kind->parent))
             codec_text(w, scoped_name(codec_as_bytes(n), NULL));
         else
-            put_node(w, codec_kind(n) != CODEC_NIL ? n : codec_at(stored, i));
+            business_put_node(w, codec_kind(n) != CODEC_NIL ? n : codec_at(stored, i));
     }
 }
 
@@ -529,142 +451,10 @@ int business_execute(struct apply *a)
     if (rv != ASSENT_OK)
         return rv;
     if (!store_get(a->txn, STORE_BUSINESS, key_bytes(&key), &value))
-        return mode == TXN_MODE_AT && resources_tag(a->txn) == 0 ? no_at(a) : not_found(a, type);
+        return mode == TXN_MODE_AT && resources_tag(a->txn) == 0 ? no_at(a) : business_not_found(a, type);
     struct business b = business_decode(value);
     if (mode != 0 && mode != b.mode)
         return refuse(a, ASSENT_INVALID, "the business type is a %s", txn_mode_name(b.mode));
     rv = apply_verdict(a, &b);
     return rv == ASSENT_OK ? execute(a, &b) : rv;
-}
-
-/* ---- reading ---- */
-
-static void put_named(struct codec_writer *w, const struct field *fields, const struct codec_node *list);
-
-/* A value by its field: objects get the names of their fields back. */
-static void put_value(struct codec_writer *w, const struct field *f, const struct codec_node *n)
-{
-    if (f->kind != FIELD_OBJECTS) {
-        put_node(w, n);
-        return;
-    }
-    codec_list(w, codec_size(n));
-    for (uint32_t i = 0; i < codec_size(n); i++)
-        put_named(w, f->fields, codec_at(n, i));
-}
-
-static void put_named(struct codec_writer *w, const struct field *fields, const struct codec_node *list)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < codec_size(list); i++)
-        n += codec_kind(codec_at(list, i)) != CODEC_NIL;
-    codec_map(w, n);
-    for (uint32_t i = 0; i < codec_size(list); i++) {
-        if (codec_kind(codec_at(list, i)) == CODEC_NIL)
-            continue;
-        codec_cstr(w, fields[i].name);
-        put_value(w, &fields[i], codec_at(list, i));
-    }
-}
-
-/* Each with all fields, so that they make a table. */
-static void put_parameters(struct codec_writer *w, const struct codec_node *list)
-{
-    const struct field *fields = command_schema(COMMAND_BUSINESS_PUT)->fields[BUSINESS_PUT_PARAMETERS].fields;
-    codec_list(w, codec_size(list));
-    for (uint32_t i = 0; i < codec_size(list); i++) {
-        const struct codec_node *parameter = codec_at(list, i);
-        codec_map(w, PARAMETER_FIELD_NR);
-        for (uint32_t k = 0; k < PARAMETER_FIELD_NR; k++) {
-            codec_cstr(w, fields[k].name);
-            if (k == PARAMETER_OPTIONAL)
-                codec_bool(w, codec_as_bool(codec_at(parameter, k)));
-            else
-                put_node(w, codec_at(parameter, k));
-        }
-    }
-}
-
-static void put_business(struct codec_writer *w, struct codec_arena *arena, struct assent_bytes name,
-                         struct assent_bytes value)
-{
-    struct business b = business_decode(value);
-    codec_map(w, b.parameters.size > 0 ? 5 : 4);
-    codec_pair_text(w, "businessType", name);
-    codec_pair_cstr(w, "mode", txn_mode_name(b.mode));
-    codec_pair_text(w, "description", b.description);
-    codec_cstr(w, "template");
-    put_named(w, command_schema(kinds[b.mode].command)->fields, codec_parse(arena, b.arguments));
-    if (b.parameters.size == 0)
-        return;
-    codec_cstr(w, "parameters");
-    put_parameters(w, codec_parse(arena, b.parameters));
-}
-
-static int query_one(struct apply *a, struct assent_bytes type)
-{
-    struct store_key key = business_key(type);
-    struct assent_bytes value;
-    struct codec_arena arena;
-    if (!store_get(a->txn, STORE_BUSINESS, key_bytes(&key), &value))
-        return not_found(a, type);
-    codec_arena_init(&arena);
-    put_business(a->out, &arena, scoped_name(type, NULL), value);
-    codec_arena_close(&arena);
-    return ASSENT_OK;
-}
-
-/* A page of the namespace's types in order of their names. */
-struct page {
-    struct codec_writer rows;
-    struct codec_arena arena;
-    struct assent_bytes last;
-    uint32_t n;
-    bool more;
-};
-
-static void page_fill(struct apply *a, struct page *p, struct assent_bytes after, uint64_t limit)
-{
-    struct assent_bytes ns = a->command->session.ns, key, value;
-    uint32_t prefix = (uint32_t)ns.size + 1;
-    struct store_key from;
-    struct store_cursor cursor;
-    key_init(&from);
-    key_text(&from, ns);
-    key_tail(&from, after);
-    store_cursor_open(&cursor, a->txn, STORE_BUSINESS);
-    bool there = store_cursor_seek(&cursor, key_bytes(&from), &key, &value);
-    if (there && after.size > 0 && bytes_equal(key, key_bytes(&from)))
-        there = store_cursor_next(&cursor, &key, &value);
-    for (; there && key.size > prefix && memcmp(key.base, from.bytes, prefix) == 0;
-         there = store_cursor_next(&cursor, &key, &value)) {
-        p->more = p->n == limit || codec_written(&p->rows).size > BUSINESS_PAGE_BYTES;
-        if (p->more)
-            break;
-        p->last = (struct assent_bytes){key.base + prefix, key.size - prefix};
-        put_business(&p->rows, &p->arena, p->last, value);
-        p->n++;
-    }
-    store_cursor_close(&cursor);
-}
-
-int query_business(struct apply *a)
-{
-    struct assent_bytes type = arg_bytes(a->command, QUERY_BUSINESS_TYPE);
-    struct assent_bytes after = arg_bytes(a->command, QUERY_BUSINESS_AFTER);
-    uint64_t limit = arg_uint(a->command, QUERY_BUSINESS_LIMIT, BUSINESS_LIMIT);
-    if (type.size > 0)
-        return query_one(a, type);
-    if (limit == 0)
-        return refuse(a, ASSENT_INVALID, "limit: 1 to %d", ASSENT_PAGE_ROWS_MAX);
-    if (after.size > ASSENT_NAME_BYTES_MAX)
-        return refuse(a, ASSENT_INVALID, "after: a business type");
-    struct page p = {.n = 0};
-    codec_writer_init(&p.rows);
-    codec_arena_init(&p.arena);
-    page_fill(a, &p, after, limit);
-    codec_map(a->out, 2);
-    codec_pair_page(a->out, "businessTypes", p.n, &p.rows, p.more ? &p.last : NULL);
-    codec_arena_close(&p.arena);
-    return ASSENT_OK;
 }
