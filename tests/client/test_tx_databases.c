@@ -15,11 +15,13 @@
 #include "assent/tx.h"
 #include "assent/xopen/tx.h"
 #include "client/servers/guard_server.h"
+#include "client/servers/pooler.h"
 #include "own_my.h"
 #include "own_pq.h"
+#include "skip.h"
 #include "tx_fake.h"
 
-static struct guard_server pq_server, my_server;
+static struct guard_server pq_server, my_server, pooler;
 static PGconn *pg; /* to look from outside */
 static MYSQL *my;
 
@@ -131,6 +133,27 @@ static void the_next_open_ends_what_was_left(void **state)
         assert_true(tx_cluster.decisions[i].ended);
 }
 
+static void commit_and_recovery_work_behind_a_pooler(void **state)
+{
+    char text[1024];
+    if (!guard_server_installed(GUARD_SERVER_PGBOUNCER))
+        skip_because("pgbouncer is not installed");
+    pooler_start(&pooler, pq_server.socket, (const char *const[]){"guard", NULL}, "",
+                 "server_round_robin = 1");
+    PQfinish(pq_open_pooled(&pooler));
+    snprintf(text, sizeof text,
+             "nodes 127.0.0.1:1\nname shop\nresource bank-a postgresql host=%s user=guard dbname=postgres\n"
+             "resource bank-b mariadb user=root database=bank socket=%s",
+             pooler.socket, my_server.socket);
+    setenv("ASSENT_TX", text, 1);
+    the_next_open_ends_what_was_left(state);
+    for (int i = 0; i < 3; i++) {
+        move_money();
+        assert_int_equal(tx_commit(), TX_OK);
+    }
+    assert_balances(960, 1040);
+}
+
 static void a_lost_connection_is_replaced(void **state)
 {
     char sql[96];
@@ -239,6 +262,7 @@ static void connect_both(void)
 
 static void stop(void)
 {
+    guard_server_stop(&pooler);
     if (pq_server.dir[0] != '\0')
         guard_server_stop(&pq_server);
     if (my_server.dir[0] != '\0')
@@ -263,6 +287,7 @@ int main(void)
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(the_next_open_ends_what_was_left),
+        CLAIM(commit_and_recovery_work_behind_a_pooler),
         CLAIM(a_lost_connection_is_replaced),
         CLAIM(the_branch_of_another_session_is_committed_once_that_has_ended),
         CLAIM(a_wrong_open_string_is_named),

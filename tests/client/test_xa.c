@@ -16,12 +16,14 @@
 #include "assent/guard.h"
 #include "assent/xa.h"
 #include "client/servers/guard_server.h"
+#include "client/servers/pooler.h"
 #include "client/servers/postgresql_pair.h"
 #include "own_my.h"
 #include "own_pq.h"
+#include "skip.h"
 #include "xa_cluster.h"
 
-static struct guard_server pq_server, my_server;
+static struct guard_server pq_server, my_server, pooler;
 static struct assent_xa *xa;
 static PGconn *pg, *pg_other;
 static MYSQL *my, *my_other;
@@ -170,6 +172,31 @@ static void a_guard_row_tells_the_outcome_for_good(void **state)
     assert_int_equal(assent_guard_call_init(&call, "xa", assent_xa_xid(xa), "credit", "try"), ASSENT_OK);
     assert_int_equal(assent_guard_mariadb_outcome(my_other, &call, 1000, &result), ASSENT_OK);
     assert_int_equal(result.outcome, ASSENT_GUARD_COMMITTED);
+}
+
+static void branches_and_the_guard_work_behind_a_pooler(void **state)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    (void)state;
+    if (!guard_server_installed(GUARD_SERVER_PGBOUNCER))
+        skip_because("pgbouncer is not installed");
+    pooler_start(&pooler, pq_server.socket, (const char *const[]){"guard", NULL}, "",
+                 "server_round_robin = 1");
+    PQfinish(pg);
+    pg = pq_open_pooled(&pooler);
+    assert_int_equal(assent_guard_pq_create(pg, NULL, NULL, &result), ASSENT_OK);
+    for (int i = 0; i < 4; i++) {
+        move_money();
+        assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+        assert_int_equal(assent_guard_call_init(&call, "xa", assent_xa_xid(xa), "01", "try"), ASSENT_OK);
+        assert_int_equal(assent_guard_pq_outcome(pg, &call, 1000, &result), ASSENT_OK);
+        assert_int_equal(result.outcome, ASSENT_GUARD_COMMITTED);
+    }
+    move_money();
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_balances(960, 1040);
+    assert_free();
 }
 
 /* From the second transaction on the row goes with the prepare.  A row that is there, or a table that is not,
@@ -584,6 +611,7 @@ static int done(void **state)
 
 static void stop(void)
 {
+    guard_server_stop(&pooler);
     if (pq_server.dir[0] != '\0')
         guard_server_stop(&pq_server);
     if (my_server.dir[0] != '\0')
@@ -620,6 +648,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CLAIM(two_writers_commit_together),
         CLAIM(a_guard_row_tells_the_outcome_for_good),
+        CLAIM(branches_and_the_guard_work_behind_a_pooler),
         CLAIM(what_bars_a_guard_row_is_found_with_the_prepare),
         CLAIM(one_writer_commits_without_the_cluster),
         CLAIM(a_reader_is_known_also_after_transactions_that_wrote),

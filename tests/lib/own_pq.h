@@ -40,4 +40,27 @@ static inline long pq_number(PGconn *conn, const char *sql)
     return n;
 }
 
+/* Connect through a pooler, which refuses the startup option of pq_open().  The pooler has three server
+ * sessions afterwards, so that with server_round_robin consecutive transactions get different ones. */
+static inline PGconn *pq_open_pooled(struct guard_server *pooler)
+{
+    char text[300];
+    PGconn *conn[3];
+    snprintf(text, sizeof text, "host=%s user=guard dbname=postgres", pooler->socket);
+    for (int i = 0; i < 3; i++) {
+        while (PQstatus(conn[i] = PQconnectdb(text)) != CONNECTION_OK) {
+            PQfinish(conn[i]);
+            guard_server_wait(pooler);
+        }
+        (void)pq_number(conn[i], "begin");
+    }
+    for (int i = 0; i < 3; i++)
+        (void)pq_number(conn[i], "commit");
+    PQfinish(conn[1]);
+    PQfinish(conn[2]);
+    long first = pq_number(conn[0], "select pg_backend_pid()");
+    assert_int_not_equal(pq_number(conn[0], "select pg_backend_pid()"), first);
+    return conn[0];
+}
+
 #endif /* TESTS_OWN_PQ_H */

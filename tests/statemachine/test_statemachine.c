@@ -280,7 +280,7 @@ static void write_value(struct codec_writer *w, const struct field *f, bool opti
         repeat(w, 'n', f->max < 20000 ? f->max : 20000); /* many branches fit a command */
         return;
     case FIELD_JSON:
-        snprintf(name, sizeof name, "\"%0*d\"", 100, 0);
+        snprintf(name, sizeof name, "\"%0*d\"", f->max < 102 ? (int)f->max - 2 : 100, 0);
         codec_json(w, bytes_of(name));
         return;
     case FIELD_COUNTERS:
