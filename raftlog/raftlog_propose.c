@@ -467,7 +467,8 @@ static uint32_t unpack(struct raftlog *log, const struct entry *e, const struct 
                                                     .awaited = awaited};
         at += size;
     }
-    if (log->role != RAFTLOG_LEADER || log->term != e->term)
+    /* Barriers and membership changes carry no time. */
+    if (b->n > 0 && (log->role != RAFTLOG_LEADER || log->term != e->term))
         raftlog_time_from(log, b->time_us);
     log->stamp_own = false;
     return n;

@@ -333,6 +333,19 @@ static void applications_post_to_each_other(void **state)
 
 /* ---- claims: identity ---- */
 
+static void an_entry_without_commands_leaves_the_elapsed_time(void **state)
+{
+    (void)state;
+    cluster_open(3);
+    write_some(await_leader(), 1);
+    change(RAFTLOG_ADD, 4, servers[3].address);
+    const uint64_t index = await_leader()->state.index;
+    for (uint32_t i = 0; i < 3; i++) {
+        until(nodes[i].state.index >= index);
+        assert_true(raftlog_time_us(nodes[i].log) > 0);
+    }
+}
+
 static void a_directory_has_one_owner(void **state)
 {
     (void)state;
@@ -422,6 +435,7 @@ int main(int argc, char **argv)
         CLAIM(a_busy_loop_does_not_starve_the_timer),
         CLAIM(a_sole_voter_reads_in_the_same_turn),
         CLAIM(applications_post_to_each_other),
+        CLAIM(an_entry_without_commands_leaves_the_elapsed_time),
         CLAIM(a_directory_has_one_owner),
         CLAIM(a_directory_of_another_node_or_cluster_is_refused),
         CLAIM(clusters_of_different_names_refuse_each_other),
