@@ -110,6 +110,54 @@ static uint64_t used_bytes(struct logdb *db)
     return (info.me_last_pgno + 1) * (uint64_t)stat.ms_psize;
 }
 
+/* LMDB's own table of free pages: each value is a count, followed by so many page numbers. */
+#define FREE_DBI 0
+
+struct free_scan {
+    MDB_cursor *cursor;
+    size_t first_page;
+    size_t found; /* free pages from `first_page` on */
+};
+
+static void count_free_pages(void *data)
+{
+    struct free_scan *scan = data;
+    MDB_val key, value;
+    while (mdb_cursor_get(scan->cursor, &key, &value, MDB_NEXT) == 0) {
+        size_t count, page;
+        memcpy(&count, value.mv_data, sizeof count);
+        for (size_t i = 1; i <= count && i < value.mv_size / sizeof page; i++) {
+            memcpy(&page, (const uint8_t *)value.mv_data + i * sizeof page, sizeof page);
+            scan->found += page >= scan->first_page;
+        }
+    }
+}
+
+/* LMDB does not write pages that one transaction both allocates and frees, so a sound file can end before
+ * its last page.  It is truncated (EUCLEAN) unless all missing pages are free. */
+static int check_file_size(struct logdb *db, uint64_t size)
+{
+    MDB_stat stat;
+    MDB_txn *txn;
+    const uint64_t used = used_bytes(db);
+    if (size >= used)
+        return 0;
+    mdb_env_stat(db->env, &stat);
+    struct free_scan scan = {.first_page = size / stat.ms_psize};
+    int rc = mdb_txn_begin(db->env, NULL, MDB_RDONLY, &txn);
+    if (rc != 0)
+        return rc;
+    rc = mdb_cursor_open(txn, FREE_DBI, &scan.cursor);
+    if (rc == 0) {
+        /* The table itself may lie beyond the end, where reading the map is SIGBUS. */
+        if (fault_catch(count_free_pages, &scan) != 0 || scan.found != used / stat.ms_psize - scan.first_page)
+            rc = EUCLEAN;
+        mdb_cursor_close(scan.cursor);
+    }
+    mdb_txn_abort(txn);
+    return rc;
+}
+
 /* LMDB found a page that cannot be right.  If fault_catch() is active the reading ends there;
  * otherwise LMDB aborts the process. */
 static void on_assert(MDB_env *env, const char *message)
@@ -236,8 +284,8 @@ int logdb_open(struct logdb *db, const char *path, uint64_t map_bytes, uint64_t 
         rc = open_env(db, path, map_bytes, 0);
     if (rc == 0 && fstat(db->fd, &info) != 0)
         rc = errno;
-    if (rc == 0 && (uint64_t)info.st_size < used_bytes(db))
-        rc = EUCLEAN; /* truncated: reading the map beyond the end would be SIGBUS */
+    if (rc == 0)
+        rc = check_file_size(db, (uint64_t)info.st_size);
     if (rc == 0)
         rc = open_databases(db);
     if (rc == 0) {
