@@ -10,7 +10,8 @@
 
 #include "raftlog/raftlog_private.h"
 
-/* So much is written twice at a time, and the commit that does it is late by a few milliseconds. */
+/* So much is written twice at a time, and the commit that does it is late by a few milliseconds.
+ * Part of the format: after a crash, a shorter file counts as truncated. */
 #define JOURNAL_BYTES (1024 * 1024)
 /* Only what LMDB has can be read again, so more than both files of the journal stays in memory. */
 #define RESIDENT_BYTES_MIN (UINT64_C(8) * JOURNAL_BYTES)
@@ -391,6 +392,10 @@ static int open_disk(struct raftlog *log, char *err, size_t err_size)
     if (rv != 0)
         return rv;
     log->disk_open = true;
+    if (disk_state(log->disk)->journal_torn)
+        log_event(log, 2, "journal_record_discarded", "last_index=%llu reason=\"%s\"",
+                  (unsigned long long)disk_state(log->disk)->last_index,
+                  "the last record of the journal is invalid: a torn write, or corruption");
     rv = identify(log, err, err_size);
     log->config.servers = NULL; /* the caller's; from here on the log knows */
     if (rv == 0) {

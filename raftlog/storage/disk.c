@@ -339,16 +339,20 @@ static int take_journal(struct disk *d, char *err, size_t err_size)
     if (files == 0)
         return 0;
     journal_path(d, path);
-    int rc = journal_read(path, files, d->journal.generation, &number, &list);
+    int rc = journal_read(path, files, d->config.journal_bytes, d->journal.generation, &number, &list,
+                          &d->state.journal_torn);
     if (rc == 0 && !goes_on(after, list)) {
         writer_drop(list);
         rc = EUCLEAN;
     }
     if (rc != 0)
-        return disk_refuse(logdb_error(rc == ENOENT ? EUCLEAN : rc), err, err_size,
+        return disk_refuse(logdb_error(rc == ENOENT || rc == ENODATA ? EUCLEAN : rc), err, err_size,
                            "the log in %s is damaged behind entry %" PRIu64
                            ", in its journal: %s. " DISK_READMIT,
-                           d->dir, d->extent.last, rc == ENOENT ? "it is missing" : logdb_sentence(rc));
+                           d->dir, d->extent.last,
+                           rc == ENOENT    ? "it is missing"
+                           : rc == ENODATA ? "it is truncated"
+                                           : logdb_sentence(rc));
     extent_follow(&after, list);
     const struct witness_note found = {number, after.last, after.last_crc, after.term, after.vote};
     int error = check_note(d, d->journal.generation, &found, err, err_size);

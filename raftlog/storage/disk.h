@@ -53,6 +53,9 @@ struct disk_state {
      * newer one is recorded. */
     struct snapshot_manifest snapshot;
     uint64_t first_index, last_index; /* entries present; first > last: none */
+    /* The journal ended with an invalid record, which was discarded.  A power loss during a write leaves one
+     * that was never acknowledged; corruption of an acknowledged one looks the same. */
+    bool journal_torn;
 };
 
 /* Open (creating directories), lock against a second process, read the state.  FOREIGN, CORRUPT

@@ -357,6 +357,7 @@ static bool has_later(const uint8_t *file, uint64_t size, uint64_t generation, u
 struct found {
     uint8_t *bytes;
     uint64_t size, starts[JOURNAL_FILES];
+    uint64_t shortest, longest; /* of the files */
     uint32_t files;
 };
 
@@ -370,7 +371,24 @@ static uint64_t next_file(const struct found *f, uint64_t generation, uint64_t n
     return f->size;
 }
 
-static int read_records(const struct found *f, uint64_t generation, uint64_t *number, struct op **list)
+/* Examine a place where record `next` would begin, and does not.  A header with two of its three known
+ * fields and a wrong checksum is what remains of it.  A sector is written whole, so an intact header of a
+ * record within one sector proves corruption (EUCLEAN); anything else may be a torn write. */
+static int check_tail(const struct found *f, uint64_t at, uint64_t generation, uint64_t next, bool *torn)
+{
+    uint64_t number;
+    if (f->size < HEAD || at > f->size - HEAD)
+        return 0;
+    const uint8_t *r = f->bytes + at;
+    const int matches = (get32(r) == MAGIC) + (get64(r + 8) == generation) + (get64(r + 16) == next);
+    if (matches < 2 || record_at(f->bytes, f->size, at, get64(r + 8), &number) != 0)
+        return 0; /* unused space, or a valid record of an earlier round */
+    *torn = true;
+    return matches == 3 && get32(r + 4) <= ALIGN - HEAD ? EUCLEAN : 0;
+}
+
+static int read_records(const struct found *f, uint64_t generation, uint64_t *number, struct op **list,
+                        bool *torn)
 {
     struct op **tail = list;
     uint64_t at = f->size, found;
@@ -378,15 +396,20 @@ static int read_records(const struct found *f, uint64_t generation, uint64_t *nu
     while (rc == 0) {
         uint32_t ops = record_at(f->bytes, f->size, at, generation, &found);
         if (ops == 0 || found != *number + 1) {
-            at = next_file(f, generation, *number);
-            if (at == f->size)
+            const uint64_t start = next_file(f, generation, *number);
+            if (start == f->size)
                 break;
+            at = start;
             continue;
         }
         rc = read_ops(f->bytes + at + HEAD, f->bytes + at + HEAD + ops, &tail);
         at += aligned(HEAD + ops);
         ++*number;
     }
+    if (rc == 0)
+        rc = check_tail(f, at, generation, *number + 1, torn);
+    for (uint32_t i = 0; i < f->files && rc == 0; i++)
+        rc = check_tail(f, f->starts[i], generation, *number + 1, torn);
     return rc == 0 && has_later(f->bytes, f->size, generation, *number) ? EUCLEAN : rc;
 }
 
@@ -413,24 +436,30 @@ static int load_file(struct found *f, const char *path)
     }
     if (fd >= 0)
         close(fd);
+    f->shortest = f->files == 0 || size < f->shortest ? size : f->shortest;
+    f->longest = size > f->longest ? size : f->longest;
     f->starts[f->files++] = start;
     f->size = start + got;
     return rc;
 }
 
-int journal_read(const char *path, uint32_t files, uint64_t generation, uint64_t *number, struct op **list)
+int journal_read(const char *path, uint32_t files, uint64_t size, uint64_t generation, uint64_t *number,
+                 struct op **list, bool *torn)
 {
     char name[PATH_MAX];
     struct found f = {0};
     int rc = 0;
     *list = NULL;
+    *torn = false;
     assert(files <= JOURNAL_FILES);
     for (uint32_t i = 0; i < files && rc == 0; i++) {
         journal_name(path, i, name, sizeof name);
         rc = load_file(&f, name);
     }
+    if (rc == 0 && (f.shortest == 0 || f.shortest < size || f.shortest < f.longest))
+        rc = ENODATA;
     if (rc == 0)
-        rc = read_records(&f, generation, number, list);
+        rc = read_records(&f, generation, number, list, torn);
     free(f.bytes);
     if (rc != 0) {
         writer_drop(*list);

@@ -63,7 +63,10 @@ void journal_restart(struct journal *j);
 
 /* What is in the first `files` of that generation behind commit `number`, which becomes that of the
  * last one.  Gives operations to be freed with writer_drop(); NULL: there are none.  EUCLEAN: a record is
- * damaged that was durable; ENOMEM; or the errno of a read. */
-int journal_read(const char *path, uint32_t files, uint64_t generation, uint64_t *number, struct op **list);
+ * damaged that was durable; ENODATA: a file is shorter than the other one or than `size`, which it had before
+ * its first record (0: not known); ENOMEM; or the errno of a read.  `torn`: an invalid last record was
+ * discarded. */
+int journal_read(const char *path, uint32_t files, uint64_t size, uint64_t generation, uint64_t *number,
+                 struct op **list, bool *torn);
 
 #endif /* RAFTLOG_JOURNAL_H */

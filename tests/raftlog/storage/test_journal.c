@@ -97,6 +97,7 @@ static void nothing_is_read_before_it_is_overwritten(void **state)
 {
     struct fixture *f = *state;
     struct op *list;
+    bool torn;
     (void)read_bytes();
     const uint64_t first = fill(&f->journal, 0);
     journal_restart(&f->journal);
@@ -108,7 +109,8 @@ static void nothing_is_read_before_it_is_overwritten(void **state)
     assert_int_equal(last, 2 * first);
     assert_true(first >= JOURNAL_BYTES / (2 * ENTRY_BYTES));
     uint64_t found = first;
-    assert_int_equal(journal_read(f->path, JOURNAL_FILES, 1, &found, &list), 0);
+    assert_int_equal(journal_read(f->path, JOURNAL_FILES, JOURNAL_BYTES, 1, &found, &list, &torn), 0);
+    assert_false(torn);
     assert_int_equal(found, last);
     writer_drop(list);
 }

@@ -2,6 +2,7 @@
 #include "disk_fixture.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/mount.h>
@@ -533,7 +534,7 @@ static void journaled_entries_survive_a_kill(void **state)
 }
 
 /* The writer ends as a killed process does: nothing is closed. */
-static void leave_a_journal(struct fixture *f, uint64_t last)
+static void leave_a_journal(struct fixture *f, uint64_t last, uint32_t entry_bytes)
 {
     fflush(NULL);
     pid_t child = fork();
@@ -543,7 +544,7 @@ static void leave_a_journal(struct fixture *f, uint64_t last)
         setenv("CMOCKA_TEST_ABORT", "1", 1);
         start(&s, fixture_member(f));
         for (uint64_t i = 2; i <= last; i++) {
-            append(s.disk, i, 1, 1, 300);
+            append(s.disk, i, 1, 1, entry_bytes);
             wait_for_index(&s, i);
         }
         _exit(0);
@@ -562,7 +563,7 @@ static void a_journal_of_one_file_is_read(void **state)
     char log[300], second[320];
     uint64_t format = DISK_FORMAT_OLDEST | FORMAT_ONE_JOURNAL;
     f->config.journal_bytes = JOURNAL_BYTES;
-    leave_a_journal(f, 14); /* the first half of the first */
+    leave_a_journal(f, 14, 300); /* the first half of the first */
     snprintf(log, sizeof log, "%s/log", f->dir);
     snprintf(second, sizeof second, "%s/journal.2", log);
     assert_int_equal(unlink(second), 0);
@@ -575,6 +576,110 @@ static void a_journal_of_one_file_is_read(void **state)
     logdb_close(&db);
     struct disk *disk = reload(f, &l);
     assert_int_equal(l.last, 14);
+    disk_close(disk, NULL, NULL);
+}
+
+/* Overwrite bytes of a file in log/. */
+static void patch_file(const struct fixture *f, const char *name, off_t at, const void *bytes, size_t size)
+{
+    char path[300];
+    snprintf(path, sizeof path, "%s/log/%s", f->dir, name);
+    int fd = open(path, O_WRONLY);
+    assert_int_equal(pwrite(fd, bytes, size, at), size);
+    close(fd);
+}
+
+/* Entries 3 to 9 are in the journal, and a power loss has taken the commit marker's notes. */
+static void leave_journal_without_marker(struct fixture *f, uint32_t entry_bytes)
+{
+    static const uint8_t zeros[512];
+    remove_tree(f->dir);
+    f->config.journal_bytes = 4 * JOURNAL_BYTES;
+    leave_a_journal(f, 9, entry_bytes);
+    patch_file(f, "witness", 0, zeros, sizeof zeros);
+}
+
+static void flip_journal_bit(const struct fixture *f, off_t at)
+{
+    char path[300];
+    uint8_t byte;
+    snprintf(path, sizeof path, "%s/log/journal", f->dir);
+    int fd = open(path, O_RDONLY);
+    assert_int_equal(pread(fd, &byte, 1, at), 1);
+    close(fd);
+    byte ^= 1;
+    patch_file(f, "journal", at, &byte, 1);
+}
+
+static void a_truncated_journal_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    static const off_t sizes[] = {0, 3 * 512, 3 * 512 + 100, 4 * JOURNAL_BYTES - 1};
+    char path[300];
+    for (size_t i = 0; i < 2 * sizeof sizes / sizeof sizes[0]; i++) {
+        leave_journal_without_marker(f, 300);
+        snprintf(path, sizeof path, "%s/log/journal%s", f->dir, i % 2 == 0 ? "" : ".2");
+        assert_int_equal(truncate(path, sizes[i / 2]), 0);
+        assert_int_equal(disk_open(&(struct disk *){NULL}, &f->config, f->err, sizeof f->err),
+                         ASSENT_CORRUPT);
+        assert_non_null(strstr(f->err, "truncated"));
+    }
+}
+
+/* A sector is written whole, so a record within one cannot be torn. */
+static void a_changed_last_record_of_one_sector_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    leave_journal_without_marker(f, 300);
+    flip_journal_bit(f, 6 * 512 + 200);
+    assert_int_equal(disk_open(&(struct disk *){NULL}, &f->config, f->err, sizeof f->err), ASSENT_CORRUPT);
+    assert_non_null(strstr(f->err, "journal"));
+}
+
+static void a_last_record_that_may_be_torn_is_reported(void **state)
+{
+    struct fixture *f = *state;
+    /* nothing; magic, size, generation, number, checksum, payload */
+    static const off_t places[] = {-1, 0, 4, 8, 16, 24, 1000};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        const bool changed = places[i] >= 0;
+        leave_journal_without_marker(f, 1300);
+        if (changed)
+            flip_journal_bit(f, (off_t)6 * 1536 + places[i]);
+        struct disk *disk = fixture_open(f);
+        assert_int_equal(disk_state(disk)->last_index, changed ? 8 : 9);
+        assert_int_equal(disk_state(disk)->journal_torn, changed);
+        disk_close(disk, NULL, NULL);
+    }
+}
+
+/* LMDB does not write pages that one transaction both takes and frees, even at the end of its file. */
+static void a_file_that_ends_before_its_free_pages_opens(void **state)
+{
+    struct fixture *f = *state;
+    struct seen s = {0};
+    static struct loaded l;
+    struct disk *disk = fixture_member(f);
+    for (uint64_t term = 2; term < 8; term++) /* leaves free pages for the tree */
+        assert_int_equal(disk_persist_vote(disk, term, 0), 0);
+    append(disk, 2, 1, 6, 400000);
+    append(disk, 2, 1, 7, 10);
+    start(&s, disk);
+    wait_for_index(&s, 2);
+    MDB_envinfo info;
+    struct stat file;
+    assert_int_equal(mdb_env_info(disk->db.env, &info), 0);
+    assert_int_equal(fstat(disk->db.fd, &file), 0);
+    assert_true((size_t)file.st_size / 4096 < info.me_last_pgno);
+    stop(&s);
+
+    s = (struct seen){0};
+    start(&s, reload(f, &l));
+    assert_int_equal(l.terms[2], 7);
+    append(s.disk, 3, 2, 7, 300000);
+    stop(&s);
+    disk = reload(f, &l);
+    assert_int_equal(l.last, 4);
     disk_close(disk, NULL, NULL);
 }
 
@@ -690,6 +795,10 @@ int main(void)
         CASE(acknowledged_entries_survive_a_kill),
         CASE(journaled_entries_survive_a_kill),
         CASE(a_journal_of_one_file_is_read),
+        CASE(a_truncated_journal_is_refused),
+        CASE(a_changed_last_record_of_one_sector_is_refused),
+        CASE(a_last_record_that_may_be_torn_is_reported),
+        CASE(a_file_that_ends_before_its_free_pages_opens),
         CASE(entries_are_acknowledged_while_lmdb_is_busy),
         CASE(a_node_gives_lmdb_its_first_file_at_its_own_time),
         CASE(compaction_goes_on_beside_the_journal),
