@@ -7,7 +7,8 @@
  *   raftlog_open.c      configuration, identity, bootstrap, start, recovery
  *   raftlog_propose.c   commands into entries, committed entries into the application
  *   raftlog_read.c      linearizable reads
- *   raftlog_snapshot.c  take, serve, pull, install, clean up
+ *   raftlog_snapshot.c  take, install, clean up
+ *   raftlog_transfer.c  serve and pull snapshots
  *   raftlog_room.c      room on disk and in memory; a leader without any hands over
  *
  * One rule keeps this simple: the application is never called from inside the core.  What the
@@ -307,12 +308,15 @@ void snapshots_housekeeping(struct raftlog *log, uint64_t now_ms);
 void snapshots_recorded(struct raftlog *log);
 void snapshots_install(struct raftlog *log, const struct snapshot_manifest *m);
 void snapshots_log_replaced(struct raftlog *log);
-void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_manifest *m);
-void snapshots_serve(struct raftlog *log, const struct message *m);
-void snapshots_chunk(struct raftlog *log, const struct message *m);
 void snapshots_fail(struct raftlog *log, int status);
 void snapshots_close(struct raftlog *log);
 void snapshot_describe(const struct raftlog *log, const struct snapshot_manifest *m,
                        struct raftlog_snapshot *out);
+
+/* raftlog_transfer.c */
+void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_manifest *m);
+void snapshots_serve(struct raftlog *log, const struct message *m);
+void snapshots_chunk(struct raftlog *log, const struct message *m);
+void snapshots_retry_pull(struct raftlog *log, uint64_t now_ms);
 
 #endif /* RAFTLOG_PRIVATE_H */
