@@ -142,6 +142,9 @@ struct snapshots {
     /* serving */
     uint32_t serves_n;
     uint64_t pinned_index, pinned_until_ms;
+    uint64_t served_index;  /* of the snapshot whose last chunk was served last */
+    uint64_t damaged_index; /* of a snapshot whose file does not match its manifest; 0: none */
+    bool verifying;
     bool cleaning, clean_again; /* files are being removed; and must be looked at again after that */
     bool hurry;                 /* the log closes: the threads that read it end soon; atomic */
     uint64_t taken, installed, chunks_sent;
@@ -314,6 +317,8 @@ void snapshot_describe(const struct raftlog *log, const struct snapshot_manifest
                        struct raftlog_snapshot *out);
 
 /* raftlog_transfer.c */
+/* The file of the newest snapshot is corrupt or missing, so another snapshot is due. */
+bool snapshots_need_replacement(const struct raftlog *log);
 void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_manifest *m);
 void snapshots_serve(struct raftlog *log, const struct message *m);
 void snapshots_chunk(struct raftlog *log, const struct message *m);

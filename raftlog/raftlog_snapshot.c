@@ -150,7 +150,7 @@ static void answer_takes(struct raftlog *log, int status)
     struct raftlog_snapshot described = {0};
     uint32_t n = 0, left = 0;
     for (uint32_t i = 0; i < s->takes_n; i++)
-        if (status != 0 || s->takes[i]->at_least <= s->newest.m.index)
+        if (status != 0 || (s->takes[i]->at_least <= s->newest.m.index && !snapshots_need_replacement(log)))
             takes[n++] = s->takes[i];
         else
             s->takes[left++] = s->takes[i];
@@ -350,7 +350,8 @@ static bool take_due(const struct raftlog *log)
     const struct snapshots *s = &log->snapshots;
     if (s->takes_n > 0)
         return true;
-    bool big = s->log_bytes >= first_part(log, log->config.snapshot_log_bytes) ||
+    bool big = snapshots_need_replacement(log) ||
+               s->log_bytes >= first_part(log, log->config.snapshot_log_bytes) ||
                s->log_entries >= first_part(log, log->config.snapshot_log_entries) ||
                (s->apply_us >= first_part(log, REPLAY_US) && s->apply_us >= REPLAY_PER_DUMP * s->dump_us);
     return big && (s->failed_ms == 0 || log_now_ms() - s->failed_ms >= RETRY_MS);
@@ -460,6 +461,13 @@ void snapshots_turn(struct raftlog *log)
         answer_takes(log, 0);
     if (!may_take(log) || !take_due(log))
         return;
+    if (snapshots_need_replacement(log) && log->applied_index == s->newest.m.index) {
+        /* A snapshot needs a new entry. */
+        int refusal = core_ensure_new_entry(log->core, log_now_ms());
+        if (refusal == ASSENT_STOPPED)
+            log_check(log, refusal);
+        return;
+    }
     int rv = log->applied_index > s->newest.m.index ? take(log) : ASSENT_NOT_FOUND; /* nothing at all yet */
     if (rv != 0)
         answer_takes(log, rv);
@@ -483,7 +491,8 @@ void snapshots_fail(struct raftlog *log, int status)
 void snapshots_close(struct raftlog *log)
 {
     struct snapshots *s = &log->snapshots;
-    assert(s->dump == NULL && !s->restoring && !s->cleaning && !s->pull_finishing && s->serves_n == 0);
+    assert(s->dump == NULL && !s->restoring && !s->cleaning && !s->pull_finishing && s->serves_n == 0 &&
+           !s->verifying);
     if (s->pull != NULL)
         snapshot_pull_close(s->pull);
     own_manifest_clear(&s->newest);

@@ -37,6 +37,12 @@ static void pull_ask(struct raftlog *log)
     s->pull_asked_ms = log_now_ms();
 }
 
+/* Tell the core, or it would ask for the same snapshot for a minute although the leader has a newer one. */
+static void report_failed_pull(struct raftlog *log, uint64_t index, uint64_t term)
+{
+    log_check(log, core_unstaged(log->core, log_now_ms(), index, term));
+}
+
 struct finish {
     uv_work_t work;
     struct raftlog *log;
@@ -70,6 +76,7 @@ static void finish_done(uv_work_t *work, int cancelled)
         } else { /* the leader offers it again */
             log_event(log, 2, "snapshot_pull_failed", "index=%llu error=%s", (unsigned long long)index,
                       assent_error_name(status));
+            report_failed_pull(log, index, term);
         }
     }
     log_job_done(log);
@@ -142,6 +149,7 @@ void snapshots_chunk(struct raftlog *log, const struct message *m)
         log_event(log, 2, "snapshot_pull_failed", "index=%llu error=NOT_FOUND from=%llu",
                   (unsigned long long)manifest->index, (unsigned long long)m->from);
         pull_drop(log); /* the leader will offer what it has */
+        report_failed_pull(log, m->chunk.index, m->chunk.term);
         return;
     }
     int rv = snapshot_pull_chunk(s->pull, m->chunk.offset, m->chunk.data);
@@ -161,6 +169,72 @@ void snapshots_retry_pull(struct raftlog *log, uint64_t now_ms)
     if (s->pull != NULL && !s->pull_finishing &&
         (!s->pull_asked || now_ms - s->pull_asked_ms >= PULL_TIMEOUT_MS))
         pull_ask(log);
+}
+
+/* ---- verifying what is served ---- */
+
+struct verification {
+    uv_work_t work;
+    struct raftlog *log;
+    struct raftlog_snapshot snapshot;
+    bool intact;
+};
+
+bool snapshots_need_replacement(const struct raftlog *log)
+{
+    return log->snapshots.newest.present && log->snapshots.newest.m.index == log->snapshots.damaged_index;
+}
+
+/* WORKER THREAD. */
+static void verify_file(uv_work_t *work)
+{
+    struct verification *v = work->data;
+    uint32_t crc;
+    uint64_t size;
+    v->intact = snapshot_checksum(v->snapshot.path, true, &crc, &size) == 0 && crc == v->snapshot.crc &&
+                size == v->snapshot.size;
+}
+
+static void finish_verification(uv_work_t *work, int cancelled)
+{
+    struct verification *v = work->data;
+    struct raftlog *log = v->log;
+    log->snapshots.verifying = false;
+    if (!log->stopped && cancelled == 0 && !v->intact) {
+        log->snapshots.damaged_index = v->snapshot.index;
+        log_event(log, 3, "snapshot_damaged", "index=%llu", (unsigned long long)v->snapshot.index);
+    }
+    free(v);
+    log_job_done(log);
+}
+
+static void verify_newest(struct raftlog *log)
+{
+    struct snapshots *s = &log->snapshots;
+    struct verification *v = s->verifying || snapshots_need_replacement(log) ? NULL : malloc(sizeof *v);
+    if (v == NULL)
+        return;
+    *v = (struct verification){.work.data = v, .log = log};
+    snapshot_describe(log, &s->newest.m, &v->snapshot);
+    int rv = uv_queue_work(log->loop, &v->work, verify_file, finish_verification);
+    assert(rv == 0);
+    log->jobs++;
+    s->verifying = true;
+}
+
+/* Only the peer computes the checksum of what it pulls.  The file is verified here when it cannot be read,
+ * or when a pull starts over after all of it was served. */
+static void watch_served_chunk(struct raftlog *log, uint64_t index, uint64_t offset, uint32_t size)
+{
+    struct snapshots *s = &log->snapshots;
+    if (!s->newest.present || index != s->newest.m.index)
+        return;
+    if (size == 0 || (offset == 0 && s->served_index == index)) {
+        s->served_index = 0;
+        verify_newest(log);
+    }
+    if (offset + size >= s->newest.m.size)
+        s->served_index = index;
 }
 
 /* ---- serving ---- */
@@ -196,6 +270,7 @@ static void serve_done(uv_work_t *work, int cancelled)
                                       .data = {size > 0 ? v->bytes : NULL, size}}};
         if (transport_send(log->transport, v->to, &m) == 0 && size > 0)
             log->snapshots.chunks_sent++;
+        watch_served_chunk(log, v->index, v->offset, size);
     }
     log->snapshots.serves_n--;
     free(v);

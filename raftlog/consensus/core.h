@@ -141,6 +141,9 @@ int core_snapshot_taken(struct core *core, uint64_t now_ms, const struct snapsho
  * or transferring), BUSY (back-pressure). */
 int core_submit(struct core *core, uint64_t now_ms, struct entry **entries, uint32_t n, uint64_t *first);
 
+/* Submit a barrier, unless the log has an entry that is not applied yet.  Refusals as of core_submit(). */
+int core_ensure_new_entry(struct core *core, uint64_t now_ms);
+
 /* Begin a linearizable read; io.read_done(read_id) follows exactly once when this returns 0.
  * Refusals: NO_LEADER, BUSY.  When the core stops or is closed, what still waits is not called
  * any more: the driver ends it. */

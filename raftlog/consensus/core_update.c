@@ -457,6 +457,18 @@ int core_submit_entries(struct core *c, struct entry *const *entries, uint32_t n
 
 /* ---- after an event ---- */
 
+int core_ensure_new_entry(struct core *c, uint64_t now_ms)
+{
+    uint64_t index;
+    if (memlog_last(&c->log) > c->applied)
+        return 0;
+    struct entry *e = barrier_entry();
+    int rv = e != NULL ? core_submit(c, now_ms, &e, 1, &index) : ASSENT_BUSY;
+    if (rv != 0 && rv != ASSENT_STOPPED)
+        entry_unref(e);
+    return rv;
+}
+
 static void submit_barrier(struct core *c)
 {
     int refusal = 0;

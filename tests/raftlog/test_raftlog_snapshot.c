@@ -204,6 +204,62 @@ static void an_empty_node_installs_a_snapshot_in_chunks(void **state)
     until(all_applied(25));
 }
 
+/* No command arrives meanwhile, so the leader has nothing new to take a snapshot of. */
+static void check_that_snapshot_is_replaced(void (*damage)(const char *path))
+{
+    cluster_open_short_log(1, 256 << 10);
+    struct node *l = await_leader();
+    write_some(l, 20);
+    struct taking t = take(l);
+    join_open(1);
+    change(RAFTLOG_ADD, 2, servers[1].address);
+    until(nodes[1].restores == 1 && all_applied(20));
+    node_close(&nodes[1]);
+    write_some(l, 20);
+    t = take(l);
+    assert_int_equal(t.status, 0);
+    damage(t.snapshot.path);
+    assert_int_equal(node_open_kept(&nodes[1]), 0);
+    until(all_applied(40));
+    assert_true(has_event(l, "snapshot_damaged"));
+    assert_true(take(l).snapshot.index > t.snapshot.index);
+}
+
+static void change_byte(const char *path)
+{
+    int fd = open(path, O_WRONLY);
+    assert_int_equal(pwrite(fd, "x", 1, 0), 1);
+    close(fd);
+}
+
+static void cut_file(const char *path)
+{
+    assert_int_equal(truncate(path, 100000), 0);
+}
+
+static void remove_file(const char *path)
+{
+    assert_int_equal(unlinkat(AT_FDCWD, path, 0), 0);
+}
+
+static void a_changed_snapshot_is_replaced(void **state)
+{
+    (void)state;
+    check_that_snapshot_is_replaced(change_byte);
+}
+
+static void a_truncated_snapshot_is_replaced(void **state)
+{
+    (void)state;
+    check_that_snapshot_is_replaced(cut_file);
+}
+
+static void a_missing_snapshot_is_replaced(void **state)
+{
+    (void)state;
+    check_that_snapshot_is_replaced(remove_file);
+}
+
 static void a_pull_goes_on_after_the_puller_restarts(void **state)
 {
     (void)state;
@@ -261,6 +317,9 @@ int main(int argc, char **argv)
         CLAIM(a_failed_dump_keeps_the_log),
         CLAIM(a_damaged_snapshot_is_refused_at_start),
         CLAIM(an_empty_node_installs_a_snapshot_in_chunks),
+        CLAIM(a_changed_snapshot_is_replaced),
+        CLAIM(a_truncated_snapshot_is_replaced),
+        CLAIM(a_missing_snapshot_is_replaced),
         CLAIM(a_pull_goes_on_after_the_puller_restarts),
         CLAIM(writes_go_on_while_a_snapshot_is_taken_and_installed),
     };
