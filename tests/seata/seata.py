@@ -40,6 +40,8 @@ PATIENCE_S = 120
 until = functools.partial(processes.until, patience_s=PATIENCE_S)
 CLIENT = "org.apache.seata:2.6.0"
 MARIADB = ("mariadbd", "mariadb-install-db", "mariadb")
+# A JVM that lives for seconds spends most of them in its optimising compiler.  Measurements keep it.
+QUICK_START = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 GROUP = "test_group"
 SCHEMA = """
 create database {0}; use {0};
@@ -98,8 +100,8 @@ def fetch(cache, client, program="Client.java"):
     # newer clients have the packages of their new home
     with open(os.path.join(folder, name), "w", encoding="utf-8") as source:
         source.write(text if group == "io.seata" else text.replace("import io.seata.", f"import {group}."))
-    subprocess.run(["javac", "-nowarn", "-parameters", "-encoding", "UTF-8", "-cp", f"{jars}/*", "-d", classes, source.name],
-                   check=True)
+    subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-nowarn", "-parameters", "-encoding", "UTF-8",
+                    "-cp", f"{jars}/*", "-d", classes, source.name], check=True)
     return f"{classes}:{jars}/*"
 
 
@@ -214,7 +216,8 @@ class Java:
     def start(self, *args, compressor="none"):
         with open(f"{self.folder}/{args[0]}.log", "w", encoding="utf-8") as log:
             return subprocess.Popen(
-                ["java", "-Xmx512m", "--add-opens=java.base/java.lang=ALL-UNNAMED",  # client 1.4.2 was made for Java 8
+                ["java", *(() if args[0] == "empty" else QUICK_START),
+                 "-Xmx512m", "--add-opens=java.base/java.lang=ALL-UNNAMED",  # client 1.4.2 was made for Java 8
                  "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dfile.encoding=UTF-8", f"-Dtransport.compressor={compressor}",
                  f"-Dmysql.port={self.mysql_port}", "-cp", f"{self.folder}:{self.classes}", "Client", *args],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, encoding="utf-8")

@@ -13,7 +13,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from seata import HERE, MARIADB, PATIENCE_S, Cluster, Databases, fetch, replace, require, stage, until
+from seata import HERE, MARIADB, PATIENCE_S, QUICK_START, Cluster, Databases, fetch, replace, require, stage, until
 from isolation import isolate_network
 from processes import free_ports
 from third import Third
@@ -73,8 +73,8 @@ class Service:
         self.url = f"http://127.0.0.1:{self.port}"
         with open(f"{folder}/shop-{schema}.log", "w", encoding="utf-8") as log:
             self.program = subprocess.Popen(
-                ["java", "-Xmx512m", "-cp", f"{HERE}/spring:{classes}", "shop.Shop", f"--server.port={self.port}",
-                 "--server.address=127.0.0.1",
+                ["java", *QUICK_START, "-Xmx512m", "-cp", f"{HERE}/spring:{classes}", "shop.Shop",
+                 f"--server.port={self.port}", "--server.address=127.0.0.1",
                  f"--spring.datasource.url=jdbc:mysql://127.0.0.1:{databases.port}/{schema}?useSSL=false",
                  f"--seata.service.grouplist.default={grouplist}", f"--shop.other={other}"], stdout=log, stderr=log)
 
