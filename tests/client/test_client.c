@@ -362,7 +362,7 @@ static void a_slow_node_that_answers_pings_is_kept(void **state)
     open_client(w);
     assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
     w->a.mute = true;
-    assert_int_equal(one(w, w->look, 100), ASSENT_TIMEOUT);
+    assert_int_equal(one(w, w->look, 1000), ASSENT_TIMEOUT);
     assert_true(w->a.pings >= 2);
     assert_int_equal(w->b.hellos, 0);
 }

@@ -24,6 +24,7 @@ except ImportError:
 
 SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 QUEUE = "seen"
+START_S = 3 * PATIENCE_S  # RabbitMQ needs ten seconds of processor time to start
 
 
 class Rabbit:
@@ -48,7 +49,7 @@ class Rabbit:
         with open(f"{self.dir}/out", "a", encoding="utf-8") as out:
             self.process = subprocess.Popen([SERVER], env=self.env, cwd=self.dir, stdout=out, stderr=out,
                                             start_new_session=True)
-        until("RabbitMQ listens", self.listens, 3 * PATIENCE_S)  # its start takes ten seconds of processor time
+        until("RabbitMQ listens", self.listens, START_S)
 
     def listens(self) -> bool:
         with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S):
@@ -82,6 +83,7 @@ class Reader:
         def there() -> bool:
             method, properties, body = self.channel.basic_get(QUEUE, auto_ack=True)
             if method is None:
+                time.sleep(0.05)
                 return False
             self.events.append(json.loads(body))
             assert properties.message_id == self.events[-1]["id"] and properties.delivery_mode == 2
@@ -95,7 +97,7 @@ class Reader:
 def publish(cluster: Cluster, rabbit: Rabbit) -> "subprocess.Popen[Any]":
     """Start the publisher; events count from its answer on."""
     publisher = cluster.start(f"{cluster.build}/client/ctl/assentctl", "--endpoints", ",".join(cluster.addresses()),
-                              "--timeout", str(PATIENCE_S), "events", "--amqp", rabbit.url, "--position",
+                              "--timeout", str(START_S + PATIENCE_S), "events", "--amqp", rabbit.url, "--position",
                               f"{cluster.dir}/position", stderr=subprocess.PIPE, text=True)
     assert publisher.stderr is not None
     line = publisher.stderr.readline()
