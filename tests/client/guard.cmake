@@ -14,4 +14,4 @@ assent_guard_test(mariadb guard_sql.c)
 assent_guard_test(redis)
 add_test(NAME guard_install COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/guard_install.sh ${CMAKE_BINARY_DIR}
     ${CMAKE_C_COMPILER} c++ ${ASSENT_SANITIZE})
-set_tests_properties(guard_install PROPERTIES TIMEOUT 120 LABELS unit)
+set_tests_properties(guard_install PROPERTIES TIMEOUT 120 LABELS packages)

@@ -6,10 +6,9 @@ if(ASSENT_TEST_HOOKS)
 endif()
 set_tests_properties(test_dtm PROPERTIES PROCESSORS 2)
 
-# The same by gRPC, with DTM's own client for Go.  Its first build takes minutes; 77: it cannot be built here, or
-# MariaDB is not installed.
+# The same by gRPC, with DTM's own client for Go.  Its first build takes minutes.
 assent_test(test_dtm_go test_dtm_go.c LIBS test_cluster guard_server TIMEOUT 900 LABEL cluster)
 add_dependencies(test_dtm_go assentd)
 target_compile_definitions(test_dtm_go PRIVATE
     SOURCE="${CMAKE_SOURCE_DIR}/tests/dtm/go" CLIENT="${CMAKE_CURRENT_BINARY_DIR}/dtm-client")
-set_tests_properties(test_dtm_go PROPERTIES SKIP_RETURN_CODE 77)
+set_tests_properties(test_dtm_go PROPERTIES COST 200)

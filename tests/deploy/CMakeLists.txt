@@ -10,8 +10,8 @@ endfunction()
 
 assent_deploy_test(deploy_metrics_exist metrics_exist.py)
 assent_deploy_test(deploy_participant_dies participant_dies.py)
-assent_deploy_test(deploy_pods pods.py)
-assent_deploy_test(deploy_broker broker.py TIMEOUT 600)
+assent_deploy_test(deploy_pods pods.py COST 40)
+assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40)
 
 add_test(NAME deploy_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.sh ${CMAKE_SOURCE_DIR})
 

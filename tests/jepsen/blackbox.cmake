@@ -12,11 +12,12 @@ set_tests_properties(jepsen_tso_partition_pause jepsen_self_check_refuses PROPER
 set_tests_properties(jepsen_self_check_refuses PROPERTIES
     PASS_REGULAR_EXPRESSION "the self-check of partition failed: one node")
 
-# Closed nodes: TLS on all links, logins, sealed payloads.
+# Closed nodes: TLS on all links, logins, sealed payloads.  The run is long enough for the verdict true, which
+# takes 20 transactions that were rolled back; the verdict unknown fails the test.
 add_test(NAME jepsen_closed COMMAND sh -c
     "${CMAKE_SOURCE_DIR}/jepsen/tools/secure.sh ${CMAKE_BINARY_DIR} ${CMAKE_BINARY_DIR}/jepsen-runs/secure && \\
      exec $<TARGET_FILE:assent-jepsen> --assentd $<TARGET_FILE:assentd> --out ${CMAKE_BINARY_DIR}/jepsen-runs --loopback \\
-     --secure ${CMAKE_BINARY_DIR}/jepsen-runs/secure --workload bank --faults kill --seconds 15 --fault-ms 2500 --rate 60")
+     --secure ${CMAKE_BINARY_DIR}/jepsen-runs/secure --workload bank --faults kill --seconds 25 --fault-ms 2500 --rate 100")
 set_tests_properties(jepsen_closed PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSORS 2)
 
 # A judge that ends early, however it ends, leaves nothing running or mounted.

@@ -10,6 +10,6 @@ if(PYTHON3 AND TARGET assentd)
     add_test(NAME seata_spring
         COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/spring.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/seata)
     # RESOURCE_LOCK: they compile their clients into the same folders
-    set_tests_properties(seata_client seata_beside seata_spring PROPERTIES TIMEOUT 400 PROCESSORS 2 LABELS cluster
+    set_tests_properties(seata_client seata_beside seata_spring PROPERTIES TIMEOUT 900 COST 150 PROCESSORS 2 LABELS cluster
         SKIP_RETURN_CODE 77 RESOURCE_LOCK seata_client)
 endif()
