@@ -14,7 +14,6 @@ spec:
     matchLabels:
       app.kubernetes.io/name: assent
       app.kubernetes.io/instance: assent
-
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -25,17 +24,17 @@ metadata:
     app.kubernetes.io/instance: assent
 data:
   assent.yaml: |
+    admin-token-file: /etc/assent/admin-token
     data: /var/lib/assent
+    http:
+    - 0.0.0.0:8080
+    peer-ca-file: /etc/assent/ca.pem
     raft-listen: 0.0.0.0:9081
-    http: [0.0.0.0:8080]
-    rpc: [0.0.0.0:7080]
-    # The node serves on while services learn that it stops.
+    rpc:
+    - 0.0.0.0:7080
     stop-delay-ms: 5000
     tls-cert-file: /etc/assent/node.pem
     tls-key-file: /etc/assent/node-key.pem
-    peer-ca-file: /etc/assent/ca.pem
-    admin-token-file: /etc/assent/admin-token
-
 ---
 # For clients: any node that is ready.
 apiVersion: v1
@@ -69,7 +68,6 @@ spec:
     app.kubernetes.io/instance: assent
   ports:
     - {name: raft, port: 9081, targetPort: raft}
-
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -96,7 +94,7 @@ spec:
         app.kubernetes.io/instance: assent
       annotations:
         # Other options restart the nodes, one after the other.
-        checksum/config: 05e5748aa2360c99ab91ae4d779a475c0970c0949706f62776579fb935c5ed8e
+        checksum/config: 51d19f248d8908a7efe23e304d4fd3553e9c18e6f42154da3a10803b310e9026
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

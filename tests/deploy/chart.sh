@@ -20,3 +20,16 @@ for values in insecure=true monitoring=true doors.seata=8091,doors.dtm-grpc=3679
     helm lint --strict --quiet --set "$values" deploy/helm/assent
     helm template assent deploy/helm/assent --set "$values" >/dev/null 2>&1
 done
+
+# expect VALUES COUNT PATTERN: so many lines of the rendered chart match.
+expect() {
+    helm template assent deploy/helm/assent --set "$1" >"$out"
+    [ "$(grep -c -- "$3" "$out")" = "$2" ] || { echo "with $1, expected $2 lines with: $3"; exit 1; }
+}
+expect options.stop-delay-ms=0 1 '^    stop-delay-ms:'
+expect options.stop-delay-ms=0 1 '^    stop-delay-ms: 0$'
+expect monitoring=true,token.monitoringSecret=viewer 1 'credentials: {name: viewer, key: token}'
+expect 'imagePullSecrets[0].name=extra' 1 '^        - name: extra$'
+expect 'extraVolumes[0].name=extra' 1 '^        - name: extra$'
+expect 'extraEnv[0].name=extra,extraVolumeMounts[0].name=extra' 2 '^            - name: extra$'
+helm template assent deploy/helm/assent --set replicas=2 2>&1 | grep -q 'replicas must be odd'

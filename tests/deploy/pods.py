@@ -28,7 +28,8 @@ BRIDGE = "pods"
 NET = "10.77.0"
 INSIDE = "ASSENT_TEST_PODS"  # set in the namespaces of the test
 DOMAIN = "assent-nodes.default.svc"
-NAMES = f"assent,assent.default.svc,*.{DOMAIN}"  # as docs/containers.md has them
+# As docs/containers.md has them.
+NAMES = f"assent,assent.default,assent.default.svc,assent.default.svc.cluster.local,*.{DOMAIN}"
 
 
 def sh(*command: str) -> str:

@@ -5,18 +5,29 @@ image:
   repository: assent
   tag: ""  # default: the version of the application
   pullPolicy: IfNotPresent
+imagePullSecrets: []
+#  - name: registry
 
 # Secrets in the namespace of the release.  docs/containers.md makes them.
 tls:
   secret: assent-tls  # tls.crt, tls.key, ca.crt
 token:
   secret: assent-token  # admin-token
+  # The secret with the key `token` that Prometheus uses; the role viewer is enough.  Default: the admin token.
+  monitoringSecret: ""
 # Without TLS and logins, and without these secrets: for a cluster of your own machine.
 insecure: false
 
 # Further options of assentd: docs/configuration.md.
 options: {}
 #  alert-url: https://hooks.example/assent
+
+# Added to each pod as written, for encryption keys, database passwords and JWT keys.
+extraEnv: []
+extraVolumes: []
+#  - {name: keys, secret: {secretName: assent-keys, defaultMode: 0440}}
+extraVolumeMounts: []
+#  - {name: keys, mountPath: /etc/assent-keys, readOnly: true}
 
 # Doors for clients of other coordinators, with their ports.  Seata's clients and DTM's for Go know no TLS.
 doors: {}

@@ -5,23 +5,22 @@ metadata:
   labels: {{- include "assent.labels" . | nindent 4 }}
 data:
   assent.yaml: |
-    data: /var/lib/assent
-    raft-listen: 0.0.0.0:9081
-    http: [0.0.0.0:8080]
-    rpc: [0.0.0.0:7080]
-    {{- range $door, $port := .Values.doors }}
-    {{ $door }}: [0.0.0.0:{{ $port }}]
+    {{- $options := dict "data" "/var/lib/assent" "raft-listen" "0.0.0.0:9081" }}
+    {{- range $listener, $port := merge (dict "http" 8080 "rpc" 7080) .Values.doors }}
+    {{- $_ := set $options $listener (list (printf "0.0.0.0:%d" (int $port))) }}
     {{- end }}
-    # The node serves on while services learn that it stops.
-    stop-delay-ms: 5000
+    {{- /* The node keeps serving while services learn that it stops. */}}
+    {{- $_ := set $options "stop-delay-ms" 5000 }}
     {{- if .Values.insecure }}
-    insecure: true
+    {{- $_ := set $options "insecure" true }}
     {{- else }}
-    tls-cert-file: /etc/assent/node.pem
-    tls-key-file: /etc/assent/node-key.pem
-    peer-ca-file: /etc/assent/ca.pem
-    admin-token-file: /etc/assent/admin-token
+    {{- $_ := set $options "tls-cert-file" "/etc/assent/node.pem" }}
+    {{- $_ := set $options "tls-key-file" "/etc/assent/node-key.pem" }}
+    {{- $_ := set $options "peer-ca-file" "/etc/assent/ca.pem" }}
+    {{- $_ := set $options "admin-token-file" "/etc/assent/admin-token" }}
     {{- end }}
-    {{- with .Values.options }}
-    {{- toYaml . | nindent 4 }}
+    {{- /* A node refuses a key that appears twice, so the user's options replace these. */}}
+    {{- range $name, $value := .Values.options }}
+    {{- $_ := set $options $name $value }}
     {{- end }}
+    {{- toYaml $options | nindent 4 }}

@@ -17,7 +17,11 @@ spec:
         serverName: {{ .Release.Name }}
         ca: {secret: {name: {{ .Values.tls.secret }}, key: ca.crt}}
       authorization:
+        {{- with .Values.token.monitoringSecret }}
+        credentials: {name: {{ . }}, key: token}
+        {{- else }}
         credentials: {name: {{ .Values.token.secret }}, key: admin-token}
+        {{- end }}
       {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1

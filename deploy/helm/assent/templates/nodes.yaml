@@ -6,6 +6,10 @@
 {{- fail "replicas is chosen at the installation and never changed: docs/containers.md" }}
 {{- end }}
 {{- end }}
+{{- else }}
+{{- if ne (mod .Values.replicas 2) 1 }}
+{{- fail "replicas must be odd: an even number of nodes tolerates no more failures than one node fewer" }}
+{{- end }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -30,6 +34,9 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
       terminationGracePeriodSeconds: 180
       securityContext:
         runAsNonRoot: true
@@ -78,6 +85,9 @@ spec:
             {{- if not $insecure }}
             - {name: ASSENT_CA_FILE, value: /etc/assent/ca.pem}
             {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: http, containerPort: 8080}
             - {name: rpc, containerPort: 7080}
@@ -110,7 +120,13 @@ spec:
             - {name: data, mountPath: /var/lib/assent}
             - {name: config, mountPath: /etc/assent, readOnly: true}
             - {name: replaced, mountPath: /etc/assent-replaced, readOnly: true}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         - name: replaced
           configMap: {name: {{ .Release.Name }}-replaced, optional: true}
         - name: config
