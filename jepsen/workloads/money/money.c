@@ -12,7 +12,8 @@
 #define EVENT_MS     5000  /* about so long from one event to the next */
 #define LIST_MS      20000 /* well within the shortest retention */
 #define SETTLE_MS    1000
-#define BACK_OFF_MS  100   /* after a refusal */
+#define BACK_OFF_MS  100 /* after a refusal */
+#define SET_UP_TRIES 30
 #define FINAL_MS     90000 /* until everything must have ended */
 #define RETENTION_MS 60000 /* the least that the cluster allows */
 #define REUSE_S      64    /* after its begin an xid is used again */
@@ -55,6 +56,28 @@ static const struct environment
                  MONEY_INSTANCES,
                  false};
 
+static bool register_banks(struct money *m, const struct sut_node *node, struct op *done)
+{
+    const struct environment *e = m->environment;
+    bool good = banks_register(&m->banks, node, done);
+    for (const struct tenant *t = e->tenants; good && t->namespace != NULL; t++)
+        good = money_define_types(node, t->namespace, done);
+    return good && (!e->reuses_xids || banks_ask(node, "POST", "/api/v1/settings",
+                                                 json_pack("{s:i,s:s,s:s}", "retentionMs", RETENTION_MS, "by",
+                                                           "jepsen", "reason", "reuse"),
+                                                 done));
+}
+
+/* Before the first fault, so that a slow set-up takes nothing from the run and every backup has it. */
+static void set_up_cluster(struct money *m)
+{
+    struct op done = {.type = OP_INFO};
+    for (int i = 0; i < SET_UP_TRIES; i++, nap_ms(500))
+        if (register_banks(m, &m->banks.run->sut.nodes[0], &done))
+            return;
+    snprintf(m->banks.missing, sizeof m->banks.missing, "the cluster cannot be set up: %s", done.error);
+}
+
 static void *open_environment(struct run *r, const struct environment *environment)
 {
     struct money *m = calloc(1, sizeof *m);
@@ -64,6 +87,7 @@ static void *open_environment(struct run *r, const struct environment *environme
     m->environment = environment;
     m->names = json_object();
     m->told = json_object();
+    m->event_ns = EVENT_MS * NS_PER_MS;
     b->at = (environment->modes & MODE(AT)) != 0;
     b->at_table = "entry";
     memcpy(b->setup, environment->setup, sizeof b->setup);
@@ -73,6 +97,8 @@ static void *open_environment(struct run *r, const struct environment *environme
     if (b->missing[0] == 0 &&
         !(ledger_create(b->databases[0]) && ledger_create(b->databases[1]) && services_open(m)))
         snprintf(b->missing, sizeof b->missing, "the tables of the workload cannot be created");
+    if (b->missing[0] == 0)
+        set_up_cluster(m);
     if (b->missing[0] == 0 && (environment->modes & MODE(SEATA)) != 0)
         instances_open(m);
     return m;
@@ -180,9 +206,9 @@ static bool ask_next(struct run *r, uint32_t worker, bool final, struct op *invo
         return false;
     if (final)
         return worker == 0 && ask_final(r, m, invoke);
-    if (banks_next(r, &m->banks, true, invoke))
+    if (banks_next(r, &m->banks, false, invoke))
         return true;
-    if (!m->banks.registered || atomic_load(&m->held))
+    if (atomic_load(&m->held))
         return false;
     /* Transfers must follow the last event: the next one would end the sessions that it leaves behind. */
     const bool ends_soon = now_ns / NS_PER_MS + EVENT_MS > r->o.seconds * UINT64_C(1000);
@@ -199,28 +225,6 @@ static bool ask_next(struct run *r, uint32_t worker, bool final, struct op *invo
 }
 
 /* ---- performing it ---- */
-
-static void schedule_event(struct run *r, struct money *m)
-{
-    pthread_mutex_lock(&r->lock);
-    m->event_ns = run_now_ns(r) + (EVENT_MS / 2 + run_random(r, EVENT_MS)) * NS_PER_MS;
-    m->in_event = false;
-    pthread_mutex_unlock(&r->lock);
-}
-
-static void register_banks(struct run *r, struct money *m, const struct sut_node *node, struct op *done)
-{
-    const struct environment *e = m->environment;
-    bool good = banks_register(&m->banks, node, done);
-    for (const struct tenant *t = e->tenants; good && t->namespace != NULL; t++)
-        good = money_define_types(node, t->namespace, done);
-    if (good && e->reuses_xids)
-        banks_ask(node, "POST", "/api/v1/settings",
-                  json_pack("{s:i,s:s,s:s}", "retentionMs", RETENTION_MS, "by", "jepsen", "reason", "reuse"),
-                  done);
-    schedule_event(r, m);
-    banks_registered(r, &m->banks, done);
-}
 
 /* The standby misses the first phase of transfers that are still open.  MariaDB is paused meanwhile, so that
  * none of them can end: nobody could learn of the loss of a transaction that has ended. */
@@ -252,7 +256,10 @@ static void change_primary(struct run *r, struct money *m, struct op *done)
             m->banks.databases[setup == DATABASE_STANDBY ? DATABASE_POSTGRESQL : DATABASE_MARIADB]);
     if (setup != DATABASE_SINGLE)
         database_add_standby(m->banks.databases[DATABASE_POSTGRESQL]);
-    schedule_event(r, m);
+    pthread_mutex_lock(&r->lock);
+    m->event_ns = run_now_ns(r) + (EVENT_MS / 2 + run_random(r, EVENT_MS)) * NS_PER_MS;
+    m->in_event = false;
+    pthread_mutex_unlock(&r->lock);
     done->type = OP_OK;
     done->value = json_array();
 }
@@ -280,8 +287,6 @@ static void perform(struct run *r, uint32_t worker, const struct sut_node *node,
     (void)worker;
     if (json_is_object(invoke->value))
         money_transfer(m, node, invoke, done);
-    else if (strcmp(invoke->f, "register") == 0)
-        register_banks(r, m, node, done);
     else if (strcmp(invoke->f, "list") == 0 || strcmp(invoke->f, "settle") == 0)
         operate(r, m, node, strcmp(invoke->f, "list") == 0, done);
     else if (strcmp(invoke->f, "effects") == 0)
