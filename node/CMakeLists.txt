@@ -169,6 +169,7 @@ add_library(assent_node STATIC
     config/secrets.c
     config/serves.c
     leader/business_check.c
+    leader/commit_check.c
     leader/forward.c
     leader/leader_call.c
     leader/manager_call.c

@@ -13,6 +13,7 @@
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
 #include "node/executor/networks.h"
+#include "node/leader/commit_check.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -137,6 +138,7 @@ static void close_databases(struct node *node)
 {
     orphans_close(node->orphans);
     resource_calls_fail(node, ASSENT_SHUTDOWN);
+    commit_checks_cancel(node);
     manager_calls_close(node->manager_calls);
     node->manager_calls = NULL;
     if (node->databases != NULL)

@@ -245,7 +245,7 @@ struct sm_work {
     /* True: later steps wait for this call's success, so its report goes out at once; false: the report may
      * wait a little and share a command with others. */
     bool urgent;
-    uint32_t ordinal; /* private */
+    uint32_t ordinal; /* of the branch in its transaction */
 };
 /* False: a test build has switched automatic polling off; pieces may wait, no timer fires. */
 bool sm_polls(const struct sm *sm);
@@ -279,7 +279,7 @@ bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_by
 /* The rest of the piece that one of these functions gave last: two or three reads. */
 void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
 void sm_work_end(struct sm *sm, struct sm_work_cursor *c);
-/* Would a commit of this transaction be its vote now?  `xid` is as stored. */
+/* Is it an undecided transaction that a commit decides?  `xid` is as stored. */
 bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid);
 /* Begins the reason of the rollback that the leader puts before a commit with an unprepared branch.  The
  * refusal of that commit repeats such a reason. */

@@ -115,18 +115,33 @@ int assent_xa_coordinator_begin(struct assent_client *client, const char *xid, u
     return rc;
 }
 
-/* The program finishes the branches itself, so the leader need not.  Nodes of an older version do not know
- * that, and refuse it. */
-static int commit_own(struct assent_client *client, const char *xid)
+static int send_commit(struct assent_client *client, const char *xid, bool own, bool vouch)
 {
     struct assent_request *request = assent_request_command("txn_commit");
     int rc = request != NULL ? assent_request_text(request, "xid", xid) : ASSENT_NOMEM;
-    if (rc == ASSENT_OK)
+    if (rc == ASSENT_OK && own)
         rc = assent_request_uint(request, "finishMs", FINISH_MS);
+    if (rc == ASSENT_OK && vouch)
+        rc = assent_request_bool(request, "prepared", true);
     if (rc == ASSENT_OK)
         rc = assent_call(client, request, 0, NULL);
     assent_request_close(request);
-    return rc == ASSENT_UPGRADE_PENDING || rc == ASSENT_INVALID ? assent_txn_commit(client, xid) : rc;
+    return rc;
+}
+
+static bool is_unknown_field(int rc)
+{
+    return rc == ASSENT_UPGRADE_PENDING || rc == ASSENT_INVALID;
+}
+
+/* The library has seen each prepare succeed, so the leader need not verify them.  With `own` the program
+ * also finishes the branches itself.  Nodes of older versions refuse the one or both. */
+static int commit_prepared(struct assent_client *client, const char *xid, bool own)
+{
+    int rc = send_commit(client, xid, own, true);
+    if (is_unknown_field(rc) && own)
+        rc = send_commit(client, xid, true, false);
+    return is_unknown_field(rc) ? assent_txn_commit(client, xid) : rc;
 }
 
 /* The commit was refused with `refusal`.  That is no reason to roll back yet: an earlier attempt may
@@ -148,7 +163,7 @@ int assent_xa_coordinator_commit(struct assent_client *client, const char *xid, 
     bool asked = false; /* the command may have run */
     int rc = ASSENT_OK;
     for (int i = 0; i < ASKS; i++) {
-        rc = own ? commit_own(client, xid) : assent_txn_commit(client, xid);
+        rc = commit_prepared(client, xid, own);
         if (rc == ASSENT_OK)
             return ASSENT_OK;
         snprintf(detail, XA_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(rc));

@@ -434,7 +434,8 @@ enum {
     TXN_COMMIT_CALL_TIMEOUT_MS,
     TXN_COMMIT_RETRY_BASE_MS,
     TXN_COMMIT_FINISH_MS, /* the application finishes the branches at databases itself, and needs so long */
-    TXN_COMMIT_OVER       /* an engine has carried out its saga: nobody of it is called (seata.h) */
+    TXN_COMMIT_OVER,      /* an engine has carried out its saga: nobody of it is called (seata.h) */
+    TXN_COMMIT_PREPARED   /* the client vouches for its branches at databases; only the leader reads it */
 };
 #define FINISH_MS_MAX 60000
 enum { TXN_FINISHED_XID };

@@ -554,6 +554,7 @@ static const struct field txn_commit_fields[] = {
     [TXN_COMMIT_RETRY_BASE_MS] = UINT("retryBaseMs", FIELD_INTERNAL, TIME_MS_MAX),
     [TXN_COMMIT_FINISH_MS] = UINT("finishMs", SINCE(4), FINISH_MS_MAX),
     [TXN_COMMIT_OVER] = BOOL("over", FIELD_INTERNAL | SINCE(5)),
+    [TXN_COMMIT_PREPARED] = BOOL("prepared", SINCE(8)),
     END,
 };
 static const struct field txn_finished_fields[] = {

@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <strings.h>
 #include <uv.h>
 
 #include "statemachine/statemachine.h"
@@ -39,6 +40,19 @@ enum databases_evidence {
     DATABASES_ROLLED_BACK, /* a trace shows that it has not committed; it may never have run */
     DATABASES_ABSENT       /* no trace.  An xa:// branch may have ended in either way */
 };
+
+/* Can a decision to commit be carried out? */
+static inline bool databases_can_commit(enum databases_evidence evidence)
+{
+    return evidence == DATABASES_PREPARED || evidence == DATABASES_COMMITTED;
+}
+
+/* Is it xa://... or at://...? */
+static inline bool database_url(struct assent_bytes url)
+{
+    const char *text = (const char *)url.base;
+    return url.size >= 5 && (strncasecmp(text, "xa://", 5) == 0 || strncasecmp(text, "at://", 5) == 0);
+}
 
 /* What came of a request; borrowed until the callback returns. */
 struct databases_answer {

@@ -225,7 +225,10 @@ static void on_called(struct caller_call *http, int status, const char *error)
         error = text;
     }
     c->http = NULL;
-    call_answered(c, outcome, error);
+    if (outcome == SM_OUTCOME_SUCCESS && c->prepares)
+        database_verify_try(c);
+    else
+        call_answered(c, outcome, error);
     http_free(ex, http);
 }
 
@@ -283,6 +286,8 @@ static const char *service_call(struct call *c, const struct sm_work *work)
     struct call_form form;
     const char *why = NULL;
     bool formed = call_form_open(&form, c->ex, work, &why) == ASSENT_OK;
+    c->prepares = work->prepared_id.size > 0 && c->ex->config.databases != NULL;
+    c->ordinal = work->ordinal;
     c->jsonrpc = form.jsonrpc;
     c->grpc = form.request.grpc;
     if (formed) {

@@ -2,21 +2,9 @@
  * HTTP; what it does there is the business of databases.h. */
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "common/planted.h"
 #include "node/executor/executor_private.h"
-
-bool database_url(struct assent_bytes url)
-{
-    static const char *const schemes[] = {"xa://", "at://"};
-    for (size_t i = 0; i < sizeof(schemes) / sizeof(schemes[0]); i++) {
-        size_t n = strlen(schemes[i]);
-        if (url.size >= n && strncasecmp((const char *)url.base, schemes[i], n) == 0)
-            return true;
-    }
-    return false;
-}
 
 void database_try_place(struct place *place)
 {
@@ -56,4 +44,36 @@ const char *database_call(struct call *c, const struct sm_work *work, uint32_t t
         call.op = SM_OP_CANCEL;
     c->database = databases_call(databases, &call, timeout_ms, on_database, c);
     return c->database != NULL ? NULL : "out of memory";
+}
+
+/* ---- the try of a service at a database ---- */
+
+static void on_inspected(void *data, const struct databases_answer *answer)
+{
+    struct call *c = data;
+    char error[CALLER_ERROR_BYTES_MAX];
+    c->database = NULL;
+    if (answer->outcome != SM_OUTCOME_SUCCESS || answer->evidence == DATABASES_UNKNOWN) {
+        snprintf(error, sizeof(error), "cannot verify that the branch is prepared: %.200s", answer->error);
+        call_answered(c, SM_OUTCOME_ERROR, error);
+    } else if (!databases_can_commit(answer->evidence)) {
+        call_answered(c, SM_OUTCOME_FAILURE, "the service answered success, but the branch is not prepared");
+    } else {
+        call_answered(c, SM_OUTCOME_SUCCESS, "");
+    }
+}
+
+void database_verify_try(struct call *c)
+{
+    const struct executor_config *config = &c->ex->config;
+    struct sm_work_cursor cursor = {.size = 0};
+    struct sm_work work;
+    sm_work_begin(config->sm, &cursor);
+    if (sm_work_of_branch(config->sm, &cursor, call_xid(c), c->ordinal, &work)) {
+        work.payload = (struct assent_bytes){NULL, 0}; /* the service's data */
+        c->database = databases_inspect(config->databases, &work, config->timeout_ms, on_inspected, c);
+    }
+    sm_work_end(config->sm, &cursor);
+    if (c->database == NULL)
+        call_answered(c, SM_OUTCOME_ERROR, "cannot verify that the branch is prepared");
 }

@@ -105,6 +105,8 @@ struct call {
     char error[CALLER_ERROR_BYTES_MAX];
     struct caller_call *http; /* while CALLING; of a database `database` instead */
     struct databases_request *database;
+    bool prepares;        /* it is the try of a service for a branch at a database */
+    uint32_t ordinal;     /* of that branch */
     void *manager;        /* of a resource manager likewise */
     int64_t forgotten_us; /* as in struct sm_work */
     bool saga;            /* it is the engine of one of Seata's sagas */
@@ -221,11 +223,12 @@ void call_set_certainty(struct call *c, enum sm_certainty certainty, const char 
 
 /* ---- executor_database.c: calls to branches that are databases ---- */
 
-bool database_url(struct assent_bytes url);
 /* Tries wait there for locks that only confirms and cancels set free: they have slots of their own. */
 void database_try_place(struct place *place);
 /* Call it.  NULL, or why the call cannot be made. */
 const char *database_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms);
+/* A service has answered success to its try: the call ends by whether the branch is prepared. */
+void database_verify_try(struct call *c);
 
 /* ---- executor_manager.c: calls to resource managers of Seata's clients ---- */
 

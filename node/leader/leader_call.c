@@ -1,5 +1,6 @@
 /* One thing only the leader does: a command of the log, timestamps, a change of the cluster. */
 #include "node/leader/leader_call.h"
+#include "node/leader/commit_check.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -130,7 +131,10 @@ static void on_propose(struct raftlog_propose *req, int status, struct assent_by
     struct leader_call *call = req->data;
     call->index = req->index;
     call->term = req->term;
-    call->cb(call, status, result, NULL);
+    if (status == ASSENT_OK)
+        call->cb(call, status, result, NULL);
+    else
+        fail(call, status, result.size > 0 ? (const char *)result.base : NULL);
 }
 
 /* ---- executing a business type ---- */
@@ -591,7 +595,7 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
         if (command_type(bytes) == COMMAND_BUSINESS_EXECUTE)
             return start_execution(call, bytes);
         call->wait.propose.data = call;
-        return raftlog_propose(node->log, &call->wait.propose, bytes, on_propose);
+        return commit_check_propose(node, &call->wait.propose, bytes, on_propose);
     }
     if (special == SPECIAL_TSO)
         call->wait.tso.data = call;

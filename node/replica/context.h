@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <uv.h>
 
 #include "common/codec/codec.h"
@@ -103,8 +104,9 @@ struct node {
     struct seal *seal;         /* keys of sealed texts; NULL: there are none */
     struct seal_watch seal_watch;
     struct databases *databases;
-    struct resource_call *resource_calls; /* under way; NULL: none */
-    struct resource_left *resource_left;  /* of resource_call.c; NULL: nothing */
+    struct resource_call *resource_calls;    /* under way; NULL: none */
+    struct resource_left *resource_left;     /* of resource_call.c; NULL: nothing */
+    LIST_HEAD(, commit_check) commit_checks; /* that wait for a database */
     struct manager_calls *manager_calls;
     struct requests *requests; /* these eleven are never NULL */
     struct http_requests *http_requests;

@@ -336,6 +336,16 @@ static bool databases_only(struct store_txn *store, struct assent_bytes xid, con
     return t->mode == TXN_MODE_XA && i == t->branches;
 }
 
+static int refuse_commit(struct apply *a, const struct txn *t)
+{
+    const size_t prefix = sizeof(SM_REASON_UNPREPARED) - 1;
+    if (a->level < LEVEL_UNPREPARED_NAMED || t->reason.size < prefix ||
+        memcmp(t->reason.base, SM_REASON_UNPREPARED, prefix) != 0)
+        return txn_decided(a, t);
+    return refuse(a, ASSENT_TXN_DECIDED, "the transaction is %s; %.*s", txn_status_name(t->status),
+                  (int)t->reason.size, (const char *)t->reason.base);
+}
+
 int txn_commit(struct apply *a)
 {
     struct assent_bytes xid = arg_bytes(a->command, TXN_COMMIT_XID);
@@ -356,7 +366,7 @@ int txn_commit(struct apply *a)
     MARK_IF(COMMIT_TOO_LATE, stands == TXN_ROLLING_BACK || stands == TXN_ROLLED_BACK);
     MARK_IF(COMMIT_AGAIN, stands == TXN_COMMITTING || stands == TXN_COMMITTED);
     if (t.status == TXN_STOPPED || stands == TXN_ROLLING_BACK || stands == TXN_ROLLED_BACK)
-        return txn_decided(a, &t);
+        return refuse_commit(a, &t);
     if (t.mode == TXN_MODE_SAGA)
         return refuse(a, ASSENT_INVALID, "a saga commits when its last step is done");
     if (t.mode == TXN_MODE_MESSAGE || t.mode == TXN_MODE_WORKFLOW)

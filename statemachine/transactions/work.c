@@ -259,8 +259,7 @@ bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_by
 bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid)
 {
     struct txn t;
-    return txn_load(sm_read(sm), xid, &t) && t.status == TXN_ACTIVE && txn_two_phase(t.mode) &&
-           t.open_children == 0;
+    return txn_load(sm_read(sm), xid, &t) && t.status == TXN_ACTIVE && txn_two_phase(t.mode);
 }
 
 int64_t sm_next_work_us(const struct sm *sm)

@@ -128,6 +128,23 @@ static void changes_stay_or_are_taken_back(void **state)
     assert_int_equal(held(), 0);
 }
 
+static void a_commit_with_a_branch_that_did_no_work_takes_the_others_back(void **state)
+{
+    struct http_answer answer;
+    (void)state;
+    work("partial", 60000);
+    json_decref(
+        cluster_must(&c, "POST", "/transaction/branch",
+                     json_pack("{s:s,s:s,s:s}", "xid", "partial", "branch", "fee", "resource", "bank-b")));
+    json_t *body = json_pack("{s:s}", "xid", "partial");
+    cluster_ask(cluster_leader(&c), "POST", "/transaction/commit", NULL, body, CLUSTER_PATIENCE_MS, &answer);
+    assert_string_equal(answer.error, "TXN_DECIDED");
+    json_decref(body);
+    assert_string_equal(cluster_end_of(&c, "partial"), "ROLLED_BACK");
+    assert_int_equal(alice(), 9900);
+    assert_int_equal(bob(), 10100);
+}
+
 static void an_application_that_dies_before_the_decision_changes_nothing(void **state)
 {
     (void)state;
@@ -368,6 +385,7 @@ int main(void)
     /* each goes on with what the one before has left */
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_stay_or_are_taken_back),
+        cmocka_unit_test(a_commit_with_a_branch_that_did_no_work_takes_the_others_back),
         cmocka_unit_test(an_application_that_dies_before_the_decision_changes_nothing),
         cmocka_unit_test(a_row_that_somebody_changed_waits_for_an_operator),
         cmocka_unit_test(whatever_dies_the_sum_stays),

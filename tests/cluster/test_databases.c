@@ -11,6 +11,7 @@
 #include <libpq-fe.h>
 #include <mysql.h>
 
+#include "assent/client.h"
 #include "client/servers/guard_server.h"
 #include "cluster.h"
 
@@ -122,6 +123,7 @@ static void make_banks(void)
     my_run(m, "create user assent identified by 'secret'");
     my_run(m, "create user assent@localhost identified by 'secret'");
     my_run(m, "grant select, insert, update, delete, create on bank.* to assent, assent@localhost");
+    my_run(m, "grant process on *.* to assent, assent@localhost");
     mysql_close(m);
 }
 
@@ -333,7 +335,8 @@ static void a_branch_of_no_transaction_is_rolled_back(void **state)
     assert_int_equal(cluster_metric(leader, "assent_database_scan_failures_total"), 0);
 }
 
-/* The branch "debit" of `xid` ends in `spoil` before the commit, which nobody can mend: the others
+/* The branch "debit" of `xid` ends in `spoil` before a commit that vouches for it, which nobody can
+ * mend: the others
  * are finished, and it is told everywhere. */
 static void spoilt_branch_is_told_of(const char *xid, void (*spoil)(PGconn *conn, const char *id), int told)
 {
@@ -356,13 +359,15 @@ static void spoilt_branch_is_told_of(const char *xid, void (*spoil)(PGconn *conn
     PQclear(r);
     PQfinish(p);
     json_decref(branch);
-    json_decref(cluster_must(&c, "POST", "/transaction/commit", json_pack("{s:s}", "xid", xid)));
+    json_decref(
+        cluster_must(&c, "POST", "/transaction/commit", json_pack("{s:s,s:b}", "xid", xid, "prepared", 1)));
     assert_string_equal(cluster_end_of(&c, xid), "COMMITTED");
     snprintf(path, sizeof path, "/transaction/%s", xid);
     json_t *t = cluster_must(&c, "GET", path, NULL);
     const char *error = json_string_value(json_object_get(t, "lastError"));
     assert_non_null(error);
     assert_non_null(strstr(error, "rolled back"));
+    assert_string_equal(json_string_value(json_object_get(t, "outcome")), "HEURISTIC");
     json_decref(t);
     const struct cluster_node *leader = cluster_leader(&c);
     assert_true(cluster_log_has(leader, "heuristic_outcome"));
@@ -398,6 +403,83 @@ static void a_prepare_in_a_failed_transaction_is_told_of(void **state)
 {
     (void)state;
     spoilt_branch_is_told_of("failed", prepare_after_an_error, 2);
+}
+
+/* Post to a follower; the answer, followed by its HTTP status, must hold both texts. */
+static void expect_answer(const char *path, const char *header, const char *body, const char *text,
+                          const char *status)
+{
+    char command[512], out[2048];
+    const struct cluster_node *follower = &c.nodes[cluster_leader(&c) == &c.nodes[0]];
+    snprintf(command, sizeof command,
+             "curl -s --noproxy '*' -w ' status %%{http_code}' -H '%s' -d '%s' http://127.0.0.1:%u/api/v1%s",
+             header, body, follower->http, path);
+    FILE *file = popen(command, "r");
+    assert_non_null(file);
+    out[fread(out, 1, sizeof out - 1, file)] = 0;
+    if (pclose(file) != 0 || strstr(out, text) == NULL || strstr(out, status) == NULL)
+        fail_msg("%s", out);
+}
+
+static void add_branch(const char *xid, const char *branch, const char *resource)
+{
+    json_decref(cluster_must(&c, "POST", "/transaction/branch",
+                             json_pack("{s:s,s:s,s:s}", "xid", xid, "branch", branch, "resource", resource)));
+}
+
+static void a_commit_with_an_unprepared_branch_rolls_everything_back(void **state)
+{
+    struct assent_options options;
+    struct assent_client *client;
+    char endpoints[200];
+    (void)state;
+    prepare_both("unprepared", 60000);
+    add_branch("unprepared", "fee", "bank-b");
+    for (int i = 0; i < 2; i++)
+        expect_answer("/transaction/commit", "", "{\"xid\":\"unprepared\"}",
+                      "not prepared: branch fee at xa://bank-b", "status 409");
+    assert_string_equal(cluster_end_of(&c, "unprepared"), "ROLLED_BACK");
+    until_nothing_is_prepared();
+
+    prepare_both("native", 60000);
+    add_branch("native", "fee", "bank-a");
+    cluster_list(&c, true, endpoints, sizeof endpoints);
+    assent_options_init(&options);
+    options.endpoints = endpoints;
+    assert_int_equal(assent_open(&client, &options), ASSENT_OK);
+    assert_int_equal(assent_txn_commit(client, "native"), ASSENT_TXN_DECIDED);
+    assent_close(client);
+    assert_string_equal(cluster_end_of(&c, "native"), "ROLLED_BACK");
+    until_nothing_is_prepared();
+    assert_int_equal(alice(), 6900);
+    assert_int_equal(bob(), 13100);
+}
+
+static void the_branches_of_a_namespace_are_verified_too(void **state)
+{
+    static const char header[] = "X-Assent-Namespace: red";
+    (void)state;
+    expect_answer(
+        "/transaction/begin", header,
+        "{\"xid\":\"decided\",\"mode\":\"XA\",\"branches\":[{\"branch\":\"b\",\"resource\":\"bank-a\"}]}",
+        "ACTIVE", "status 200");
+    expect_answer("/transaction/commit", header, "{\"xid\":\"decided\"}", "not prepared: branch b",
+                  "status 409");
+}
+
+static void a_commit_is_not_decided_while_a_database_cannot_be_asked(void **state)
+{
+    static const char *const written[] = {"--innodb-flush-log-at-trx-commit=2", NULL};
+    (void)state;
+    prepare_both("away", 600000);
+    guard_server_crash(&my);
+    expect_answer("/transaction/commit", "", "{\"xid\":\"away\"}",
+                  "cannot verify that branch credit at xa://bank-b is prepared", "status 503");
+    guard_server_restart(&my, written);
+    assert_int_equal(prepared(), 2);
+    json_decref(cluster_must(&c, "POST", "/transaction/rollback", json_pack("{s:s}", "xid", "away")));
+    assert_string_equal(cluster_end_of(&c, "away"), "ROLLED_BACK");
+    until_nothing_is_prepared();
 }
 
 /* While transfers run, the leader and a database are killed. */
@@ -490,6 +572,9 @@ int main(void)
         cmocka_unit_test(a_branch_of_no_transaction_is_rolled_back),
         cmocka_unit_test(a_branch_that_was_ended_by_hand_is_told_of),
         cmocka_unit_test(a_prepare_in_a_failed_transaction_is_told_of),
+        cmocka_unit_test(a_commit_with_an_unprepared_branch_rolls_everything_back),
+        cmocka_unit_test(the_branches_of_a_namespace_are_verified_too),
+        cmocka_unit_test(a_commit_is_not_decided_while_a_database_cannot_be_asked),
         cmocka_unit_test(whatever_dies_the_sum_stays),
     };
     return cmocka_run_group_tests(tests, start, stop);

@@ -316,6 +316,14 @@ struct databases_request *databases_call(struct databases *db, const struct sm_w
     return r;
 }
 
+/* The simulated services prepare no branches at databases. */
+struct databases_request *databases_inspect(struct databases *db, const struct sm_work *work,
+                                            uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    (void)db, (void)work, (void)timeout_ms, (void)cb, (void)data;
+    abort();
+}
+
 void databases_drop(struct databases_request *r)
 {
     caller_drop(&r->call);

@@ -8,6 +8,7 @@
 #include "common/tls/tls_channel.h"
 #include "node/api/rpc/rpc_private.h"
 #include "node/config/serves.h"
+#include "node/leader/commit_check.h"
 #include "node/seal/seal_command.h"
 
 /* What a RESULT frame holds before the result: list, kind, id, index, term. */
@@ -105,7 +106,7 @@ static void on_command(struct raftlog_propose *propose, int status, struct assen
         put_result(call->connection, call->id, propose->index, propose->term, result,
                    call->connection->rpc->node->seal); /* who may propose may see */
     else
-        put_failed(call->connection, call->id, status, NULL);
+        put_failed(call->connection, call->id, status, (const char *)result.base);
     call_delete(call);
 }
 
@@ -209,7 +210,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         if (sealed != NULL && upgrade_level(&rpc->node->upgrade) < LEVEL_SEALED)
             status = ASSENT_UPGRADE_PENDING; /* an older leader would send it as it is */
         if (status == ASSENT_OK)
-            status = raftlog_propose(rpc->node->log, &call->wait.propose, bytes, on_command);
+            status = commit_check_propose(rpc->node, &call->wait.propose, bytes, on_command);
         free(sealed);
         free(respelled);
         if (status != ASSENT_OK)

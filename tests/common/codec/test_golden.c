@@ -79,6 +79,7 @@ static const struct {
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'headers':{'k':'v'},'callTimeoutMs':7,'retryBaseMs':10}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'over':true}"},
+    {COMMAND_TXN_COMMIT, "{'xid':'x','prepared':true}"},
     {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b'}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x'}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r'}"},

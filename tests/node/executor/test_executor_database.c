@@ -48,6 +48,14 @@ struct databases_request *databases_call(struct databases *db, const struct sm_w
     return r;
 }
 
+struct databases_request *databases_inspect(struct databases *db, const struct sm_work *work,
+                                            uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    struct databases_request *r = databases_call(db, work, timeout_ms, cb, data);
+    r->op = SM_OP_QUERY;
+    return r;
+}
+
 static void forget(struct databases_request *r)
 {
     struct databases_request **at = &fake.first;
@@ -423,6 +431,38 @@ static void a_rollback_waits_for_a_try_ahead(void **state)
     assert_int_equal(fake.calls, 4);
 }
 
+static void the_try_of_a_service_counts_only_if_its_branch_is_prepared(void **state)
+{
+    static const struct {
+        struct databases_answer answer;
+        const char *stands, *error;
+    } rows[] = {
+        {{.outcome = SM_OUTCOME_SUCCESS, .evidence = DATABASES_PREPARED}, "COMMITTING", ""},
+        {{.outcome = SM_OUTCOME_SUCCESS, .evidence = DATABASES_ABSENT},
+         "ROLLING_BACK",
+         "the service answered success, but the branch is not prepared"},
+        {{.outcome = SM_OUTCOME_ERROR, .error = "down"},
+         "RUNNING",
+         "cannot verify that the branch is prepared: down"},
+    };
+    struct world *w = *state;
+    open_two(w, (struct executor_config){0});
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        char xid[16];
+        snprintf(xid, sizeof(xid), "t%zu", i);
+        world_run(w, COMMAND_TXN_BEGIN,
+                  "{'xid':'%s','mode':'XA','execute':true,'branches':["
+                  "{'branch':'x','resource':'b','tryUrl':'http://127.0.0.1:%u/ok'}]}",
+                  xid, w->p.port);
+        until(w, fake.waiting == i + 1 && fake.first->op == SM_OP_QUERY);
+        assert_string_equal(fake.first->url, "xa://b");
+        answer(rows[i].answer);
+        until(w, world_metrics(w).reporting == 0 && fake.waiting == (i < 2 ? i + 1 : i));
+        assert_true(world_stands(w, xid, rows[i].stands));
+        assert_string_equal(w->error, rows[i].error);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -446,6 +486,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_full_database_is_called_when_its_turn_comes, world_setup,
                                         world_teardown),
         cmocka_unit_test_setup_teardown(a_rollback_waits_for_a_try_ahead, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown(the_try_of_a_service_counts_only_if_its_branch_is_prepared,
+                                        world_setup, world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

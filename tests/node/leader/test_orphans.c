@@ -28,7 +28,7 @@ struct databases_request {
     uv_timer_t timer;
     databases_cb cb;
     void *data;
-    enum { SCAN, SCAN_AT, UPGRADE, TEST, CALL } kind;
+    enum { SCAN, SCAN_AT, UPGRADE, TEST, CALL, INSPECT } kind;
     char name[200]; /* of CALL: what is finished */
     const char *how;
 };
@@ -119,6 +119,8 @@ static void on_answer(uv_timer_t *timer)
         scan_at(&answer, cells);
     } else if (r->kind == UPGRADE) {
         db.upgrades++;
+    } else if (r->kind == INSPECT) {
+        answer.evidence = DATABASES_PREPARED;
     } else if (r->kind == CALL) {
         finish(r, &answer);
     } else if (db.error != NULL) {
@@ -173,6 +175,13 @@ struct databases_request *databases_call(struct databases *dbs, const struct sm_
     r->how = work->op == SM_OP_CONFIRM ? "commit" : "rollback";
     assert_true(at == (strcmp(r->name, db.waiting) == 0));
     return r;
+}
+
+struct databases_request *databases_inspect(struct databases *dbs, const struct sm_work *work,
+                                            uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    assert_true(database_url(work->url) && timeout_ms > 0);
+    return request(dbs, INSPECT, cb, data);
 }
 
 struct databases_request *databases_run(struct databases *dbs, struct assent_bytes resource,
