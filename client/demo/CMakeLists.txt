@@ -2,7 +2,7 @@
 add_executable(assent-demo main.c play.c plays.c stage.c peers.c ending.c http.c service.c fault.c bank.c inventory.c
     application.c ledger.c)
 target_link_libraries(assent-demo PRIVATE PkgConfig::LIBMICROHTTPD PkgConfig::JANSSON PkgConfig::LIBCURL PkgConfig::LMDB
-                      Threads::Threads)
+                      Threads::Threads assent_guard_static)
 install(TARGETS assent-demo RUNTIME)
 install(FILES ${CMAKE_SOURCE_DIR}/client/man/assent-demo.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 

@@ -55,7 +55,8 @@ static bool move(struct run *r, const char *branch, const char *bank, const char
 {
     char url[128];
     struct http_answer a;
-    json_t *body = json_pack("{s:s, s:s, s:s, s:I}", "xid", r->xid, "branch", branch, "account", account,
+    json_t *body = json_pack("{s:s, s:O*, s:s, s:s, s:I}", "xid", r->xid, "incarnation",
+                             json_object_get(r->state, "incarnation"), "branch", branch, "account", account,
                              "amount", amount);
     snprintf(url, sizeof(url), "%s/action", bank);
     http_call("POST", url, NULL, body, 5000, &a);

@@ -1,10 +1,11 @@
 /* assent-demo bank: a participant with money.
  *
- *   POST /reserve     {"xid","branch","account","amount"}: the try, called by the application
+ *   POST /reserve     {"xid","branch","account","amount"}: the try, called by the application;
+ *                     "incarnation" too if the begin has answered one
  *   POST /confirm, POST /cancel
  *                     called by the coordinator: Assent-Xid, Assent-Branch, Assent-Token
  *   POST /action      {"account","amount"}: moves the money at once; called by the coordinator,
- *                     or by an application that adds "xid" and "branch"
+ *                     or by an application that adds "xid", "branch" and "incarnation"
  *   POST /compensate  takes it back
  *   POST /query       did the action of the branch happen?  200, or 409, and then it never will
  *
@@ -14,15 +15,15 @@
 
 static struct service_reply reserve(const struct service_call *call)
 {
-    const char *xid = json_string_value(json_object_get(call->body, "xid"));
-    const char *branch = json_string_value(json_object_get(call->body, "branch"));
+    struct service_branch b;
     const char *account = json_string_value(json_object_get(call->body, "account"));
     const json_t *amount = json_object_get(call->body, "amount");
     char why[128] = "";
-    if (!service_name_ok(xid) || !service_name_ok(branch) || !service_name_ok(account) ||
-        !json_is_integer(amount))
-        return service_failed(400, "xid, branch, account: texts; amount: a number of cents");
-    return service_outcome(ledger_reserve(call->service->ledger, xid, branch, account,
+    if (!service_name_ok(account) || !json_is_integer(amount) || !service_find_branch(call, "try", true, &b))
+        return service_failed(
+            400,
+            "xid, branch, account: texts; amount: a number of cents; incarnation: as the begin has answered");
+    return service_outcome(ledger_reserve(call->service->ledger, b.xid, b.name, account,
                                           json_integer_value(amount), why, sizeof(why)),
                            why);
 }
@@ -51,9 +52,10 @@ static struct service_reply compensate(const struct service_call *call)
 static struct service_reply query(const struct service_call *call)
 {
     char why[128] = "";
-    if (!service_name_ok(call->xid) || !service_name_ok(call->branch))
+    struct service_branch b;
+    if (!service_find_branch(call, "query", false, &b))
         return service_failed(400, "the headers Assent-Xid and Assent-Branch are needed");
-    return service_outcome(ledger_ask(call->service->ledger, call->xid, call->branch, why, sizeof(why)), why);
+    return service_outcome(ledger_ask(call->service->ledger, b.xid, b.name, why, sizeof(why)), why);
 }
 
 static const struct service_route routes[] = {

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/guard/scope.h"
+
 #define MAP_BYTES (1024ul * 1024 * 1024)
 #define KEY_MAX   (2 * (LEDGER_NAME_MAX + 1) + 1)
 
@@ -16,6 +18,7 @@ struct ledger {
     MDB_dbi accounts; /* name -> balances */
     MDB_dbi branches; /* xid 0 branch 0 -> what was reserved, newest token */
     MDB_dbi guard;    /* xid 0 branch 0 op -> token, calls */
+    MDB_dbi owners;   /* xid 0 branch 0 -> scope of the transaction that has these rows */
 };
 
 /* Values as they are stored; fixed size, no padding. */
@@ -66,7 +69,7 @@ struct ledger *ledger_open(const char *dir, char *err, size_t err_size)
     int rv = mdb_env_create(&l->env);
     if (rv != 0)
         goto err_after_alloc;
-    mdb_env_set_maxdbs(l->env, 3);
+    mdb_env_set_maxdbs(l->env, 4);
     mdb_env_set_mapsize(l->env, MAP_BYTES);
     rv = mdb_env_open(l->env, dir, MDB_NOTLS, 0666);
     if (rv != 0)
@@ -77,6 +80,7 @@ struct ledger *ledger_open(const char *dir, char *err, size_t err_size)
     must(mdb_dbi_open(txn, "accounts", MDB_CREATE, &l->accounts), "accounts");
     must(mdb_dbi_open(txn, "branches", MDB_CREATE, &l->branches), "branches");
     must(mdb_dbi_open(txn, "guard", MDB_CREATE, &l->guard), "guard");
+    must(mdb_dbi_open(txn, "owners", MDB_CREATE, &l->owners), "owners");
     must(mdb_txn_commit(txn), "commit");
     return l;
 
@@ -182,6 +186,27 @@ bool ledger_account_add(struct ledger *l, const char *name, int64_t balance, cha
     }
     must(mdb_txn_commit(txn), "commit");
     return true;
+}
+
+void ledger_find_xid(struct ledger *l, const struct assent_guard_call *call, char xid[LEDGER_NAME_MAX + 1])
+{
+    struct assent_guard_call own = *call;
+    struct key k = branch_key(call->gid, call->branch);
+    struct reservation r;
+    char owner[INCARNATION_SCOPE_BYTES] = "";
+    MDB_txn *txn;
+    must(mdb_txn_begin(l->env, NULL, 0, &txn), "begin");
+    if (*scope_get(call) != '\0' && !get(txn, l->owners, k.bytes, k.size, owner, sizeof(owner))) {
+        if (!get(txn, l->branches, k.bytes, k.size, &r, sizeof(r)) ||
+            scope_may_adopt(call, assent_guard_class_of(call->op),
+                            &(struct assent_guard_row){ASSENT_GUARD_TRIED, r.token, true}))
+            snprintf(owner, sizeof(owner), "%s", scope_get(call));
+        put(txn, l->owners, k.bytes, k.size, owner, sizeof(owner));
+    }
+    must(mdb_txn_commit(txn), "commit");
+    if (strcmp(owner, scope_get(call)) != 0)
+        scope_rename(&own);
+    snprintf(xid, LEDGER_NAME_MAX + 1, "%s", own.gid);
 }
 
 /* NULL: the account can bear it. */
@@ -384,9 +409,9 @@ void ledger_entries(struct ledger *l, const char *xid, void (*cb)(void *data, co
         size_t x = strlen(row) + 1;
         struct guard_row g;
         struct ledger_entry e = {.op = (enum ledger_op)row[k.mv_size - 1]};
-        if (xid != NULL && strcmp(row, xid) != 0)
+        memcpy(e.xid, row, (size_t)(strchrnul(row, INCARNATION_KEY_MARK) - row));
+        if (xid != NULL && strcmp(e.xid, xid) != 0)
             break;
-        memcpy(e.xid, row, x);
         memcpy(e.branch, row + x, strlen(row + x));
         memcpy(&g, v.mv_data, sizeof(g));
         e.token = g.token;

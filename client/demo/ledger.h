@@ -9,6 +9,8 @@
  *   anti-hanging  A try (or action) that comes after that row is refused.
  *   fencing       A call whose token is older than the branch's newest is refused.
  *
+ * Transactions may have the same xid (docs/identity.md): ledger_find_xid() gives each its own rows.
+ *
  * An account counts whatever its owner likes: cents, or pieces on a shelf. */
 #ifndef DEMO_LEDGER_H
 #define DEMO_LEDGER_H
@@ -16,6 +18,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+struct assent_guard_call;
 
 #define LEDGER_NAME_MAX 128 /* bytes of an account's name, an xid, a branch */
 
@@ -57,6 +61,10 @@ void ledger_close(struct ledger *l);
 
 /* Create an account if it is not there. */
 bool ledger_account_add(struct ledger *l, const char *name, int64_t balance, char *err, size_t err_size);
+
+/* Write the xid under which the ledger keeps the branch of this call, for the functions below.  The
+ * first transaction of an xid and branch gets the xid itself, as does a call without a scope. */
+void ledger_find_xid(struct ledger *l, const struct assent_guard_call *call, char xid[LEDGER_NAME_MAX + 1]);
 
 /* Reserve `amount` of an account for a branch: negative a debit, positive a credit. */
 enum ledger_outcome ledger_reserve(struct ledger *l, const char *xid, const char *branch, const char *account,

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "assent/guard.h"
 #include "client/demo/fault.h"
 
 #define BODY_MAX        65536
@@ -88,39 +89,64 @@ static struct service_reply gate_set(const struct service_call *call)
 
 /* ---- what all ledgers do ---- */
 
-static bool token_parse(const char *text, uint64_t *token)
+struct header_source {
+    struct MHD_Connection *connection;
+    const char *op; /* by the path */
+};
+
+static const char *get_header(void *data, const char *name)
 {
-    char *end = NULL;
-    errno = 0;
-    *token = text != NULL && text[0] >= '0' && text[0] <= '9' ? strtoull(text, &end, 10) : 0;
-    return end != NULL && *end == 0 && errno == 0;
+    const struct header_source *from = data;
+    return strcmp(name, "Assent-Op") == 0
+               ? from->op
+               : MHD_lookup_connection_value(from->connection, MHD_HEADER_KIND, name);
+}
+
+static const char *get_text(const struct service_call *call, const char *name)
+{
+    return json_string_value(json_object_get(call->body, name));
+}
+
+bool service_find_branch(const struct service_call *call, const char *op, bool own,
+                         struct service_branch *out)
+{
+    struct assent_guard_call id;
+    struct header_source from = {call->connection, op};
+    int rc = own ? assent_guard_call_init(&id, "demo", get_text(call, "xid"), get_text(call, "branch"), op)
+                 : assent_guard_call_headers(&id, get_header, &from);
+    if (rc == ASSENT_OK && own)
+        rc = assent_guard_call_identify(&id, get_text(call, "incarnation"));
+    if (rc != ASSENT_OK)
+        return false;
+    ledger_find_xid(call->service->ledger, &id, out->xid);
+    snprintf(out->name, sizeof(out->name), "%s", id.branch);
+    out->token = id.token;
+    return true;
 }
 
 struct service_reply service_settle(const struct service_call *call, enum ledger_op op)
 {
-    uint64_t token;
+    struct service_branch b;
     char why[128] = "";
-    if (!service_name_ok(call->xid) || !service_name_ok(call->branch) || !token_parse(call->token, &token))
-        return service_failed(400, "the headers Assent-Xid, Assent-Branch and Assent-Token are needed");
     if (call->op != NULL && strcmp(call->op, ledger_op_name(op)) != 0)
         return service_failed(400, "Assent-Op names another operation than the path");
-    return service_outcome(
-        ledger_settle(call->service->ledger, op, call->xid, call->branch, token, why, sizeof(why)), why);
+    if (call->token == NULL || !service_find_branch(call, ledger_op_name(op), false, &b))
+        return service_failed(400, "the headers Assent-Xid, Assent-Branch and Assent-Token are needed");
+    return service_outcome(ledger_settle(call->service->ledger, op, b.xid, b.name, b.token, why, sizeof(why)),
+                           why);
 }
 
 struct service_reply service_act(const struct service_call *call, const char *account, long long amount)
 {
     bool called = call->xid != NULL; /* by the coordinator */
-    const char *xid = called ? call->xid : json_string_value(json_object_get(call->body, "xid"));
-    const char *branch = called ? call->branch : json_string_value(json_object_get(call->body, "branch"));
-    uint64_t token = 0;
+    struct service_branch b;
     char why[128] = "";
-    if (called && !token_parse(call->token, &token))
+    if (called && call->token == NULL)
         return service_failed(400, "the header Assent-Token is needed");
-    if (!service_name_ok(xid) || !service_name_ok(branch) || !service_name_ok(account))
+    if (!service_name_ok(account) || !service_find_branch(call, "action", !called, &b))
         return service_failed(400, "xid, branch and account are needed");
     return service_outcome(
-        ledger_act(call->service->ledger, xid, branch, account, amount, token, why, sizeof(why)), why);
+        ledger_act(call->service->ledger, b.xid, b.name, account, amount, b.token, why, sizeof(why)), why);
 }
 
 static void add_account(void *data, const struct ledger_account *a)
@@ -176,8 +202,8 @@ static struct service_call call_of(struct service *s, struct MHD_Connection *con
 {
     return (struct service_call){
         .service = s,
+        .connection = connection,
         .xid = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Assent-Xid"),
-        .branch = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Assent-Branch"),
         .op = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Assent-Op"),
         .token = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Assent-Token"),
     };

@@ -21,14 +21,14 @@
 
 #include "client/demo/ledger.h"
 
+struct MHD_Connection;
 struct service;
 
-/* One request; borrowed.  `xid`, `branch` and `op` are the coordinator's headers, NULL
- * where absent. */
+/* One request; borrowed.  `xid`, `op` and `token` are the coordinator's headers, NULL where absent. */
 struct service_call {
     struct service *service;
-    const char *xid, *branch, *op;
-    const char *token;
+    struct MHD_Connection *connection;
+    const char *xid, *op, *token;
     const json_t *body; /* NULL: not a JSON object */
 };
 struct service_reply {
@@ -40,6 +40,16 @@ struct service_reply service_failed(int status, const char *why);
 struct service_reply service_outcome(enum ledger_outcome outcome, const char *why);
 /* A name a ledger takes. */
 bool service_name_ok(const char *name);
+
+/* The branch that a request is about, as the ledger takes it. */
+struct service_branch {
+    char xid[LEDGER_NAME_MAX + 1], name[LEDGER_NAME_MAX + 1];
+    uint64_t token;
+};
+/* Read it from the coordinator's headers or, if `own`, from `xid`, `branch` and `incarnation` in the
+ * body of an application's request.  False: one is missing or invalid. */
+bool service_find_branch(const struct service_call *call, const char *op, bool own,
+                         struct service_branch *out);
 
 /* Answer the coordinator's second call of a branch: confirm, cancel or compensate. */
 struct service_reply service_settle(const struct service_call *call, enum ledger_op op);

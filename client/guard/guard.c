@@ -4,13 +4,15 @@
  * The barrier has DTM's rows: key (gid, branch_id, op, barrier_id), and the operation that
  * wrote a row as its reason.  An undo first inserts the row of what it undoes.  If that insert
  * had an effect, there is nothing to undo, and the row bars the forward call from then on.  The
- * guard row is one for each (gid, branch), with its state and the largest fencing token. */
+ * guard row is one for each (gid, branch), with its state and the largest fencing token; scope.h
+ * says how transactions with the same gid get rows of their own. */
 #include "assent/guard.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "client/guard/scope.h"
 #include "common/hex.h"
 #include "common/planted.h"
 #include "common/sql_name.h"
@@ -114,36 +116,22 @@ static const char *trans_type_of(const char *op)
 }
 
 /* Ids that a header cannot carry as they are come percent-encoded.  A `+` among them is encoded too. */
-static int ids_decode(char ids[2][ASSENT_GUARD_ID_BYTES_MAX + 1], const char **xid, const char **branch)
+enum { ID_XID, ID_BRANCH, ID_NAMESPACE, ID_NR };
+static int ids_decode(char decoded[ID_NR][ASSENT_GUARD_ID_BYTES_MAX + 1], const char *ids[ID_NR])
 {
-    const char **texts[] = {xid, branch};
-    for (size_t i = 0; i < 2; i++) {
-        if (*texts[i] == NULL)
+    for (size_t i = 0; i < ID_NR; i++) {
+        if (ids[i] == NULL)
             continue;
-        int rc = form_decode(ids[i], sizeof ids[i], *texts[i], strlen(*texts[i]));
+        int rc = form_decode(decoded[i], sizeof decoded[i], ids[i], strlen(ids[i]));
         if (rc != ASSENT_OK)
             return rc;
-        *texts[i] = ids[i];
+        ids[i] = decoded[i];
     }
     return ASSENT_OK;
 }
 
-int assent_guard_call_headers(struct assent_guard_call *call,
-                              const char *(*get)(void *data, const char *header), void *data)
+static int parse_token(const char *text, uint64_t *out)
 {
-    assert(get != NULL);
-    char ids[2][ASSENT_GUARD_ID_BYTES_MAX + 1];
-    const char *xid = get(data, "Assent-Xid"), *branch = get(data, "Assent-Branch");
-    const char *encoding = get(data, "Assent-Encoding");
-    if (encoding != NULL) {
-        int rc = strcmp(encoding, "percent") != 0 ? ASSENT_INVALID : ids_decode(ids, &xid, &branch);
-        if (rc != ASSENT_OK)
-            return rc;
-    }
-    const char *op = get(data, "Assent-Op"), *text = get(data, "Assent-Token");
-    int rc = assent_guard_call_init(call, trans_type_of(op), xid, branch, op);
-    if (rc != ASSENT_OK || text == NULL)
-        return rc;
     uint64_t token = 0;
     for (const char *c = text; *c != '\0' || c == text; c++) {
         if (*c < '0' || *c > '9')
@@ -153,8 +141,43 @@ int assent_guard_call_headers(struct assent_guard_call *call,
             return ASSENT_TOO_LARGE; /* a signed column holds it */
         token = token * 10 + digit;
     }
-    call->token = token;
+    *out = token;
     return ASSENT_OK;
+}
+
+int assent_guard_call_identify(struct assent_guard_call *call, const char *text)
+{
+    struct incarnation incarnation;
+    if (text == NULL || *text == '\0')
+        return ASSENT_OK;
+    if (!incarnation_read(&incarnation, text, strlen(text)))
+        return ASSENT_INVALID;
+    return scope_set(call, incarnation, "") ? ASSENT_OK : ASSENT_TOO_LARGE;
+}
+
+int assent_guard_call_headers(struct assent_guard_call *call,
+                              const char *(*get)(void *data, const char *header), void *data)
+{
+    assert(get != NULL);
+    char decoded[ID_NR][ASSENT_GUARD_ID_BYTES_MAX + 1];
+    const char *ids[ID_NR] = {get(data, "Assent-Xid"), get(data, "Assent-Branch"),
+                              get(data, "Assent-Namespace")};
+    const char *encoding = get(data, "Assent-Encoding");
+    if (encoding != NULL) {
+        int rc = strcmp(encoding, "percent") != 0 ? ASSENT_INVALID : ids_decode(decoded, ids);
+        if (rc != ASSENT_OK)
+            return rc;
+    }
+    const char *op = get(data, "Assent-Op"), *token = get(data, "Assent-Token");
+    int rc = assent_guard_call_init(call, trans_type_of(op), ids[ID_XID], ids[ID_BRANCH], op);
+    if (rc == ASSENT_OK && token != NULL)
+        rc = parse_token(token, &call->token);
+    if (rc != ASSENT_OK)
+        return rc;
+    /* Without a token it is an application's own call, which may not know all that the coordinator sends. */
+    if (call->token != 0)
+        scope_set(call, (struct incarnation){0, 0}, ids[ID_NAMESPACE] != NULL ? ids[ID_NAMESPACE] : "");
+    return assent_guard_call_identify(call, get(data, "Assent-Incarnation"));
 }
 
 bool assent_guard_table_ok(const char *table)
@@ -326,10 +349,11 @@ static bool row_ok(const struct assent_guard_row *row, struct assent_guard_resul
 }
 
 /* The row is locked: judge the call, move the row. */
-static int branch_move(const struct assent_guard_store *store, void *db, const struct assent_guard_call *call,
-                       enum assent_guard_class class, const struct assent_guard_row *row,
+static int branch_move(const struct scope_rows *rows, enum assent_guard_class class,
                        struct assent_guard_result *result)
 {
+    const struct assent_guard_call *call = rows->call;
+    const struct assent_guard_row *row = &rows->row;
     if (!row_ok(row, result))
         return ASSENT_CORRUPT;
     if (call->token != 0 && call->token < row->token) {
@@ -341,9 +365,7 @@ static int branch_move(const struct assent_guard_store *store, void *db, const s
     if (verdict == ASSENT_GUARD_RUN)
         state = class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_CONFIRMED : ASSENT_GUARD_CANCELLED;
     uint64_t token = call->token > row->token ? call->token : row->token;
-    int rc = ASSENT_OK;
-    if (state != row->state || token != row->token)
-        rc = store->set(db, call, state, token, result);
+    int rc = assent_guard_rows_set(rows, state, token, result);
     if (rc == ASSENT_OK)
         result->verdict = verdict;
     return rc;
@@ -373,17 +395,12 @@ int assent_guard_branch(const struct assent_guard_store *store, void *db,
                                                 : "no transaction is open");
         return ASSENT_INVALID;
     }
-    struct assent_guard_row row = {.found = false};
-    if (class == ASSENT_GUARD_CLASS_CONFIRM) /* never makes a row */
-        rc = store->lock(db, call, &row, result);
-    else
-        rc = store->put(db, call,
-                        class == ASSENT_GUARD_CLASS_TRY ? ASSENT_GUARD_TRIED : ASSENT_GUARD_TOMBSTONE, &row,
-                        result);
+    struct scope_rows rows = {.store = store, .db = db, .call = call};
+    rc = assent_guard_rows_lock(&rows, class, result);
     if (rc != ASSENT_OK)
         return rc;
-    if (row.found)
-        return branch_move(store, db, call, class, &row, result);
+    if (rows.row.found)
+        return branch_move(&rows, class, result);
     result->verdict = class == ASSENT_GUARD_CLASS_TRY       ? ASSENT_GUARD_RUN
                       : class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_NO_TRY
                                                             : ASSENT_GUARD_EMPTY;
@@ -430,8 +447,9 @@ int assent_guard_outcome(const struct assent_guard_store *store, void *db,
         rc = own_begin(store, db, wait_ms, result);
     if (rc != ASSENT_OK)
         return rc;
-    struct assent_guard_row row = {.found = false};
-    rc = store->put(db, call, ASSENT_GUARD_TOMBSTONE, &row, result);
+    struct scope_rows rows = {.store = store, .db = db, .call = call};
+    rc = assent_guard_rows_lock(&rows, ASSENT_GUARD_CLASS_CANCEL, result);
+    const struct assent_guard_row row = rows.row;
     if (rc == ASSENT_OK && row.found && !row_ok(&row, result))
         rc = ASSENT_CORRUPT;
     if (rc == ASSENT_OK) {

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "client/guard/scope.h"
 
 /* KEYS: own row, origin's row, the caller's key.  ARGV: "1" if there is an origin, ttl, the
  * caller's argument, own mark.  An undo without its forward call leaves both rows, so that the
@@ -44,38 +45,49 @@ static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
                                       "if own == 'rollback' then return 'ABORTED' end\n"
                                       "return 'COMMITTED'\n";
 
-/* The guard row.  KEYS: the row, the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel),
- * token, ttl (0: none), the caller's argument, then the verdicts for a row in state 1, 2, 3 and
- * 4.  Tokens are compared as decimal texts, because Lua's numbers are exact up to 2^53 only. */
-static const char branch_head[] =
-    "local row = redis.call('HMGET', KEYS[1], 'state', 'token')\n"
-    "local state, seen = row[1], row[2] or '0'\n"
-    "local function older(a, b) return #a < #b or (#a == #b and a < b) end\n"
-    "local function put(s)\n"
-    "  redis.call('HSET', KEYS[1], 'state', s, 'token', older(seen, ARGV[2]) and ARGV[2] or seen)\n"
-    "  if ARGV[3] ~= '0' then redis.call('EXPIRE', KEYS[1], ARGV[3]) end\n"
+/* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
+ * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
+ * none), the token of the begin, the caller's argument, then the verdicts for a row in state 1, 2, 3
+ * and 4.  Tokens are compared as decimal texts, because Lua's numbers are exact up to 2^53 only. */
+#define ROW_SCRIPT                                                                                           \
+    "local function older(a, b) return #a < #b or (#a == #b and a < b) end\n"                                \
+    "local function newest(a, b) return older(a, b) and b or a end\n"                                        \
+    "local function write(key, state, token)\n"                                                              \
+    "  redis.call('HSET', key, 'state', state, 'token', token)\n"                                            \
+    "  if ARGV[3] ~= '0' then redis.call('EXPIRE', key, ARGV[3]) end\n"                                      \
+    "end\n"                                                                                                  \
+    "local row = redis.call('HMGET', KEYS[2], 'state', 'token')\n"                                           \
+    "local state, seen, shared = row[1], row[2] or '0', false\n"                                             \
+    "if KEYS[1] ~= KEYS[2] and (not state or state == '5') then\n"                                           \
+    "  local plain = redis.call('HMGET', KEYS[1], 'state', 'token')\n"                                       \
+    "  local token = plain[2] or '0'\n"                                                                      \
+    "  if state or not plain[1] then shared = true\n"                                                        \
+    "  elseif token == '0' then shared = ARGV[1] ~= '0' or ARGV[2] == '0' or plain[1] == '4'\n"              \
+    "  else shared = token ~= '1' and not older(token, ARGV[4]) end\n"                                       \
+    "  if shared then state, seen = plain[1], token == '1' and seen or newest(seen, token) end\n"            \
+    "end\n"                                                                                                  \
+    "local function put(s, token)\n"                                                                         \
+    "  if shared then write(KEYS[1], s, '1') end\n"                                                          \
+    "  write(KEYS[2], shared and '5' or s, newest(seen, token or ARGV[2]))\n"                                \
     "end\n"
-    "if not state and ARGV[1] == '1' then return 'NO_TRY' end\n"
-    "if not state and ARGV[1] == '2' then put('4') return 'EMPTY' end\n"
-    "if state and ARGV[2] ~= '0' and older(ARGV[2], seen) then return 'STALE' end\n"
-    "local means = 'RUN'\n"
-    "if state then means = ARGV[4 + (tonumber(state) or 9)] end\n"
-    "if not means then return 'CORRUPT' end\n"
-    "if means ~= 'RUN' then put(state) return means end\n"
-    "local function effect(key, arg)\n";
+static const char branch_head[] =
+    ROW_SCRIPT "if not state and ARGV[1] == '1' then return 'NO_TRY' end\n"
+               "if not state and ARGV[1] == '2' then put('4') return 'EMPTY' end\n"
+               "if state and ARGV[2] ~= '0' and older(ARGV[2], seen) then return 'STALE' end\n"
+               "local means = 'RUN'\n"
+               "if state then means = ARGV[5 + (tonumber(state) or 9)] end\n"
+               "if not means then return 'CORRUPT' end\n"
+               "if means ~= 'RUN' then put(state) return means end\n"
+               "local function effect(key, arg)\n";
 static const char branch_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[2], ARGV[4])\n"
+                                  "local said = effect(KEYS[3], ARGV[5])\n"
                                   "if said == 'FAILURE' then return 'REFUSED' end\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
                                   "return 'RUN'\n";
-static const char outcome_script[] = "local state = redis.call('HGET', KEYS[1], 'state')\n"
-                                     "if not state then\n"
-                                     "  redis.call('HSET', KEYS[1], 'state', '4', 'token', '0')\n"
-                                     "  if ARGV[1] ~= '0' then redis.call('EXPIRE', KEYS[1], ARGV[1]) end\n"
-                                     "  state = '4'\n"
-                                     "end\n"
-                                     "if state == '1' or state == '2' then return 'COMMITTED' end\n"
-                                     "return 'ABORTED'\n";
+static const char outcome_script[] =
+    ROW_SCRIPT "if not state or (shared and not row[1]) then put(state or '4', '0') end\n"
+               "if state == '1' or state == '2' then return 'COMMITTED' end\n"
+               "return 'ABORTED'\n";
 
 /* First words of Redis's error replies. */
 static const struct {
@@ -216,7 +228,12 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
 
 #define ROW_BYTES (ASSENT_GUARD_TABLE_MAX + 2 * (ASSENT_GUARD_ID_BYTES_MAX + 1) + 2)
 
-static int row_make(char to[ROW_BYTES], const struct assent_guard_call *call,
+/* What both scripts are told of a call. */
+struct row_args {
+    char plain[ROW_BYTES], scoped[ROW_BYTES], token[24], ttl[16], begun[24];
+};
+
+static int row_make(struct row_args *to, uint32_t ttl_s, const struct assent_guard_call *call,
                     struct assent_guard_result *result)
 {
     const char *table = call->table != NULL ? call->table : ASSENT_GUARD_BRANCH_TABLE;
@@ -225,7 +242,13 @@ static int row_make(char to[ROW_BYTES], const struct assent_guard_call *call,
         snprintf(result->detail, sizeof result->detail, "bad name of a table");
         return ASSENT_INVALID;
     }
-    snprintf(to, ROW_BYTES, "%s:%s:%s", table, call->gid, call->branch);
+    struct assent_guard_call scoped = *call;
+    scope_rename(&scoped);
+    snprintf(to->plain, sizeof to->plain, "%s:%s:%s", table, call->gid, call->branch);
+    snprintf(to->scoped, sizeof to->scoped, "%s:%s:%s", table, scoped.gid, call->branch);
+    snprintf(to->token, sizeof to->token, "%" PRIu64, call->token);
+    snprintf(to->ttl, sizeof to->ttl, "%" PRIu32, ttl_s);
+    snprintf(to->begun, sizeof to->begun, "%" PRIu64, scope_begun(call));
     return call->token > (uint64_t)INT64_MAX ? ASSENT_TOO_LARGE : ASSENT_OK;
 }
 
@@ -233,25 +256,24 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
                               const char *lua, const char *key, const char *arg, uint32_t ttl_s,
                               struct assent_guard_result *result)
 {
-    char row[ROW_BYTES], class_text[16], token[24], ttl[16], word[16];
-    int rc = row_make(row, call, result);
+    struct row_args row;
+    char class_text[16], word[16];
+    int rc = row_make(&row, ttl_s, call, result);
     enum assent_guard_class class = assent_guard_class_of(call->op);
     if (rc != ASSENT_OK)
         return rc;
     if (lua == NULL || key == NULL || arg == NULL || class == ASSENT_GUARD_CLASS_NR)
         return ASSENT_INVALID;
     snprintf(class_text, sizeof class_text, "%d", (int)class);
-    snprintf(token, sizeof token, "%" PRIu64, call->token);
-    snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
     size_t size = sizeof branch_head + strlen(lua) + sizeof branch_tail;
     char *script = malloc(size);
     if (script == NULL)
         return ASSENT_NOMEM;
     snprintf(script, size, "%s%s%s", branch_head, lua, branch_tail);
-    const char *argv[9 + ASSENT_GUARD_TOMBSTONE] = {"EVAL",     script, "2", row, key,
-                                                    class_text, token,  ttl, arg};
+    const char *argv[11 + ASSENT_GUARD_TOMBSTONE] = {
+        "EVAL", script, "3", row.plain, row.scoped, key, class_text, row.token, row.ttl, row.begun, arg};
     for (int s = ASSENT_GUARD_TRIED; s <= ASSENT_GUARD_TOMBSTONE; s++)
-        argv[8 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
+        argv[10 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
     rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
     free(script);
     if (rc == ASSENT_OK && strcmp(word, "CORRUPT") == 0) {
@@ -264,12 +286,13 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
 int assent_guard_redis_outcome(struct redisContext *redis, const struct assent_guard_call *call,
                                uint32_t ttl_s, struct assent_guard_result *result)
 {
-    char row[ROW_BYTES], ttl[16], word[16];
-    int rc = row_make(row, call, result);
+    struct row_args row;
+    char word[16];
+    int rc = row_make(&row, ttl_s, call, result);
     if (rc != ASSENT_OK)
         return rc;
-    snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *argv[] = {"EVAL", outcome_script, "1", row, ttl};
+    const char *argv[] = {"EVAL", outcome_script, "2",     row.plain, row.scoped,
+                          "2",    row.token,      row.ttl, row.begun};
     rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
     if (rc == ASSENT_OK)
         result->outcome = strcmp(word, "COMMITTED") == 0 ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;

@@ -9,7 +9,8 @@
  *   guard row  The table assent_branch, with one row for each (xid, branch).  The row holds the
  *              state of the branch and the largest fencing token seen.  So it also refuses
  *              stale calls and a confirm without a try, and it answers "did it commit?"
- *              for good.
+ *              for good.  It keeps transactions apart that have the same xid: in other
+ *              namespaces or clusters, or at another time (docs/identity.md).
  *
  * The library assent-guard holds this logic and needs libc only.  assent-guard-pq, -mariadb and
  * -redis are built where the client library of the database was found.  None of them needs
@@ -76,7 +77,7 @@ struct redisContext; /* hiredis */
 /* One incoming call: which operation of which branch.  Fill it by one of the functions below,
  * anew for every call. */
 struct assent_guard_call {
-    char trans_type[ASSENT_GUARD_WORD_BYTES_MAX + 1]; /* saga tcc xa msg workflow */
+    char trans_type[ASSENT_GUARD_WORD_BYTES_MAX + 1]; /* saga tcc xa msg workflow; private after its NUL */
     char gid[ASSENT_GUARD_ID_BYTES_MAX + 1];          /* id of the transaction: DTM's gid, assent's xid */
     char branch[ASSENT_GUARD_ID_BYTES_MAX + 1];
     char op[ASSENT_GUARD_WORD_BYTES_MAX + 1]; /* try confirm cancel action compensate commit rollback msg */
@@ -95,11 +96,16 @@ int assent_guard_call_init(struct assent_guard_call *call, const char *trans_typ
  * ASSENT_MALFORMED if a percent escape is broken; other errors are those
  * of assent_guard_call_init(). */
 int assent_guard_call_query(struct assent_guard_call *call, const char *query);
-/* Fill `call` from the headers Assent-Xid, Assent-Branch, Assent-Op, Assent-Token and
- * Assent-Encoding; the last two may be absent.  `get` returns the value of a header, or NULL.  The operation
- * determines `trans_type`. */
+/* Fill `call` from the headers Assent-Xid, Assent-Branch, Assent-Op, Assent-Token, Assent-Namespace,
+ * Assent-Incarnation and Assent-Encoding; the last four may be absent.  `get` returns the value of a
+ * header, or NULL.  The operation determines `trans_type`. */
 int assent_guard_call_headers(struct assent_guard_call *call,
                               const char *(*get)(void *data, const char *header), void *data);
+/* Tell a filled `call` the incarnation of its transaction, as the response to the begin has it.  An
+ * application's own try needs this if its xid may also be used in another namespace or cluster, or
+ * again later.  NULL or "" changes nothing: the transaction has none.  ASSENT_INVALID if it is no
+ * incarnation; ASSENT_TOO_LARGE if `trans_type` has more than 27 bytes.  The barrier ignores it. */
+int assent_guard_call_identify(struct assent_guard_call *call, const char *incarnation);
 
 /* ---- what the guard answers ---- */
 
@@ -124,7 +130,12 @@ enum assent_guard_state {
     ASSENT_GUARD_CONFIRMED = 2,
     ASSENT_GUARD_CANCELLED = 3,
     ASSENT_GUARD_TOMBSTONE = 4, /* cancelled or barred before any try */
+    /* Only in a transaction's scoped row (docs/identity.md): */
+    ASSENT_GUARD_SHARED = 5,  /* the state is in the plain row */
+    ASSENT_GUARD_UNBOUND = 6, /* only a confirm without a try has come */
 };
+/* The token of a plain row that a scoped row refers to. */
+#define ASSENT_GUARD_CLAIMED 1
 
 struct assent_guard_result {
     enum assent_guard_verdict verdict; /* set by enter, branch, adjust and eval; 0 after an error */
@@ -221,7 +232,8 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
 /* Guard row: run an effect as assent_guard_redis_eval() does, but let the row of (gid, branch)
  * and its token judge the call.  The row is the hash "<table>:<gid>:<branch>" with the fields
  * state and token; <table> is `call->table`, or assent_branch if that is NULL.  With `ttl_s` 0
- * the row is kept; otherwise it must outlive every call and every question about the branch. */
+ * the row is kept; otherwise it must outlive every call and every question about the branch.
+ * A scoped row is a second hash of the same form, whose name begins with the same text. */
 int assent_guard_redis_branch(struct redisContext *redis, const struct assent_guard_call *call,
                               const char *lua, const char *key, const char *arg, uint32_t ttl_s,
                               struct assent_guard_result *result);
@@ -257,7 +269,8 @@ struct assent_guard_row {
 };
 /* The functions that a database has to provide.  `db` is what you pass to the functions below.
  * Those that return an int return an assent_error; on an error they fill native, sqlstate and
- * detail of `result`. */
+ * detail of `result`.  The key of a guard row is `gid` and `branch` of the call that the function
+ * is given; for a scoped row that `gid` holds the byte 0x1f. */
 struct assent_guard_store {
     /* Insert a row of the barrier unless its key exists.  Wait for a transaction that holds
      * the key. */

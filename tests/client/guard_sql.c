@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "guard_vectors.h"
+
 static const struct guard_sql *sql;
 static void *a, *b;
 
@@ -269,6 +271,39 @@ static void a_prepared_branch_is_undecided_until_it_ends(void **state)
     }
 }
 
+/* ---- transactions with the same xid ---- */
+
+static enum assent_guard_verdict vector_branch(const struct assent_guard_call *call)
+{
+    struct assent_guard_result result;
+    sql->exec(a, "begin");
+    if (sql->branch(a, call, &result) != ASSENT_OK)
+        fail_msg("%s", result.detail);
+    sql->exec(a, "commit");
+    return result.verdict;
+}
+
+static enum assent_guard_outcome vector_outcome(const struct assent_guard_call *call)
+{
+    struct assent_guard_result result;
+    assert_int_equal(sql->outcome(a, call, 1000, &result), ASSENT_OK);
+    return result.outcome;
+}
+
+static long vector_read(const char *xid, const char *column)
+{
+    char query[300];
+    snprintf(query, sizeof query, "select %s from assent_branch where xid = '%s' and branch = 'b'", column,
+             xid);
+    return sql->number(a, query);
+}
+
+static void transactions_with_the_same_xid_stay_apart(void **state)
+{
+    (void)state;
+    guard_vectors_replay(&(struct guard_vectors){vector_branch, vector_outcome, vector_read});
+}
+
 /* ---- several connections at once ---- */
 
 #define THREADS 4
@@ -290,6 +325,10 @@ static void *race(void *data)
         struct assent_guard_result result;
         snprintf(gid, sizeof gid, "race-%d", i);
         struct assent_guard_call call = call_of(gid, r->id % 2 ? "try" : "cancel", 0);
+        /* Guard rows: of one transaction, which some callers do not identify; or of two with the same xid. */
+        const bool other = i % 4 == 2 && r->id >= 2;
+        if (i % 4 == 2 || r->id > 1)
+            (void)assent_guard_call_identify(&call, other ? "0000100000000002" : "0000100000000001");
         sql->exec(conn, "begin");
         int rc = i % 2 ? sql->enter(conn, &call, &result) : sql->branch(conn, &call, &result);
         if (rc == ASSENT_OK && result.verdict == ASSENT_GUARD_RUN)
@@ -323,9 +362,9 @@ static void racing_tries_and_cancels_leave_no_reservation(void **state)
         ran += racers[i].ran;
     }
     pthread_barrier_destroy(&start);
-    /* each gid: either the try ran once and its cancel once, or neither did */
+    /* each transaction: either the try ran once and its cancel once, or neither did */
     assert_int_equal(ran % 2, 0);
-    assert_true(ran <= 2 * ROUNDS);
+    assert_true(ran <= 2 * (ROUNDS + ROUNDS / 4));
     assert_int_equal(sql->number(a, "select balance from account"), before);
 }
 
@@ -404,6 +443,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(the_guard_row_follows_try_confirm_cancel),
         CLAIM(the_outcome_of_what_never_came_stays_aborted),
         CLAIM(a_prepared_branch_is_undecided_until_it_ends),
+        CLAIM(transactions_with_the_same_xid_stay_apart),
         CLAIM(racing_tries_and_cancels_leave_no_reservation),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
     };

@@ -358,6 +358,28 @@ static void calls_are_read_from_headers(void **state)
     assert_int_equal(assent_guard_call_headers(&call, header_get, none), ASSENT_INVALID);
 }
 
+static void an_incarnation_is_checked_and_changes_no_public_member(void **state)
+{
+    (void)state;
+    const char *pairs[] = {"Assent-Xid", "x",      "Assent-Branch",      "b",
+                           "Assent-Op",  "action", "Assent-Incarnation", "0000100000000001",
+                           NULL};
+    struct assent_guard_call call;
+    assert_int_equal(assent_guard_call_headers(&call, header_get, pairs), ASSENT_OK);
+    assert_string_equal(call.trans_type, "saga");
+    assert_string_equal(call.gid, "x");
+    struct fake f = {.open = true};
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_enter(&store, &f, &call, &result), ASSENT_OK);
+    assert_string_equal(f.rows[0], "x b action 01 = action");
+    pairs[7] = "000010000000000W";
+    assert_int_equal(assent_guard_call_headers(&call, header_get, pairs), ASSENT_INVALID);
+    assert_int_equal(assent_guard_call_identify(&call, "1"), ASSENT_INVALID);
+    assert_int_equal(assent_guard_call_identify(&call, NULL), ASSENT_OK);
+    call = call_of("1234567890123456789012345678", "try", 0);
+    assert_int_equal(assent_guard_call_identify(&call, "0000100000000001"), ASSENT_TOO_LARGE);
+}
+
 static void names_of_tables_cannot_carry_statements(void **state)
 {
     (void)state;
@@ -381,6 +403,7 @@ int main(void)
         cmocka_unit_test(a_lock_waited_for_in_vain_is_undecided),
         cmocka_unit_test(calls_are_read_from_query_strings),
         cmocka_unit_test(calls_are_read_from_headers),
+        cmocka_unit_test(an_incarnation_is_checked_and_changes_no_public_member),
         cmocka_unit_test(names_of_tables_cannot_carry_statements),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 
 #include "assent/guard.h"
 #include "client/servers/guard_server.h"
+#include "guard_vectors.h"
 
 static struct guard_server server;
 static redisContext *a, *b;
@@ -240,6 +241,36 @@ static void asking_for_an_outcome_bars_a_late_try(void **state)
     assert_true(ttl > 0 && ttl <= 60);
 }
 
+static enum assent_guard_verdict vector_branch(const struct assent_guard_call *call)
+{
+    struct assent_guard_result result;
+    if (assent_guard_redis_branch(a, call, "", "balance", "", 600, &result) != ASSENT_OK)
+        fail_msg("%s", result.detail);
+    return result.verdict;
+}
+
+static enum assent_guard_outcome vector_outcome(const struct assent_guard_call *call)
+{
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_redis_outcome(a, call, 600, &result), ASSENT_OK);
+    return result.outcome;
+}
+
+static long vector_read(const char *xid, const char *column)
+{
+    char command[300];
+    snprintf(command, sizeof command, "TTL assent_branch:%s:b", xid);
+    assert_true(number(a, command) > 0);
+    snprintf(command, sizeof command, "HGET assent_branch:%s:b %s", xid, column);
+    return (long)number(a, command);
+}
+
+static void transactions_with_the_same_xid_stay_apart(void **state)
+{
+    (void)state;
+    guard_vectors_replay(&(struct guard_vectors){vector_branch, vector_outcome, vector_read});
+}
+
 static void errors_are_told_apart(void **state)
 {
     (void)state;
@@ -299,6 +330,7 @@ int main(void)
         CLAIM(any_effect_runs_once_and_may_refuse),
         CLAIM(a_guard_row_judges_every_order_of_calls),
         CLAIM(asking_for_an_outcome_bars_a_late_try),
+        CLAIM(transactions_with_the_same_xid_stay_apart),
         CLAIM(errors_are_told_apart),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
     };

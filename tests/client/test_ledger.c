@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "assent/guard.h"
 #include "client/demo/ledger.h"
 
 struct world {
@@ -241,6 +242,39 @@ static void a_try_is_no_action_and_an_action_no_try(void **state)
     assert_account(w, 700, 300, 0);
 }
 
+/* The xid that the ledger keeps "t" of this incarnation under. */
+static const char *find(struct world *w, const char *incarnation, const char *op, uint64_t token)
+{
+    static char xid[LEDGER_NAME_MAX + 1];
+    struct assent_guard_call call;
+    assert_int_equal(assent_guard_call_init(&call, "saga", "t", "b", op), ASSENT_OK);
+    assert_int_equal(assent_guard_call_identify(&call, incarnation), ASSENT_OK);
+    call.token = token;
+    ledger_find_xid(w->l, &call, xid);
+    return xid;
+}
+
+static void transactions_with_the_same_xid_stay_apart(void **state)
+{
+    struct world *w = *state;
+    static const char first[] = "0000100000000010", second[] = "0000100000000011",
+                      later[] = "0000100000000100";
+    /* An earlier release has done the action of `first`. */
+    assert_int_equal(ledger_act(w->l, "t", "b", "alice", -100, 40, w->why, sizeof w->why), LEDGER_DONE);
+    assert_string_equal(find(w, first, "action", 40), "t");
+    assert_string_equal(find(w, NULL, "action", 0), "t");
+    open_again(w);
+    assert_int_equal(ledger_settle(w->l, LEDGER_COMPENSATE, find(w, second, "compensate", 50), "b", 50,
+                                   w->why, sizeof w->why),
+                     LEDGER_EMPTY);
+    assert_int_equal(
+        ledger_act(w->l, find(w, later, "action", 1024), "b", "alice", -100, 1024, w->why, sizeof w->why),
+        LEDGER_DONE);
+    assert_int_equal(ledger_settle(w->l, LEDGER_COMPENSATE, find(w, first, "compensate", 60), "b", 60, w->why,
+                                   sizeof w->why),
+                     LEDGER_DONE);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -259,6 +293,7 @@ int main(void)
         T(what_came_and_was_spent_cannot_be_taken_back),
         T(a_question_about_what_never_happened_bars_it),
         T(a_try_is_no_action_and_an_action_no_try),
+        T(transactions_with_the_same_xid_stay_apart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

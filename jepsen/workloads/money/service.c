@@ -58,8 +58,10 @@ static unsigned serve_call(void *user, const struct stub_call *c)
 bool services_try(const struct transfer *t, int bank, const json_t *begun)
 {
     struct assent_guard_call call;
-    (void)begun;
-    if (assent_guard_call_init(&call, "tcc", json_string_value(t->xid), bank_names[bank], "try") != ASSENT_OK)
+    const char *incarnation = json_string_value(json_object_get(begun, "incarnation"));
+    if (assent_guard_call_init(&call, "tcc", json_string_value(t->xid), bank_names[bank], "try") !=
+            ASSENT_OK ||
+        assent_guard_call_identify(&call, incarnation) != ASSENT_OK)
         return false;
     return run_guarded(t->money->banks.databases[bank], &call, t->half[bank]) == 200;
 }

@@ -1,0 +1,85 @@
+/* Guard rows of transactions that have the same xid.  docs/identity.md specifies the rules.
+ *
+ * The plain row has the key (xid, branch).  A call that knows its transaction's scope also has a scoped
+ * row, whose key no other transaction has.  The first transaction of an xid keeps its state in the plain
+ * row, where calls without a scope and earlier releases of this library find it, and claims that row.  Any
+ * other keeps its state in the scoped row. */
+#ifndef GUARD_SCOPE_H
+#define GUARD_SCOPE_H
+
+#include "assent/guard.h"
+#include "common/codec/incarnation.h"
+
+/* struct assent_guard_call cannot grow, so the scope is kept at the end of `trans_type`. */
+#define SCOPE_OFFSET (ASSENT_GUARD_WORD_BYTES_MAX + 1 - INCARNATION_SCOPE_BYTES)
+
+/* "": the call has none. */
+static inline const char *scope_get(const struct assent_guard_call *call)
+{
+    return strlen(call->trans_type) < SCOPE_OFFSET ? call->trans_type + SCOPE_OFFSET : "";
+}
+
+static inline struct assent_bytes scope_xid(const struct assent_guard_call *call)
+{
+    return (struct assent_bytes){(const uint8_t *)call->gid, strlen(call->gid)};
+}
+
+/* False: `trans_type` leaves no space. */
+static inline bool scope_set(struct assent_guard_call *call, struct incarnation incarnation, const char *ns)
+{
+    if (strlen(call->trans_type) >= SCOPE_OFFSET)
+        return false;
+    incarnation_write_scope(call->trans_type + SCOPE_OFFSET, incarnation,
+                            (struct assent_bytes){(const uint8_t *)ns, strlen(ns)}, scope_xid(call));
+    return true;
+}
+
+/* The token of the transaction's begin; 0: unknown. */
+static inline uint64_t scope_begun(const struct assent_guard_call *call)
+{
+    struct incarnation incarnation;
+    incarnation_read(&incarnation, scope_get(call), strlen(scope_get(call)));
+    return incarnation.token;
+}
+
+/* Make `gid` the key of the scoped row, if the call has a scope. */
+static inline void scope_rename(struct assent_guard_call *call)
+{
+    char key[INCARNATION_KEY_BYTES];
+    _Static_assert(sizeof key == sizeof call->gid, "a key is as wide as its column");
+    if (*scope_get(call) == '\0')
+        return;
+    incarnation_write_key(key, scope_xid(call), scope_get(call));
+    memcpy(call->gid, key, strlen(key) + 1);
+}
+
+/* Can this transaction have written the plain row, by a call without a scope or an earlier release? */
+static inline bool scope_may_adopt(const struct assent_guard_call *call, enum assent_guard_class class,
+                                   const struct assent_guard_row *plain)
+{
+    if (plain->token == 0) /* of an application's own try, which the coordinator does not repeat */
+        return class != ASSENT_GUARD_CLASS_TRY || call->token == 0 || plain->state == ASSENT_GUARD_TOMBSTONE;
+    return plain->token != ASSENT_GUARD_CLAIMED && plain->token >= scope_begun(call);
+}
+
+/* The rows of one call.  The caller sets the first three members and zeroes the others. */
+struct scope_rows {
+    const struct assent_guard_store *store;
+    void *db;
+    const struct assent_guard_call *call;
+    struct assent_guard_row row;  /* state and largest token, wherever they are kept */
+    struct assent_guard_call own; /* private from here on: the call with the key of its own row */
+    bool shared;                  /* the state is in the plain row */
+};
+
+/* Lock the rows and fill `row`.  If the branch has no state yet, `row.found` is false; then a try has
+ * written TRIED, a cancel TOMBSTONE and a confirm no state. */
+__attribute__((visibility("hidden"))) int assent_guard_rows_lock(struct scope_rows *rows,
+                                                                 enum assent_guard_class class,
+                                                                 struct assent_guard_result *result);
+/* Store what differs from `row`. */
+__attribute__((visibility("hidden"))) int assent_guard_rows_set(const struct scope_rows *rows,
+                                                                enum assent_guard_state state, uint64_t token,
+                                                                struct assent_guard_result *result);
+
+#endif /* GUARD_SCOPE_H */
