@@ -16,6 +16,7 @@ add_library(assent_databases STATIC
     databases/call.c
     databases/call_at.c
     databases/call_clear.c
+    databases/call_identity.c
     databases/call_inspect.c
     databases/call_resolve.c
     databases/call_try.c

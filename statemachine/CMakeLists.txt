@@ -62,6 +62,7 @@ add_library(assent_statemachine STATIC
     transactions/txn.c
     transactions/txn_begin.c
     transactions/txn_head.c
+    transactions/txn_incarnation.c
     transactions/txn_index.c
     transactions/txn_list.c
     transactions/txn_query.c

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
+#include "common/codec/incarnation.h"
 #include "common/codec/role.h"
 
 struct sm;
@@ -161,9 +162,14 @@ enum sm_fate {
     SM_FATE_OPERATOR /* its transaction is in doubt, or was stopped */
 };
 const char *sm_fate_name(enum sm_fate fate); /* "WAIT", "COMMIT", "ROLLBACK" or "OPERATOR" */
-/* By the newest state.  `xid` as stored, with its namespace.  `*status`: of the transaction, static; empty:
- * there is none. */
-enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct assent_bytes branch, const char **status);
+/* By the newest state.  `xid` as sm_prepared_xid() gives it; `incarnation` as the prepared id has it.
+ * `*status`: of the transaction, static; empty: there is none. */
+enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct incarnation incarnation,
+                     struct assent_bytes branch, const char **status);
+/* The xid, as stored, of the transaction that a prepared id belongs to: see txn_find_prepared().  Returns its
+ * size; `out` takes STORED_XID_BYTES_MAX bytes. */
+struct prepared_branch;
+uint32_t sm_prepared_xid(struct sm *sm, const struct prepared_branch *id, uint8_t *out);
 
 /* Time of the next timer, INT64_MAX when none: once the leader's clock is past it, it proposes a TICK. */
 int64_t sm_next_due_us(const struct sm *sm);
@@ -223,6 +229,7 @@ struct sm_work {
     uint64_t token;   /* fencing token: position of the command that authorised the call */
     bool waits;       /* due by time alone while polling is off: not to be called */
     /* filled by sm_work_load() */
+    struct incarnation incarnation;
     struct assent_bytes url, payload, traceparent, tracestate, business_type, mode;
     struct assent_bytes headers;     /* of the branch; walk with sm_work_header(); empty: none */
     struct assent_bytes txn_headers; /* of all calls of the transaction; the branch's go first */
@@ -239,8 +246,8 @@ struct sm_work {
      * (any more) has certainly finished it. */
     int64_t forgotten_us;
     bool late; /* it is taken back because its time was over */
-    /* Of a try that a service makes for a branch at a database: the name to prepare the branch under;
-     * else empty. */
+    /* Of a try that a service makes for a branch at a database: the name to prepare the branch under.
+     * Of a branch that the orphan scan finishes: the name that it found.  Else empty. */
     struct assent_bytes prepared_id;
     /* True: later steps wait for this call's success, so its report goes out at once; false: the report may
      * wait a little and share a command with others. */

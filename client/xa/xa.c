@@ -136,6 +136,7 @@ int assent_xa_begin(struct assent_xa *xa)
     }
     if (getentropy(random, sizeof random) != 0)
         return refuse(xa, ASSENT_IO, "the system gives no random numbers");
+    /* The cluster gives an xid of this form no incarnation, so branches can be named before it knows them. */
     snprintf(xa->xid, sizeof xa->xid, "xa-%016llx%016llx", (unsigned long long)random[0],
              (unsigned long long)random[1]);
     xa->n = 0;
@@ -171,7 +172,8 @@ static int name_member(struct assent_xa *xa, struct member *m, const char *resou
         if (strcmp(xa->members[i].branch, branch) == 0 || xa->members[i].db.conn == m->db.conn)
             return refuse(xa, ASSENT_EXISTS, "the branch or its connection is part of it already");
     if (strlen(branch) > PREPARED_PART_BYTES_MAX ||
-        !prepared_write(&m->db.name, xa->tag, bytes(""), bytes(xa->xid), bytes(branch)))
+        !prepared_write(&m->db.name, xa->tag, bytes(""), bytes(xa->xid), (struct incarnation){0, 0},
+                        bytes(branch)))
         return refuse(xa, ASSENT_TOO_LARGE, "the name of the branch is too long for a database");
     snprintf(m->branch, sizeof m->branch, "%s", branch);
     snprintf(m->resource, sizeof m->resource, "%s", resource);

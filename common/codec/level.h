@@ -49,6 +49,7 @@ enum {
     LEVEL_BUSINESS_DATA = 8, /* types declare parameters; a branch knows that its payload is businessData */
     LEVEL_SERVER_LISTS = 8,  /* the address of a resource may list several servers */
     LEVEL_UNPREPARED_NAMED = 8, /* a refused commit names the branch that was not prepared */
+    LEVEL_INCARNATIONS = 8,     /* a transaction whose xid may recur has an incarnation */
     LEVEL_NEWEST = 8
 };
 

@@ -12,7 +12,7 @@ const char *const bank_resources[BANKS] = {"bank-a", "bank-b"};
 
 /* ---- what is left in the end ---- */
 
-/* The cluster prepares as "assent:TAG:XID:BRANCH": let the xids stand in the list. */
+/* The cluster prepares as "assent:TAG:XID/INCARNATION:BRANCH": let the xids stand in the list. */
 static void keep_xids(json_t *prepared)
 {
     size_t i;
@@ -22,7 +22,7 @@ static void keep_xids(json_t *prepared)
         const char *tag = strchr(json_string_value(name), ':'),
                    *xid = tag != NULL ? strchr(tag + 1, ':') : NULL;
         if (xid != NULL)
-            json_array_set_new(prepared, i, json_stringn(xid + 1, strcspn(xid + 1, ":")));
+            json_array_set_new(prepared, i, json_stringn(xid + 1, strcspn(xid + 1, "/:")));
     }
 }
 

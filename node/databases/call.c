@@ -23,23 +23,15 @@ static bool url_split(struct assent_bytes url, bool *at, struct assent_bytes *re
     return true;
 }
 
-/* The guard row's xid is `ns@xid`, or the xid alone in the default namespace. */
-static bool work_copy(struct databases_request *r, const struct sm_work *work, struct assent_bytes ns,
-                      struct assent_bytes xid)
+/* `*xid`: a copy of it, as stored. */
+static bool work_copy(struct databases_request *r, const struct sm_work *work, struct assent_bytes *xid)
 {
     struct task_call *c = &r->call;
-    char *at =
-        malloc(ns.size + 1 + xid.size + work->branch.size + work->payload.size + work->statements.size + 1);
+    char *at = malloc(work->xid.size + work->branch.size + work->payload.size + work->statements.size + 1);
     r->copies = at;
     if (at == NULL)
         return false;
-    const char *begin = at;
-    if (ns.size > 0) {
-        task_copy(&at, ns);
-        task_copy(&at, bytes_of("@"));
-    }
-    task_copy(&at, xid);
-    c->xid = (struct assent_bytes){(const uint8_t *)begin, (size_t)(at - begin)};
+    *xid = task_copy(&at, work->xid);
     c->branch = task_copy(&at, work->branch);
     c->payload = task_copy(&at, work->payload);
     c->statements = task_copy(&at, work->statements);
@@ -68,18 +60,18 @@ static bool traces_read(struct task_call *c, const struct sm_work *work)
 static void call_start(struct databases_request *r, const struct sm_work *work)
 {
     struct task_call *c = &r->call;
-    struct assent_bytes ns, xid = sm_work_xid(work, &ns);
+    struct assent_bytes xid;
     c->op = work->op;
     c->token = work->token;
     r->repeatable = true;
-    if (!work_copy(r, work, ns, xid)) {
+    if (!work_copy(r, work, &xid)) {
         task_refuse(r, SM_OUTCOME_ERROR, "no memory");
-    } else if (!prepared_write(&c->name, r->db->config.tag(r->db->config.data), ns, xid, work->branch)) {
-        task_refuse(r, SM_OUTCOME_FAILURE, "the xid or the name of the branch is too long for a database");
     } else if (c->at && r->pool != NULL && at_sql(bytes_of(dialects[r->pool->kind].name)) == NULL) {
         task_refuse(r, SM_OUTCOME_FAILURE, "there is no AT mode for %s", dialects[r->pool->kind].name);
     } else if (!traces_read(c, work)) {
         task_refuse(r, SM_OUTCOME_ERROR, "the payload's member \"guard\" is no name of a table");
+    } else if (!call_identify(c, work, xid, r->db->config.tag(r->db->config.data))) {
+        task_refuse(r, SM_OUTCOME_FAILURE, "the xid or the name of the branch is too long for a database");
     } else if (c->inspects) {
         c->op = SM_OP_CONFIRM;
         task_start(r, call_inspect);

@@ -4,6 +4,7 @@
  *     COMMIT/ROLLBACK ---- ok ----------------------------------> done (a rollback leaves a tombstone)
  *          | the name is unknown, or the OK is from another session of MariaDB
  *          v
+ *     listed in a driver's spelling? ---------------------------> again, under that name
  *     still listed? (MariaDB: its session lives) ---------------> later
  *     pg_xact_status of the recorded transaction --- known -----> as decided, or a heuristic outcome
  *     guard row ------------------------------------ known -----> the same
@@ -169,17 +170,6 @@ void call_read_traces(struct databases_request *r)
 
 /* ---- the prepared branch ---- */
 
-bool call_is_listed(struct databases_request *r, const struct conn_answer *a)
-{
-    char name[2 * PREPARED_BYTES_MAX];
-    for (uint32_t i = 0; i < a->rows->n; i++) {
-        size_t size = dialect_listed(r->slot->kind, a->rows, i, name, sizeof name);
-        if (size == r->call.name.size && memcmp(name, r->call.name.gid, size) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* It stays prepared, and somebody may roll it back by hand: the row would say otherwise. */
 static void on_note_undone(struct databases_request *r, const struct conn_answer *a)
 {
@@ -200,10 +190,14 @@ static void await_detach(struct databases_request *r);
 /* Each attempt may meet the closing session, so there is only one more in this call. */
 static void on_listed(struct databases_request *r, const struct conn_answer *a)
 {
+    const enum prepared_spelling tried = r->call.spelling;
+    const uint32_t tried_size = r->call.name.size;
     if (a->class != CONN_DONE) {
         task_fail(r, a);
     } else if (!call_is_listed(r, a)) {
-        look_at_row(r);
+        call_read_traces(r);
+    } else if (r->call.spelling != tried || r->call.name.size != tried_size) {
+        call_resolve(r, NULL); /* under the name that its driver gave it */
     } else if (r->call.pauses++ == 0) {
         r->call.polls = r->call.quiet_polls = 0;
         await_detach(r);
@@ -215,10 +209,7 @@ static void on_listed(struct databases_request *r, const struct conn_answer *a)
 
 static void unknown(struct databases_request *r)
 {
-    if (r->slot->kind != DIALECT_POSTGRESQL)
-        task_sql(r, DIALECT_LISTED, on_listed);
-    else
-        call_read_traces(r);
+    task_sql(r, DIALECT_LISTED, on_listed);
 }
 
 /* Is it MariaDB or MySQL, and the branch of another session? */

@@ -4,6 +4,7 @@
  *   pool.c              connections of one resource, and who waits for one
  *   task.c              one request, from its resource to its answer
  *   call.c              branches: what is copied of the work
+ *   call_identity.c     what a branch is called in its database
  *   call_resolve.c      confirm and cancel of xa://
  *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
@@ -117,6 +118,10 @@ struct task_call {
     uint32_t opening;     /* so many statements of the list come before those of the branch */
     task_step opened;     /* gets the answer if one of these ended the list */
     struct prepared_name name;
+    struct prepared_name alias;      /* the name without the incarnation, if a program may have used it */
+    enum prepared_spelling spelling; /* of `name`, once the database has listed it */
+    struct dialect_shared shared;
+    char scoped[INCARNATION_KEY_BYTES], joined[INCARNATION_KEY_BYTES]; /* keys of guard rows */
     struct assent_bytes xid, branch, payload, statements;
     char table[128], transaction[24];
     uint64_t token;
@@ -253,7 +258,10 @@ void clear_lead(struct databases_request *r);
 /* A request is about to end, and has ended; does nothing for most. */
 void clear_leave(struct databases_request *r);
 void clear_left(struct databases_request *r);
-/* Is the branch among these rows of DIALECT_LISTED? */
+/* Set the prepared id and the keys of guard rows; `xid` is borrowed for as long as the call lasts.  False:
+ * the name is too long. */
+bool call_identify(struct task_call *c, const struct sm_work *work, struct assent_bytes xid, uint64_t tag);
+/* Is the branch among these rows of DIALECT_LISTED?  Later statements name it as it is listed. */
 bool call_is_listed(struct databases_request *r, const struct conn_answer *a);
 
 #endif /* NODE_DATABASES_PRIVATE_H */

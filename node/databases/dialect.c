@@ -70,6 +70,22 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "create_time datetime(6) not null default now(6), update_time datetime(6) not null default now(6), "     \
     "primary key (xid, branch)) engine=InnoDB default charset=utf8mb4 collate=" collation
 
+/* A branch that an application has prepared may have its state in the plain row (docs/identity.md). */
+#define SHARED_READ                                                                                          \
+    "select state, token, calls from {table} where branch = {branch} and "                                   \
+    "(xid in ({xid}, {scoped}) and state <= 4 "                                                              \
+    "or xid in ({adopted}, {joined}) and (token = 0 or token >= {begun}) "                                   \
+    "or xid = {plain} and exists "                                                                           \
+    "(select 1 from {table} s where s.xid = {scoped} and s.branch = {branch} and s.state = 5)) "             \
+    "order by state limit 1"
+/* A statement for each key, so that no scan waits for the rows of other branches. */
+#define SHARED_WAIT(key)                                                                                     \
+    "select 1 from {table} where xid = " key " and branch = {branch} lock in share mode; "
+#define SHARED_BAR                                                                                           \
+    "insert into {table} (xid, branch, state, token) values ({scoped}, {branch}, 4, {token}), "              \
+    "({xid}, {branch}, 4, {token}), ({adopted}, {branch}, 4, 1), ({joined}, {branch}, 4, 1) "
+static_assert(ASSENT_GUARD_SHARED == 5 && ASSENT_GUARD_CLAIMED == 1, "as these texts write them");
+
 #define SERVER_POSTGRESQL 0
 #define SERVER_MARIADB    1
 
@@ -87,7 +103,7 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
                            "commit; select concat(@assent_at_second, @assent_at_seen)"},
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
-    [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid = {name}", "xa recover"},
+    [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid in ({spellings})", "xa recover"},
     /* A promoted standby gives the numbers that it has not received to other transactions. */
     [DIALECT_STATUS] = {"select status from pg_xact_status('{transaction}') as status where case status "
                         "when 'committed' then pg_walfile_name(pg_current_wal_lsn()) like '00000001%' "
@@ -125,6 +141,14 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
                       "xa recover; select version(), 1, @@global.read_only"},
 };
 
+/* In place of the texts above, where `struct dialect_shared` is filled. */
+static const char *const shared_texts[DIALECT_TEXT_NR][2] = {
+    [DIALECT_GUARD_BAR] = {POSTGRESQL_BEGIN "; " SHARED_BAR "on conflict do nothing; " SHARED_READ "; commit",
+                           MARIADB_SET SHARED_BAR "on duplicate key update calls = calls + 1; " SHARED_READ},
+    [DIALECT_GUARD_READ] = {SHARED_READ, MARIADB_SET SHARED_WAIT("{scoped}") SHARED_WAIT("{adopted}")
+                                             SHARED_WAIT("{joined}") SHARED_READ},
+};
+
 /* ---- filling ---- */
 
 static void hex_put(struct text *out, const void *base, size_t size)
@@ -149,13 +173,29 @@ static void literal_put(struct text *out, enum dialect_kind kind, struct assent_
 }
 
 /* Names have no character that needs a quote (prepared.h). */
-static void name_put(struct text *out, enum dialect_kind kind, const struct prepared_name *name)
+static void name_put(struct text *out, enum dialect_kind kind, const struct prepared_name *name,
+                     enum prepared_spelling spelling)
 {
-    if (kind == DIALECT_POSTGRESQL)
+    char base64[PREPARED_LISTED_BYTES_MAX + 1];
+    if (spelling == PREPARED_BASE64)
+        text_printf(out, "'%.*s'", (int)prepared_write_base64(base64, name), base64);
+    else if (kind == DIALECT_POSTGRESQL || spelling == PREPARED_WHOLE)
         text_printf(out, "'%s'", name->gid);
     else
         text_printf(out, "'%.*s','%s',%d", (int)name->gtrid_size, name->gid, prepared_bqual(name),
                     PREPARED_FORMAT_ID);
+}
+
+/* All that PostgreSQL may call the branch. */
+static void put_spellings(struct text *out, const struct dialect_branch *b)
+{
+    const struct prepared_name *const names[] = {b->name, b->alias};
+    for (size_t i = 0; i < 2 && names[i] != NULL && names[i]->size > 0; i++) {
+        text_cstr(out, i > 0 ? ", " : "");
+        name_put(out, DIALECT_POSTGRESQL, names[i], PREPARED_AS_GIVEN);
+        text_cstr(out, ", ");
+        name_put(out, DIALECT_POSTGRESQL, names[i], PREPARED_BASE64);
+    }
 }
 
 /* Which tables need not be looked at again in this second: the session was reset since (at/mariadb.sql). */
@@ -180,14 +220,26 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
     const struct {
         const char *name;
         uint64_t value;
-    } numbers[] = {{"token", b->token},
-                   {"wait_ms", b->wait_ms},
-                   {"wait_s", b->wait_ms / 1000 + (b->wait_ms % 1000 != 0)},
-                   {"limit_ms", b->limit_ms},
-                   {"rows_max", b->rows_max}};
+    } numbers[] = {{"token", b->token},       {"begun", b->shared.begun},
+                   {"wait_ms", b->wait_ms},   {"wait_s", b->wait_ms / 1000 + (b->wait_ms % 1000 != 0)},
+                   {"limit_ms", b->limit_ms}, {"rows_max", b->rows_max}};
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         if (key_is(key, size, numbers[i].name)) {
             text_uint(out, numbers[i].value);
+            return;
+        }
+    const struct {
+        const char *name;
+        struct assent_bytes value;
+    } literals[] = {{"xid", b->xid},
+                    {"branch", b->branch},
+                    {"scoped", b->shared.scoped},
+                    {"plain", b->shared.plain},
+                    {"adopted", b->shared.adopted},
+                    {"joined", b->shared.joined}};
+    for (size_t i = 0; i < sizeof literals / sizeof literals[0]; i++)
+        if (key_is(key, size, literals[i].name)) {
+            literal_put(out, kind, literals[i].value);
             return;
         }
     if (key_is(key, size, "seen"))
@@ -195,11 +247,9 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
     else if (key_is(key, size, "reset"))
         text_cstr(out, b->pooled ? "" : POSTGRESQL_RESET);
     else if (key_is(key, size, "name"))
-        name_put(out, kind, b->name);
-    else if (key_is(key, size, "xid"))
-        literal_put(out, kind, b->xid);
-    else if (key_is(key, size, "branch"))
-        literal_put(out, kind, b->branch);
+        name_put(out, kind, b->name, b->spelling);
+    else if (key_is(key, size, "spellings"))
+        put_spellings(out, b);
     else
         text_cstr(out, key_is(key, size, "table") ? b->table : b->transaction);
 }
@@ -237,7 +287,10 @@ static void part_put(struct script *out, const char *part, size_t size, const st
 void dialect_write(struct script *out, enum dialect_kind kind, enum dialect_text text,
                    const struct dialect_branch *branch, const struct conn_statement *like)
 {
-    const char *at = texts[text][kind == DIALECT_POSTGRESQL ? SERVER_POSTGRESQL : SERVER_MARIADB];
+    const int server = kind == DIALECT_POSTGRESQL ? SERVER_POSTGRESQL : SERVER_MARIADB;
+    const char *at = texts[text][server];
+    if (shared_texts[text][server] != NULL && branch->shared.plain.size > 0)
+        at = shared_texts[text][server];
     if ((text == DIALECT_GUARD_CREATE || text == DIALECT_GUARD_TABLE) && kind == DIALECT_MYSQL)
         at = MARIADB_CREATE("utf8mb4_0900_bin");
     for (const char *open; (open = strchr(at, '{')) != NULL;) {
@@ -255,6 +308,15 @@ void dialect_write(struct script *out, enum dialect_kind kind, enum dialect_text
 
 /* ---- rows of names ---- */
 
+/* Is this row of XA RECOVER a name in the spelling PREPARED_WHOLE? */
+static bool is_whole(struct rows *rows, uint32_t row)
+{
+    struct prepared_branch id;
+    const struct assent_bytes data = rows_cells(rows)[row * rows->columns + 3];
+    return strcmp(rows_text(rows, row, 0), "1") == 0 && strcmp(rows_text(rows, row, 2), "0") == 0 &&
+           data.size > 0 && memchr(data.base, ':', data.size) != NULL && prepared_read(&id, data);
+}
+
 /* XA RECOVER: format, size of the gtrid, size of the bqual, both. */
 static size_t listed_mariadb(struct rows *rows, uint32_t row, char *out, size_t size)
 {
@@ -268,6 +330,10 @@ static size_t listed_mariadb(struct rows *rows, uint32_t row, char *out, size_t 
         n = snprintf(out, size, "%.*s:%.*s", (int)gtrid, (const char *)data.base, (int)bqual,
                      (const char *)data.base + gtrid);
         return n > 0 && (size_t)n < size ? (size_t)n : 0;
+    }
+    if (is_whole(rows, row)) {
+        n = snprintf(out, size, "%s", (const char *)data.base);
+        return (size_t)n < size ? (size_t)n : 0;
     }
     struct text hex; /* as XA COMMIT takes it */
     text_init(&hex, size - 1);
@@ -290,4 +356,26 @@ size_t dialect_listed(enum dialect_kind kind, struct rows *rows, uint32_t row, c
         return listed_mariadb(rows, row, out, size);
     int n = snprintf(out, size, "%s", rows_text(rows, row, 0));
     return n > 0 && (size_t)n < size ? (size_t)n : 0;
+}
+
+bool dialect_find(enum dialect_kind kind, struct rows *rows, const struct prepared_name *name,
+                  enum prepared_spelling *spelling)
+{
+    char listed[2 * PREPARED_BYTES_MAX], base64[PREPARED_LISTED_BYTES_MAX + 1];
+    if (name->size == 0)
+        return false;
+    prepared_write_base64(base64, name);
+    for (uint32_t i = 0; i < rows->n; i++) {
+        if (dialect_listed(kind, rows, i, listed, sizeof listed) == 0)
+            continue;
+        if (strcmp(listed, name->gid) == 0) {
+            *spelling = kind != DIALECT_POSTGRESQL && is_whole(rows, i) ? PREPARED_WHOLE : PREPARED_AS_GIVEN;
+            return true;
+        }
+        if (strcmp(listed, base64) == 0) {
+            *spelling = PREPARED_BASE64;
+            return true;
+        }
+    }
+    return false;
 }

@@ -50,9 +50,19 @@ enum dialect_text {
     DIALECT_TEXT_NR
 };
 
+/* Keys under which an application's guard may keep a branch (docs/identity.md).  `plain` empty: there is
+ * only the coordinator's own row. */
+struct dialect_shared {
+    struct assent_bytes scoped, plain;
+    struct assent_bytes adopted, joined; /* rows that count unless claimed or older: plain, or `ns@xid` */
+    uint64_t begun;                      /* older rows have smaller tokens */
+};
+
 /* What the texts are filled with. */
 struct dialect_branch {
-    const struct prepared_name *name;
+    const struct prepared_name *name, *alias; /* `alias`: LISTED looks for it too; may be NULL or empty */
+    enum prepared_spelling spelling;          /* of `name` */
+    struct dialect_shared shared;
     struct assent_bytes xid, branch; /* key of the guard row */
     uint64_t token;
     const char *table;       /* of guard rows; a name that assent_guard_table_ok() takes */
@@ -70,5 +80,8 @@ void dialect_write(struct script *out, enum dialect_kind kind, enum dialect_text
 /* The name of the prepared branch in a row of LISTED or SCAN.  One that no assent gave is
  * written for people to read.  The size; 0: it does not fit. */
 size_t dialect_listed(enum dialect_kind kind, struct rows *rows, uint32_t row, char *out, size_t size);
+/* Do these rows of LISTED or SCAN hold the name?  Then sets `spelling`. */
+bool dialect_find(enum dialect_kind kind, struct rows *rows, const struct prepared_name *name,
+                  enum prepared_spelling *spelling);
 
 #endif /* NODE_DIALECT_H */

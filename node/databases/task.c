@@ -250,6 +250,9 @@ void task_write(struct databases_request *r, enum dialect_text text)
 {
     uint32_t limit = left_ms(r) + 1, wait = limit / 2 + 1;
     const struct dialect_branch branch = {.name = &r->call.name,
+                                          .alias = &r->call.alias,
+                                          .spelling = r->call.spelling,
+                                          .shared = r->call.shared,
                                           .xid = r->call.xid,
                                           .branch = r->call.branch,
                                           .token = r->call.token,

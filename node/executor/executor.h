@@ -8,6 +8,7 @@
  *   Assent-Xid, Assent-Branch   the branch; "00" of a call of the transaction as a whole
  *   Assent-Namespace            of the xid, when it is not the default one
  *   Assent-Encoding             "percent" when these three are percent-encoded, as some ids need it
+ *   Assent-Incarnation          tells transactions of the same xid apart, if this one has an incarnation
  *   Assent-Op                   "confirm", "cancel", "action", "compensate", "try", "query" or "callback"
  *   Assent-Token                fencing token in decimal; larger for later decisions: refuse older ones
  *   Assent-Attempt              0 for the first call

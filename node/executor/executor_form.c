@@ -120,6 +120,9 @@ static void put_ids(struct call_form *f, const struct sm_work *work)
     call_form_header(f, bytes_of("Assent-Xid"), xid);
     if (ns.size > 0)
         call_form_header(f, bytes_of("Assent-Namespace"), ns);
+    if (work->incarnation.token != 0)
+        call_form_header(f, bytes_of("Assent-Incarnation"),
+                         bytes_of(incarnation_write(f->incarnation, work->incarnation)));
     call_form_header(f, bytes_of("Assent-Branch"), branch);
 }
 

@@ -243,6 +243,7 @@ struct call_form {
     struct caller_request request; /* borrows from here and from the work */
     struct caller_header headers[CALLER_HEADERS_MAX];
     char token[24], attempt[16], grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
+    char incarnation[INCARNATION_DIGITS + 1];
     size_t ids_size;
     char ids[3 * (STORED_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX)]; /* encoded ones */
     size_t url_size;

@@ -99,7 +99,8 @@ void signature_close(struct signature_keys *keys)
 }
 
 const char *const signature_headers[SIGNATURE_HEADERS] = {
-    "Assent-Xid", "Assent-Namespace", "Assent-Encoding", "Assent-Branch", "Assent-Op", "Assent-Token",
+    "Assent-Xid", "Assent-Namespace", "Assent-Encoding",    "Assent-Branch",
+    "Assent-Op",  "Assent-Token",     "Assent-Incarnation",
 };
 
 /* Path and query as libcurl sends them: without "/../", and "/" when there is no path; from malloc.
@@ -164,14 +165,18 @@ bool signature_make(const struct signature_keys *keys, const struct signature_ca
         update(&v2, common[i]);
         update(&v2, "\n");
     }
+    struct hmac_sha256_ctx v3 = v2;
     for (size_t i = 0; i < SIGNATURE_HEADERS; i++) {
-        hmac_sha256_update(&v2, call->headers[i].size, call->headers[i].base);
-        update(&v2, "\n");
+        v2 = v3; /* it covers all but the last */
+        hmac_sha256_update(&v3, call->headers[i].size, call->headers[i].base);
+        update(&v3, "\n");
     }
     hmac_sha256_update(&v1, call->body.size, call->body.base);
     hmac_sha256_update(&v2, call->body.size, call->body.base);
+    hmac_sha256_update(&v3, call->body.size, call->body.base);
     put_digest(out, "v1", &v1);
     put_digest(out, "v2", &v2);
+    put_digest(out, "v3", &v3);
     free(target);
     return true;
 }

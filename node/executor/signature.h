@@ -1,8 +1,8 @@
 /* Signed calls: a participant that shares a key with the coordinator can tell its calls from others'.
  *
- *   Assent-Signature: t=<milliseconds since 1970>,v1=<hex>,v2=<hex>
+ *   Assent-Signature: t=<milliseconds since 1970>,v1=<hex>,v2=<hex>,v3=<hex>
  *
- * Both are HMAC-SHA-256 (RFC 2104, RFC 6234) with the key.  v1 is over
+ * All are HMAC-SHA-256 (RFC 2104, RFC 6234) with the key.  v1 is over
  *
  *   <t> "." <method> "." <path and query, as sent> "." <body>
  *
@@ -12,6 +12,7 @@
  *   <Assent-Op> <Assent-Token> <body>
  *
  * with a newline between them, which no header can hold; a header that is not sent counts as empty.
+ * v3 is the same with <Assent-Incarnation> before the body.
  *
  * A participant recomputes one of them, compares in constant time, and refuses a `t` that is minutes away. */
 #ifndef NODE_SIGNATURE_H
@@ -23,7 +24,7 @@
 
 #include "assent/types.h"
 
-#define SIGNATURE_BYTES_MAX 176 /* of the header's value, with its end */
+#define SIGNATURE_BYTES_MAX 244 /* of the header's value, with its end */
 #define SIGNATURE_KEY_MIN   16  /* bytes of a key */
 #define SIGNATURE_KEY_MAX   4096
 #define SIGNATURE_RULES_MAX 64
@@ -36,8 +37,8 @@ struct signature_keys;
 bool signature_open(struct signature_keys **keys, char *const *rules, uint32_t n, char *err, size_t err_size);
 void signature_close(struct signature_keys *keys); /* NULL: nothing */
 
-/* What is signed; borrowed.  The headers of v2 in the order of its text. */
-#define SIGNATURE_HEADERS 6
+/* What is signed; borrowed.  The headers of v3 in the order of its text. */
+#define SIGNATURE_HEADERS 7
 extern const char *const signature_headers[SIGNATURE_HEADERS];
 struct signature_call {
     struct assent_bytes url, body;

@@ -35,7 +35,7 @@ struct orphan {
     bool told;               /* there was an alert */
     bool failed;             /* it could not be finished, and the log says why */
     struct prepared_row row; /* its name is in `name`; no other text of the answer is kept */
-    char name[PREPARED_BYTES_MAX];
+    char name[PREPARED_LISTED_BYTES_MAX];
 };
 
 enum mode { MODE_XA, MODE_AT, MODE_NR };
@@ -274,6 +274,7 @@ static void finish(struct orphans *o, const struct orphan *r)
     int size = snprintf(url, sizeof url, "%s://%.*s", schemes[o->mode], (int)o->at->name_size, o->at->name);
     struct sm_work work = {.xid = prepared_row_xid(&r->row),
                            .branch = prepared_row_branch(&r->row),
+                           .prepared_id = r->row.name,
                            .op = r->row.fate == SM_FATE_COMMIT ? SM_OP_CONFIRM : SM_OP_CANCEL,
                            .url = {(const uint8_t *)url, (size_t)size},
                            .mode = {(const uint8_t *)mode_names[o->mode], 2}};

@@ -27,24 +27,12 @@ static bool number(struct assent_bytes text, uint64_t *out)
     return text.size > 0;
 }
 
-/* The xid as the state has it. */
-static void scope(struct prepared_row *row)
-{
-    const struct prepared_branch *b = &row->branch;
-    uint8_t *end = row->xid;
-    if (b->ns_size > 0) {
-        end = mempcpy(end, b->ns, b->ns_size);
-        *end++ = NAMESPACE_MARK;
-    }
-    end = mempcpy(end, b->xid, b->xid_size);
-    row->xid_size = (uint32_t)(end - row->xid);
-}
-
 /* A service takes its rows back itself.  After a commit it only forgets them, so they need not wait until
  * one is there that does. */
 void prepared_row_judge(struct prepared_row *row, struct node *node)
 {
-    row->fate = sm_fate(node->sm, prepared_row_xid(row), prepared_row_branch(row), &row->status);
+    row->fate = sm_fate(node->sm, prepared_row_xid(row), row->branch.incarnation, prepared_row_branch(row),
+                        &row->status);
     if (row->seata && row->fate == SM_FATE_ROLLBACK)
         row->fate = SM_FATE_OPEN;
     if (row->seata && strcmp(row->status, "COMMITTING") == 0)
@@ -83,7 +71,7 @@ void prepared_row_read(struct prepared_row *row, struct node *node, const struct
     uint64_t tag = sm_resources_tag(node->sm);
     row->ours = prepared_read(&row->branch, row->name) && tag != 0 && row->branch.tag == tag;
     if (row->ours) {
-        scope(row);
+        row->xid_size = sm_prepared_xid(node->sm, &row->branch, row->xid);
         prepared_row_judge(row, node);
     } else {
         row->ours = read_seata(row, node);

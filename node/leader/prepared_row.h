@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/codec/command.h"
 #include "common/codec/prepared.h"
 #include "node/databases/databases.h"
 #include "statemachine/statemachine.h"
@@ -19,7 +20,7 @@ struct prepared_row {
     bool seata; /* rows that a Java service holds; its name is "seata:XID:BRANCH" */
     struct prepared_branch branch;
     uint32_t xid_size;
-    uint8_t xid[2 * PREPARED_PART_BYTES_MAX + 1]; /* as stored, with its namespace */
+    uint8_t xid[STORED_XID_BYTES_MAX]; /* as stored, with its namespace */
     enum sm_fate fate;
     const char *status; /* of the transaction, static; empty: there is none */
 };

@@ -108,9 +108,9 @@ static void put_row(struct codec_writer *w, const struct prepared_row *row)
     codec_pair_text(w, "database", row->database);
     if (!row->ours)
         return;
-    const struct prepared_branch *b = &row->branch;
-    codec_pair_text(w, "namespace", (struct assent_bytes){(const uint8_t *)b->ns, b->ns_size});
-    codec_pair_text(w, "xid", (struct assent_bytes){(const uint8_t *)b->xid, b->xid_size});
+    struct assent_bytes ns, xid = scoped_name(prepared_row_xid(row), &ns);
+    codec_pair_text(w, "namespace", ns);
+    codec_pair_text(w, "xid", xid);
     codec_pair_text(w, "branch", prepared_row_branch(row));
     codec_pair_cstr(w, "status", row->status);
     codec_pair_cstr(w, "next", sm_fate_name(row->fate));

@@ -7,6 +7,7 @@
 #include "common/codec/text.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/txn_incarnation.h"
 
 /* ---- checking a branch of a command ---- */
 
@@ -409,6 +410,8 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
     if (a->level >= 2) /* before it the values that a branch did not name were the defaults */
         retry_fill(&kept.retry, plan->retry_given, &t->retry);
     plan_put(a->txn, xid, ordinal, &kept);
+    if (database_has(plan))
+        txn_index_incarnation(a->txn, xid, t);
     uint32_t place;
     if (a->level < LEVEL_FEWER_ROWS || !place_named(plan->name, &place) || place != ordinal) {
         uint8_t room[4];

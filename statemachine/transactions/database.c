@@ -82,7 +82,7 @@ int database_urls_check(struct apply *a, const struct branch_plan *p)
     return ASSENT_OK;
 }
 
-int database_check(struct apply *a, struct assent_bytes xid, const struct branch_plan *p)
+int database_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct branch_plan *p)
 {
     struct assent_bytes name = database_of(p->url[SM_OP_CONFIRM]), ns = a->command->session.ns;
     struct sm_resource resource;
@@ -92,19 +92,23 @@ int database_check(struct apply *a, struct assent_bytes xid, const struct branch
     if (!resource_load(a->txn, name, &resource))
         return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)name.size, (const char *)name.base);
     xid = xid.size > 0 ? scoped_name(xid, &ns) : bytes_of("0");
-    if (!prepared_write(&id, 0, ns, xid, p->name)) /* every tag has one size */
-        return refuse(a, ASSENT_TOO_LARGE,
-                      "branch %.*s: databases take %u bytes of xid with namespace, %u of a branch's name",
-                      (int)p->name.size, (const char *)p->name.base, PREPARED_PART_BYTES_MAX - 20,
-                      PREPARED_PART_BYTES_MAX);
-    return ASSENT_OK;
+    if (prepared_write(&id, 0, ns, xid, t->incarnation, p->name)) /* every tag has one size */
+        return ASSENT_OK;
+    if (t->incarnation.token != 0)
+        return refuse(a, ASSENT_TOO_LARGE, "branch %.*s: databases take %u bytes of a branch's name",
+                      (int)p->name.size, (const char *)p->name.base, PREPARED_PART_BYTES_MAX);
+    return refuse(a, ASSENT_TOO_LARGE,
+                  "branch %.*s: databases take %u bytes of xid with namespace, %u of a branch's name",
+                  (int)p->name.size, (const char *)p->name.base, PREPARED_PART_BYTES_MAX - 20,
+                  PREPARED_PART_BYTES_MAX);
 }
 
-int database_check_all(struct apply *a, struct assent_bytes xid, const struct branch_plan *plans, uint32_t n)
+int database_check_all(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                       const struct branch_plan *plans, uint32_t n)
 {
     int rv = ASSENT_OK;
     for (uint32_t i = 0; i < n && rv == ASSENT_OK; i++)
-        rv = database_check(a, xid, &plans[i]);
+        rv = database_check(a, xid, t, &plans[i]);
     return rv;
 }
 
@@ -196,19 +200,20 @@ bool statements_same(struct assent_bytes stored, const struct codec_node *list)
 
 /* ---- answers ---- */
 
-struct assent_bytes database_id(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch,
-                                struct prepared_name *id)
+struct assent_bytes database_id(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                                struct assent_bytes branch, struct prepared_name *id)
 {
     struct assent_bytes ns, name = scoped_name(xid, &ns);
-    bool fits = prepared_write(id, resources_tag(store), ns, name, branch);
+    bool fits = prepared_write(id, resources_tag(store), ns, name, t->incarnation, branch);
     assert(fits); /* else it was not registered */
     return (struct assent_bytes){(const uint8_t *)id->gid, id->size};
 }
 
-void database_put_id(struct apply *a, struct assent_bytes xid, struct assent_bytes branch)
+void database_put_id(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                     struct assent_bytes branch)
 {
     struct prepared_name id;
-    codec_text(a->out, database_id(a->txn, xid, branch, &id));
+    codec_text(a->out, database_id(a->txn, xid, t, branch, &id));
 }
 
 uint32_t database_pairs(const struct branch_plan *p)
@@ -216,7 +221,7 @@ uint32_t database_pairs(const struct branch_plan *p)
     return !database_has(p) ? 0 : p->statements.size > 0 ? 3 : 2;
 }
 
-void database_show(struct apply *a, struct assent_bytes xid, const struct branch_plan *p)
+void database_show(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct branch_plan *p)
 {
     struct assent_bytes rest = p->statements, sql;
     uint32_t n = 0;
@@ -225,7 +230,7 @@ void database_show(struct apply *a, struct assent_bytes xid, const struct branch
         return;
     codec_pair_text(a->out, "resource", database_of(p->url[SM_OP_CONFIRM]));
     codec_cstr(a->out, "preparedId");
-    database_put_id(a, xid, p->name);
+    database_put_id(a, xid, t, p->name);
     if (rest.size == 0)
         return;
     while (sm_work_statement(&rest, &sql, &any))

@@ -31,8 +31,10 @@ bool database_url_ok(struct assent_bytes url);
 int database_urls_check(struct apply *a, const struct branch_plan *p);
 /* Is its resource registered, and does its name fit a database?  Without an xid (it is not known
  * yet): would the shortest one fit?  ASSENT_OK also if the branch is at no database. */
-int database_check(struct apply *a, struct assent_bytes xid, const struct branch_plan *p);
-int database_check_all(struct apply *a, struct assent_bytes xid, const struct branch_plan *plans, uint32_t n);
+int database_check(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                   const struct branch_plan *p);
+int database_check_all(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                       const struct branch_plan *plans, uint32_t n);
 
 /* In which order the branches of a begin (`list`, as the command has them) take their locks.
  *
@@ -60,15 +62,17 @@ bool statements_same(struct assent_bytes stored, const struct codec_node *list);
 /* ---- answers ---- */
 
 /* The name to prepare the branch under, in `id`. */
-struct assent_bytes database_id(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch,
-                                struct prepared_name *id);
+struct assent_bytes database_id(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                                struct assent_bytes branch, struct prepared_name *id);
 /* The same as a value of an answer. */
-void database_put_id(struct apply *a, struct assent_bytes xid, struct assent_bytes branch);
+void database_put_id(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                     struct assent_bytes branch);
 /* What database_show() writes besides the statements, at most. */
 #define DATABASE_VIEW_BYTES 512
 /* How many pairs database_show() writes. */
 uint32_t database_pairs(const struct branch_plan *p);
 /* The members of a branch's view that only a branch at a database has. */
-void database_show(struct apply *a, struct assent_bytes xid, const struct branch_plan *p);
+void database_show(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                   const struct branch_plan *p);
 
 #endif /* STATEMACHINE_DATABASE_H */

@@ -19,15 +19,18 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/txn_incarnation.h"
 
 /* Would the state know the transaction, had there been a decision?  In a cluster that was restored or
- * recovered it does if this cluster has made the xid itself. */
-static bool is_remembered(struct store_txn *read, struct assent_bytes xid)
+ * recovered it does if this cluster has made the xid or the incarnation itself. */
+static bool is_remembered(struct store_txn *read, struct assent_bytes xid, struct incarnation incarnation)
 {
     const struct names n = names_load(read);
     struct assent_bytes own = scoped_name(xid, NULL);
     char draw[17];
     snprintf(draw, sizeof(draw), "%016llx", (unsigned long long)n.draw);
+    if (incarnation.token != 0)
+        return !names_lost(read) || incarnation_is_of(incarnation, n.draw);
     return !names_lost(read) || (own.size == 32 && memcmp(own.base, draw, 16) == 0);
 }
 
@@ -69,13 +72,14 @@ static enum sm_fate fate_of(struct store_txn *read, struct assent_bytes xid, str
     return registered ? SM_FATE_COMMIT : SM_FATE_ROLLBACK;
 }
 
-enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct assent_bytes branch, const char **status)
+enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct incarnation incarnation,
+                     struct assent_bytes branch, const char **status)
 {
     struct store_txn *read = sm_read(sm);
     struct txn t;
     *status = "";
-    if (!txn_load(read, xid, &t))
-        return is_remembered(read, xid) ? SM_FATE_UNKNOWN : SM_FATE_LOST;
+    if (!txn_load(read, xid, &t) || !txn_has_incarnation(&t, incarnation))
+        return is_remembered(read, xid, incarnation) ? SM_FATE_UNKNOWN : SM_FATE_LOST;
     *status = txn_status_name(t.status);
     const enum sm_fate fate = fate_of(read, xid, branch, &t);
     return fate == SM_FATE_OPERATOR || txn_ended(t.status) ? fate : SM_FATE_OPEN; /* the executor calls it */
@@ -92,7 +96,8 @@ const char *sm_fate_name(enum sm_fate fate)
 /* ---- resolve ---- */
 
 /* Store a transaction without branches for an unknown xid, so that the xid cannot commit later. */
-static void record_unknown(struct apply *a, struct assent_bytes xid, struct txn *t)
+static void record_unknown(struct apply *a, struct assent_bytes xid, struct incarnation incarnation,
+                           struct txn *t)
 {
     memset(t, 0, offsetof(struct txn, raw));
     t->status = TXN_ACTIVE;
@@ -100,7 +105,8 @@ static void record_unknown(struct apply *a, struct assent_bytes xid, struct txn 
     t->created_us = a->now_us;
     t->retry = retry_default;
     t->presumed = t->asked = true;
-    if (is_remembered(a->txn, xid))
+    t->incarnation = incarnation;
+    if (is_remembered(a->txn, xid, incarnation))
         txn_back(a, xid, t, bytes_of("presumed abort: a branch was prepared under an unknown xid"));
     else
         doubt_raise(a, xid, t);
@@ -115,16 +121,19 @@ static int parse_prepared_id(struct apply *a, struct prepared_branch *id, struct
         return refuse(a, ASSENT_INVALID, "preparedId: assent did not make this id");
     if (id->tag == 0 || id->tag != resources_tag(a->txn))
         return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another cluster");
-    if (!bytes_equal(ns, (struct assent_bytes){(const uint8_t *)id->ns, id->ns_size}))
-        return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another namespace");
     const struct assent_bytes own = {(const uint8_t *)id->xid, id->xid_size};
     if (!text_is_utf8(own) || text_has_below(own, ' '))
         return refuse(a, ASSENT_INVALID, "preparedId: it holds no valid xid");
-    if (ns.size > 0) {
-        key_tail(xid, ns);
-        key_u8(xid, NAMESPACE_MARK);
-    }
-    key_tail(xid, own);
+    uint8_t stored[STORED_XID_BYTES_MAX];
+    struct assent_bytes found = {stored, txn_find_prepared(a->txn, id, stored)};
+    struct assent_bytes its_ns = {(const uint8_t *)id->ns, id->ns_size};
+    if (id->xid_size == 0) /* only the transaction tells its namespace: anyone may ask about an unknown one */
+        its_ns = ns;
+    if (id->xid_size == 0 && txn_is_indexed(a->txn, id->incarnation))
+        scoped_name(found, &its_ns);
+    if (!bytes_equal(ns, its_ns))
+        return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another namespace");
+    key_tail(xid, found);
     *branch = (struct assent_bytes){(const uint8_t *)id->branch, id->branch_size};
     return ASSENT_OK;
 }
@@ -134,7 +143,7 @@ int txn_resolve(struct apply *a)
     const struct command *c = a->command;
     const bool by_id = arg_present(c, TXN_RESOLVE_PREPARED_ID);
     struct assent_bytes branch = arg_bytes(c, TXN_RESOLVE_BRANCH);
-    struct prepared_branch id;
+    struct prepared_branch id = {.incarnation = {0, 0}};
     struct store_key key;
     struct txn t;
     if (by_id == arg_present(c, TXN_RESOLVE_XID) || (by_id && branch.size > 0))
@@ -146,7 +155,9 @@ int txn_resolve(struct apply *a)
         return rv;
     const struct assent_bytes xid = key_bytes(&key);
     if (!txn_load(a->txn, xid, &t))
-        record_unknown(a, xid, &t);
+        record_unknown(a, xid, id.incarnation, &t);
+    if (!txn_has_incarnation(&t, id.incarnation))
+        return refuse(a, ASSENT_CONFLICT, "preparedId: another transaction has the xid that would record it");
     codec_map(a->out, 5);
     codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
     codec_pair_text(a->out, "branch", branch);
@@ -179,7 +190,7 @@ int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struc
     enum sm_fate fate = wanted;
     if (there != NULL)
         fate = fate_of(a->txn, xid, (struct assent_bytes){NULL, 0}, there);
-    else if (wanted == SM_FATE_ROLLBACK && !is_remembered(a->txn, xid))
+    else if (wanted == SM_FATE_ROLLBACK && !is_remembered(a->txn, xid, (struct incarnation){0, 0}))
         fate = SM_FATE_OPERATOR;
     if (fate == SM_FATE_OPERATOR)
         return refuse(a, ASSENT_TXN_IN_DOUBT, "the cluster was restored and may have lost the decision");

@@ -238,7 +238,8 @@ int txn_resume(struct apply *a)
 
 /* The call that is to be made again gets the URL.  A branch at a database moves as a whole, since
  * it is confirmed where it is prepared, and to another resource only. */
-static int url_correct(struct apply *a, struct assent_bytes xid, struct branch_plan *plan, enum sm_op op)
+static int url_correct(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                       struct branch_plan *plan, enum sm_op op)
 {
     struct assent_bytes url = arg_bytes(a->command, TXN_CORRECT_URL), old = plan->url[op];
     size_t scheme = old.size - database_of(old).size;
@@ -251,7 +252,7 @@ static int url_correct(struct apply *a, struct assent_bytes xid, struct branch_p
     for (int i = SM_OP_CONFIRM; i < SM_OP_NR; i++)
         if (bytes_equal(plan->url[i], old))
             plan->url[i] = url;
-    return database_check(a, xid, plan);
+    return database_check(a, xid, t, plan);
 }
 
 /* All calls of a branch share the payload. */
@@ -267,7 +268,7 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
     enum sm_op op = txn_to_repeat(t, &plan, p.status);
     if (op == 0 || plan.url[op].size == 0)
         return refuse(a, ASSENT_CONFLICT, "no call of the branch waits to be made again");
-    int rv = arg_present(a->command, TXN_CORRECT_URL) ? url_correct(a, xid, &plan, op) : ASSENT_OK;
+    int rv = arg_present(a->command, TXN_CORRECT_URL) ? url_correct(a, xid, t, &plan, op) : ASSENT_OK;
     if (rv != ASSENT_OK)
         return rv;
     if (arg_present(a->command, TXN_CORRECT_PAYLOAD))

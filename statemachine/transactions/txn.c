@@ -37,6 +37,7 @@
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/txn.h"
+#include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 
@@ -156,7 +157,7 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
 
 static uint32_t answer_pairs(const struct txn *t)
 {
-    return 13u + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE);
+    return 13u + txn_incarnation_pairs(t) + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE);
 }
 
 static void write_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -174,6 +175,7 @@ static void write_answer(struct apply *a, struct assent_bytes xid, const struct 
     wall_pair(a->wall, a->out, "deadlineUs", t->deadline_us);
     wall_pair(a->wall, a->out, "decidedUs", t->decided_us);
     wall_pair(a->wall, a->out, "finishedUs", t->finished_us);
+    txn_show_incarnation(a->out, t);
     if (t->style == SM_STYLE_SEATA)
         codec_pair_uint(a->out, "globalStatus", seata_status(a->txn, xid, t));
     if (t->outcome != TXN_OUTCOME_NONE)
@@ -517,6 +519,7 @@ void txn_retention(struct apply *a, struct assent_bytes id)
     }
     nest_forget(a, key_bytes(&xid), &t);
     txn_rows_remove(a->txn, key_bytes(&xid));
+    txn_unindex_incarnation(a->txn, key_bytes(&xid), &t);
     txn_index_move(a->txn, key_bytes(&xid), &t, t.stored, (enum txn_status)0);
     txn_index_outcome(a->txn, key_bytes(&xid), &t, t.outcome, TXN_OUTCOME_NONE);
 }

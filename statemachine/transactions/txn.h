@@ -124,6 +124,7 @@ struct txn {
     uint32_t pending;     /* calls without success yet; 0 until decided */
     int64_t created_us, deadline_us /* 0: never */, decided_us, finished_us;
     uint64_t token; /* of the deciding command, 0 before */
+    struct incarnation incarnation;
     uint64_t timeout_ms;
     struct retry_policy retry;
     enum sm_style style;

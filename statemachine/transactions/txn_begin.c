@@ -11,6 +11,7 @@
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/txn_begin.h"
+#include "statemachine/transactions/txn_incarnation.h"
 
 /* A word of a closed list; an absent one is the first. */
 static bool take_word(struct assent_bytes word, const char *const *words, uint32_t n, uint32_t *out)
@@ -107,6 +108,7 @@ int txn_parse(struct apply *a, struct txn *t, enum txn_mode absent, uint32_t opt
         t->owner.size > ASSENT_NAME_BYTES_MAX || t->traceparent.size > TXN_TRACE_BYTES_MAX)
         return refuse(a, ASSENT_INVALID, "businessType, businessKey, owner or traceparent is too long");
     t->custom = arg_bytes(c, TXN_BEGIN_CUSTOM_DATA).size > 0;
+    t->incarnation = txn_choose_incarnation(a, t->mode);
     return ASSENT_OK;
 }
 
@@ -230,7 +232,7 @@ int txn_begin_check(struct apply *a)
     uint32_t n;
     int rv = begin_parse(a, &t, &n, &plans);
     if (rv == ASSENT_OK)
-        rv = database_check_all(a, arg_bytes(a->command, TXN_BEGIN_XID), plans, n);
+        rv = database_check_all(a, arg_bytes(a->command, TXN_BEGIN_XID), &t, plans, n);
     free(plans);
     return rv;
 }
@@ -294,7 +296,7 @@ static int begin_answer(struct apply *a, struct assent_bytes xid, const struct t
         if (!database_has(&plans[i]))
             continue;
         codec_text(a->out, plans[i].name);
-        database_put_id(a, xid, plans[i].name);
+        database_put_id(a, xid, t, plans[i].name);
         ids--;
     }
     return ASSENT_OK;
@@ -305,7 +307,7 @@ static int begin_write(struct apply *a, struct assent_bytes xid, struct txn *t,
 {
     int rv = nest_check(a, t);
     if (rv == ASSENT_OK)
-        rv = database_check_all(a, xid, plans, n);
+        rv = database_check_all(a, xid, t, plans, n);
     if (rv != ASSENT_OK)
         return rv;
     if (t->execute) {
@@ -356,7 +358,7 @@ static int branch_answer(struct apply *a, struct assent_bytes xid, const struct 
     codec_pair_uint(a->out, "branchCount", t->branches);
     if (database_has(plan)) {
         codec_cstr(a->out, "preparedId");
-        database_put_id(a, xid, plan->name);
+        database_put_id(a, xid, t, plan->name);
     }
     return ASSENT_OK;
 }
@@ -389,7 +391,7 @@ int txn_branch(struct apply *a)
                       (const char *)plan.name.base);
     if (!there && t.branches == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
-    if (!there && (rv = database_check(a, xid, &plan)) != ASSENT_OK)
+    if (!there && (rv = database_check(a, xid, &t, &plan)) != ASSENT_OK)
         return rv;
     const bool locks = !there && seata_rows(a, &plan, &url, &rows);
     if (locks)

@@ -2,7 +2,7 @@
  * written once.  The keys are in txn.h. */
 #include "statemachine/transactions/txn.h"
 
-enum { TXN_FORMAT = 3 };
+enum { TXN_FORMAT = 3, TXN_FORMAT_INCARNATION = 4 /* the same after an incarnation */ };
 enum {
     TXN_HAS_CUSTOM = 1,
     TXN_HAS_HEADERS = 2,
@@ -72,7 +72,11 @@ static void options_decode(struct assent_bytes *r, struct txn *t)
 static struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
 {
     struct row_writer w = {room, 0, size};
-    row_put_u8(&w, TXN_FORMAT);
+    row_put_u8(&w, t->incarnation.token != 0 ? TXN_FORMAT_INCARNATION : TXN_FORMAT);
+    if (t->incarnation.token != 0) {
+        row_put_u32(&w, t->incarnation.cluster);
+        row_put_u64(&w, t->incarnation.token);
+    }
     row_put_u8(&w, (uint8_t)t->status);
     row_put_u8(&w, (uint8_t)t->mode);
     row_put_u8(&w, head_flags(t));
@@ -130,7 +134,11 @@ static void txn_decode(struct txn *t, struct assent_bytes value)
     memset(t, 0, offsetof(struct txn, raw));
     struct assent_bytes r = {t->raw, value.size};
     uint64_t format = row_take_u8(&r);
-    assert(format == TXN_FORMAT);
+    assert(format == TXN_FORMAT || format == TXN_FORMAT_INCARNATION);
+    if (format == TXN_FORMAT_INCARNATION) {
+        t->incarnation.cluster = row_take_u32(&r);
+        t->incarnation.token = row_take_u64(&r);
+    }
     t->status = t->stored = t->was = (enum txn_status)row_take_u8(&r);
     t->mode = (enum txn_mode)row_take_u8(&r);
     uint8_t flags = row_take_u8(&r);

@@ -17,6 +17,7 @@ enum txn_index_kind {
     TXN_INDEX_COUNT = 5,
     TXN_INDEX_BUSINESS = 6,
     TXN_INDEX_OUTCOME = 7,
+    TXN_INDEX_INCARNATION = 8, /* txn_incarnation.h */
     TXN_INDEX_OUTCOME_COUNT = 9
 };
 

@@ -2,6 +2,7 @@
 #include "common/codec/text.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/workflow.h"
 
@@ -91,7 +92,7 @@ static void write_branch(struct apply *a, struct assent_bytes xid, const struct 
     codec_pair_cstr(a->out, "status", branch_status_name(p.status));
     codec_pair_cstr(a->out, "outcome", txn_outcome_name(p.outcome));
     write_urls(a->out, &plan);
-    database_show(a, xid, &plan);
+    database_show(a, xid, t, &plan);
     if (saga)
         codec_pair_cstr(a->out, "action",
                         p.action == SM_OUTCOME_SUCCESS   ? "SUCCEEDED"
@@ -156,8 +157,9 @@ int query_txn(struct apply *a)
         return txn_not_found(a, xid);
     bool workflow = t.mode == TXN_MODE_WORKFLOW; /* its branches are its steps */
     uint32_t shown = workflow ? 0 : branches_shown(a, xid, &t);
-    codec_map(a->out, TXN_HEAD_PAIRS + 9 + mode_pairs(&t));
+    codec_map(a->out, TXN_HEAD_PAIRS + 9 + mode_pairs(&t) + txn_incarnation_pairs(&t));
     txn_write_head(a, a->out, xid, &t);
+    txn_show_incarnation(a->out, &t);
     codec_pair_text(a->out, "parent", scoped_name(t.parent, NULL));
     codec_pair_uint(a->out, "nestedCount", t.children);
     codec_pair_uint(a->out, "nestedOpen", t.open_children);

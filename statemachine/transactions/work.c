@@ -212,6 +212,7 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     bool there = txn_load(w->txn, out->xid, &w->head);
     assert(there);
     const struct txn *t = &w->head;
+    out->incarnation = t->incarnation;
     out->traceparent = t->traceparent;
     out->tracestate = t->tracestate;
     out->business_type = t->business_type;
@@ -232,7 +233,7 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     out->service_tries = plan.url[SM_OP_TRY].size > 0 && plan.statements.size == 0;
     out->prepared_id = (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_TRY && database_has(&plan) && database_of(out->url).size == 0)
-        out->prepared_id = database_id(w->txn, out->xid, plan.name, &w->id);
+        out->prepared_id = database_id(w->txn, out->xid, t, plan.name, &w->id);
     out->forgotten_us = seata_has(&plan) ? seata_forgotten_us(t) : 0;
     out->late = seata_late(t) && sm_level(sm) >= LEVEL_SAGA_TURNS;
     out->headers = plan.headers;

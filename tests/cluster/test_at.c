@@ -161,14 +161,16 @@ static void a_row_that_somebody_changed_waits_for_an_operator(void **state)
 {
     (void)state;
     char sql[300];
-    json_t *list = cluster_must(&c, "GET", "/resources", NULL);
     bool told = false;
-    snprintf(sql, sizeof sql,
-             "select set_config('assent_at.restoring', 'assent:%s:dirty', false); update account set balance "
-             "= balance - 7",
-             json_string_value(json_object_get(list, "tag")));
-    json_decref(list);
     work("dirty", 60000);
+    json_t *shown = cluster_must(&c, "GET", "/transaction/dirty", NULL);
+    const char *id = json_string_value(
+        json_object_get(json_array_get(json_object_get(shown, "branches"), 0), "preparedId"));
+    snprintf(
+        sql, sizeof sql,
+        "select set_config('assent_at.restoring', '%.*s', false); update account set balance = balance - 7",
+        (int)(strrchr(id, ':') - id), id);
+    json_decref(shown);
     pg_do(sql, NULL);
     decide("/transaction/rollback", "dirty");
     for (int ms = 0; ms < CLUSTER_PATIENCE_MS && !told; ms += 50) {

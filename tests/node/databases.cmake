@@ -3,7 +3,7 @@ add_library(databases_world STATIC databases/databases_world.c databases/world_a
 target_include_directories(databases_world PUBLIC databases)
 target_link_libraries(databases_world PUBLIC guard_server assent_databases assent_at PkgConfig::CMOCKA Threads::Threads)
 foreach(kind postgresql mariadb mysql)
-    foreach(part "" _try _at _tls _broken _evidence)
+    foreach(part "" _try _at _tls _broken _evidence _identity)
         if(kind STREQUAL mysql AND part STREQUAL _at) # there is none
             continue()
         endif()

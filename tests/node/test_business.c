@@ -103,9 +103,9 @@ static void the_begin_says_what_to_prepare(void **state)
          "{'kind':'mariadb','address':'/nowhere','user':'u','by':'ann','reason':'r'}", NULL);
     call(200, "POST", "/transaction/begin",
          "{'xid':'t','mode':'XA','branches':[{'branch':'a','resource':'bank'}]}",
-         parts("\"preparedIds\":{\"a\":\"assent:", ":t:a\"}"));
+         parts("\"preparedIds\":{\"a\":\"assent:", ":t/", ":a\"}", "\"incarnation\":\""));
     call(200, "POST", "/transaction/branch", "{'xid':'t','branch':'b/c','resource':'bank'}",
-         parts("\"preparedId\":\"assent:", ":t:b%2Fc\""));
+         parts("\"preparedId\":\"assent:", ":t/", ":b%2Fc\""));
     call(200, "GET", "/transaction/t", NULL, parts("\"resource\":\"bank\"", "\"confirmUrl\":\"xa://bank\""));
     call(200, "PUT", "/business/move",
          "{'mode':'XA','branches':[{'branch':'a','resource':'bank','statements':[{'sql':'select :x'}]}]}",

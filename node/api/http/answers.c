@@ -83,6 +83,7 @@
     TEXT("xid"), WORD("status", STATUSES), WORD_IF("was", STATUSES), WORD("stands", STATUSES),               \
         WORD("mode", MODES), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TEXT("reason"), \
         TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),                        \
+        MAYBE(TEXT, "incarnation"),                                                                          \
     {                                                                                                        \
         "outcome", ANSWER_TEXT, ANSWER_MAYBE, OUTCOMES                                                       \
     }
@@ -125,9 +126,9 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS});
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
       WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), TEXT("reason"));
-SHAPE(transaction, "Transaction", HEAD, TEXT("parent"), UINT("nestedCount"), UINT("nestedOpen"),
-      TEXT("traceparent"), JSON("customData"), UINT("branchesOmitted"), WORD_IF("suspendedFrom", STATUSES),
-      LIST("timeline", happened), LIST("branches", branch),
+SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), TEXT("parent"), UINT("nestedCount"),
+      UINT("nestedOpen"), TEXT("traceparent"), JSON("customData"), UINT("branchesOmitted"),
+      WORD_IF("suspendedFrom", STATUSES), LIST("timeline", happened), LIST("branches", branch),
       /* of a saga and a message */
       MAYBE(BOOL, "concurrent"),
       {"onFailure", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, "compensate retry suspend"},

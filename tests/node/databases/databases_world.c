@@ -214,6 +214,8 @@ struct databases_request *world_start(enum sm_op op, const struct branch *b, uin
                                  .branch = bytes_of(b->branch),
                                  .op = op,
                                  .token = 7,
+                                 .incarnation = b->incarnation,
+                                 .prepared_id = bytes_of(b->found != NULL ? b->found : ""),
                                  .url = bytes_of(b->at ? "at://bank" : "xa://bank"),
                                  .payload = bytes_of(b->payload != NULL ? b->payload : ""),
                                  .statements = statements(b->statements, room, sizeof room)};
@@ -235,7 +237,8 @@ const char *world_name(const struct branch *b)
 {
     static char text[2 * PREPARED_BYTES_MAX];
     struct prepared_name name;
-    assert_true(prepared_write(&name, WORLD_TAG, bytes_of(""), bytes_of(b->xid), bytes_of(b->branch)));
+    assert_true(prepared_write(&name, WORLD_TAG, bytes_of(""), bytes_of(b->xid), b->incarnation,
+                               bytes_of(b->branch)));
     if (world_postgresql)
         snprintf(text, sizeof text, "'%s'", name.gid);
     else

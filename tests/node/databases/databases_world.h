@@ -68,6 +68,8 @@ struct branch {
     const char
         *statements; /* with ';' between them; one that begins with '?' may change nothing; NULL: none */
     bool at;         /* at://, else xa:// */
+    struct incarnation incarnation;
+    const char *found; /* the name that a scan has listed; NULL: none */
 };
 struct databases_request *world_start(enum sm_op op, const struct branch *b, uint32_t timeout_ms,
                                       struct got *got);

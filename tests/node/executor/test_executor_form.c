@@ -194,6 +194,7 @@ static void native_calls_carry_everything_in_headers(void **state)
         assert_string_equal(header(&f, "traceparent"), TRACE);
         assert_null(header(&f, "Assent-Signature"));
         assert_null(header(&f, "Assent-Prepared-Id"));
+        assert_null(header(&f, "Assent-Incarnation"));
         assert_int_equal(f.request.timeout_ms, 42);
         assert_int_equal(f.request.redirects, CALLER_REDIRECTS_SAME);
         call_form_close(&f);
@@ -203,9 +204,11 @@ static void native_calls_carry_everything_in_headers(void **state)
     struct sm_work w = work(SM_STYLE_NATIVE, "TCC", SM_OP_CONFIRM);
     w.traceparent = bytes_of("a\nb");
     w.prepared_id = bytes_of("assent:1f3a9c04b2d7:t:b");
+    w.incarnation = (struct incarnation){.token = 100, .cluster = 1};
     assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
     assert_null(header(&f, "Assent-Namespace"));
     assert_string_equal(header(&f, "Assent-Prepared-Id"), "assent:1f3a9c04b2d7:t:b");
+    assert_string_equal(header(&f, "Assent-Incarnation"), "0000100000000034");
     assert_null(header(&f, "traceparent")); /* no header may be made of it */
     assert_int_equal(f.request.timeout_ms, 10000);
     call_form_close(&f);
@@ -331,19 +334,23 @@ static void make_key(char path[], const char *prefix, char rule[100])
 
 /* RFC 4231 has no case of our form, so the values are openssl's:
  *   printf '%s' '1700000000123.GET./p?a=1.' | openssl dgst -sha256 -hmac 0123456789abcdef
- *   printf '1700000000123\nGET\n/p?a=1\norder-17\n\n\ndebit\nconfirm\n184320\n' | ... */
+ *   printf '1700000000123\nGET\n/p?a=1\norder-17\n\n\ndebit\nconfirm\n184320\n' | ...
+ * and for v3 the same with '09cmn1j3f5fjh500\n' at its end. */
 static void a_signature_is_over_what_is_sent(void **state)
 {
     static const struct {
-        const char *url, *method, *body, *v1, *v2;
+        const char *url, *method, *body, *v1, *v2, *v3;
     } rows[] = {
         {"http://h/p?a=1#f", "GET", "", "cf0930013964ea8ab85827856336066e592c78bd4ace3783e65791b018785e69",
-         "de5bd8cab5911704db53cefff99940c463c5f91dd92b2e441d077847f4ca7fac"},
+         "de5bd8cab5911704db53cefff99940c463c5f91dd92b2e441d077847f4ca7fac",
+         "8f11781b41a99e73ab0e2f3fdaaf9380d35e3f499cbe5cb35a41800e1c226fc3"},
         {"https://h:1/x/y", "POST", "{\"a\":1}",
          "0fe08f8dc3a4659139f48b088e6c0ef29108f466060376df36b4178b4b012f6b",
-         "75f439532125075117931a9a7bd712d3714723f1e21b995ae933701f6dee592c"},
+         "75f439532125075117931a9a7bd712d3714723f1e21b995ae933701f6dee592c",
+         "6c9be131adf2a03fe1d3867c8d6b57c3b404bf85702670658c49530400872ea2"},
         {"http://h?a", "POST", "b", "22bb7e82646b62e74e34b52a5fcef4918a49f68c392dbfe99d6f3f89e8c71af1",
-         "7379495cdc872c90318bbd3f837e138d0ba024299f797cfafe4e1940114d61e4"},
+         "7379495cdc872c90318bbd3f837e138d0ba024299f797cfafe4e1940114d61e4",
+         "e94ef0c51e1c1ad909ff5516776bd408807d6071c0b6857c4512b9c13461748a"},
     };
     char path[] = "/tmp/assent-key-XXXXXX", other[] = "/tmp/assent-key-XXXXXX", rule[2][100], err[256];
     char *rules[2] = {rule[0], rule[1]};
@@ -352,12 +359,17 @@ static void a_signature_is_over_what_is_sent(void **state)
     make_key(other, "https://h:1/x", rule[1]);
     struct signature_keys *keys;
     assert_true(signature_open(&keys, rules, 2, err, sizeof(err)));
-    struct signature_call call = {
-        .headers = {
-            bytes_of("order-17"), {0}, {0}, bytes_of("debit"), bytes_of("confirm"), bytes_of("184320")}};
+    struct signature_call call = {.headers = {bytes_of("order-17"),
+                                              {0},
+                                              {0},
+                                              bytes_of("debit"),
+                                              bytes_of("confirm"),
+                                              bytes_of("184320"),
+                                              bytes_of("09cmn1j3f5fjh500")}};
     char value[SIGNATURE_BYTES_MAX], expected[SIGNATURE_BYTES_MAX];
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        snprintf(expected, sizeof(expected), "t=1700000000123,v1=%s,v2=%s", rows[i].v1, rows[i].v2);
+        snprintf(expected, sizeof(expected), "t=1700000000123,v1=%s,v2=%s,v3=%s", rows[i].v1, rows[i].v2,
+                 rows[i].v3);
         call.url = bytes_of(rows[i].url);
         call.method = rows[i].method;
         call.body = bytes_of(rows[i].body);
@@ -375,7 +387,7 @@ static void a_signature_is_over_what_is_sent(void **state)
     unlink(other);
 }
 
-/* Each of what v2 covers changes it; v1 knows nothing of them. */
+/* Each of what v3 covers changes it; v1 knows nothing of them. */
 static void no_signature_fits_another_call(void **state)
 {
     char path[] = "/tmp/assent-key-XXXXXX", rule[100], err[256];

@@ -165,13 +165,16 @@ struct databases_request *databases_call(struct databases *dbs, const struct sm_
                                          uint32_t timeout_ms, databases_cb cb, void *data)
 {
     struct databases_request *r = request(dbs, CALL, cb, data);
-    struct assent_bytes ns, xid = sm_work_xid(work, &ns);
-    struct prepared_name name;
     assert_true(timeout_ms > 0);
     bool at = work->url.size == 11 && memcmp(work->url.base, "at://bank-a", 11) == 0;
     assert_true(at || (work->url.size == 11 && memcmp(work->url.base, "xa://bank-a", 11) == 0));
-    assert_true(prepared_write(&name, strtoull(tag, NULL, 16), ns, xid, work->branch));
-    snprintf(r->name, sizeof r->name, "%s", name.gid);
+    struct assent_bytes ns, xid = sm_work_xid(work, &ns), id = work->prepared_id;
+    struct prepared_name name;
+    if (id.size == 0) { /* the executor calls */
+        assert_true(prepared_write(&name, strtoull(tag, NULL, 16), ns, xid, work->incarnation, work->branch));
+        id = bytes_of(name.gid);
+    }
+    snprintf(r->name, sizeof r->name, "%.*s", (int)id.size, (const char *)id.base);
     r->how = work->op == SM_OP_CONFIRM ? "commit" : "rollback";
     assert_true(at == (strcmp(r->name, db.waiting) == 0));
     return r;
@@ -335,6 +338,19 @@ static void a_branch_follows_its_transaction_when_that_has_ended(void **state)
     until_finished(expected);
     snprintf(expected, sizeof expected, "rollback assent:%s:t:late, ", tag);
     until_finished(expected);
+}
+
+static void an_id_in_base64_is_ours_too(void **state)
+{
+    (void)state;
+    struct prepared_name name;
+    char base64[PREPARED_LISTED_BYTES_MAX + 1];
+    assert_true(prepared_write(&name, strtoull(tag, NULL, 16), bytes_of(""), bytes_of(""),
+                               (struct incarnation){1, 1}, bytes_of("b")));
+    assert_true(prepared_write_base64(base64, &name) < sizeof db.rows[0]);
+    memcpy(db.rows[0], base64, strlen(base64) + 1);
+    until_finished(base64);
+    assert_memory_equal(db.finished, "rollback ", 9);
 }
 
 static void what_belongs_to_others_is_left_alone(void **state)
@@ -520,6 +536,7 @@ int main(void)
         T(what_no_transaction_knows_is_rolled_back_in_time),
         T(a_branch_follows_its_transaction_when_that_has_ended),
         T(what_belongs_to_others_is_left_alone),
+        T(an_id_in_base64_is_ours_too),
         T(branches_in_at_mode_are_given_back_too),
         T(rows_of_a_java_service_are_free_after_the_commit),
         T(rows_of_a_java_service_are_free_although_nobody_confirms),

@@ -22,7 +22,7 @@ static enum sm_fate fate(struct sm_harness *h, const char *xid, const char *bran
                          const char *expected_status)
 {
     const char *status;
-    enum sm_fate fate = sm_fate(h->sm, bytes_of(xid), bytes_of(branch), &status);
+    enum sm_fate fate = sm_fate(h->sm, bytes_of(xid), (struct incarnation){0, 0}, bytes_of(branch), &status);
     assert_string_equal(status, expected_status);
     return fate;
 }
