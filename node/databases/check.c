@@ -43,7 +43,11 @@ static const char mariadb_warnings[] =
     "union all select @@log_bin and @@binlog_format <> 'ROW', concat('binlog_format is ', @@binlog_format, "
     "': XA branches replicate safely only with ROW') "
     "union all select concat(@@innodb_doublewrite) in ('0', 'OFF'), "
-    "'innodb_doublewrite is off: a power failure can corrupt the database') w where applies";
+    "'innodb_doublewrite is off: a power failure can corrupt the database' "
+    "union all select count(*) > 0, concat('the account has ', group_concat(privilege_type separator ', '), "
+    "': after a switch-over it can finish branches on the read-only former primary') "
+    "from information_schema.user_privileges where privilege_type in ('SUPER', 'READ_ONLY ADMIN') and "
+    "replace(grantee, '''', '') = current_user()) w where applies";
 
 /* PostgreSQL's error names the table but not the privilege.  $1: the error; $2: the statement. */
 static const char postgresql_missing[] =

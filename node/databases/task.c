@@ -126,6 +126,8 @@ static void on_timeout(uv_timer_t *timer)
     /* after a first answer it is a lock, or much work */
     bool answers = r->asked || (r->state == TASK_RUNNING && r->slot->conn->driver->answers(r->slot->conn));
     r->answer.unreachable = r->state == TASK_CONNECTING || (r->state == TASK_RUNNING && !answers);
+    if (r->state == TASK_RUNNING && !answers) /* or each of them would cost a request its whole time */
+        pool_close_unused(r->pool);
     r->broken = r->state != TASK_WAITING;
     task_end(r, SM_OUTCOME_ERROR);
 }

@@ -174,6 +174,20 @@ def many_are_mended_by_a_filter(w: World) -> None:
     w.no_complaint()
 
 
+def a_changed_business_type_keeps_its_parameters(w: World) -> None:
+    amount = {"name": "amount", "type": "number", "minimum": 0.01, "scale": 2}
+    w.api("PUT", "/business/typed", {"mode": "SAGA", "steps": [{"branch": "a"}], "parameters": [amount]})
+    before = w.api("GET", "/business/typed")["parameters"]
+    w.open("#/catalogue")
+    w.click("li[data-key=typed] button", "Change")
+    for name, text in ("description", "changed"), ("by", "ann"), ("reason", "a test"):
+        w.type(f"dialog input[name={name}]", text)
+    w.click("dialog button", "Save")
+    w.text("li[data-key=typed]", "changed")
+    assert w.api("GET", "/business/typed")["parameters"] == before
+    w.no_complaint()
+
+
 def texts_of_others_stay_text(w: World) -> None:
     evil = "<img src=x onerror=alert(1)><b>bold"
     w.api("POST", "/transaction/begin", {"xid": evil, "businessType": evil, "timeoutMs": 0, "customData": {"a": evil}})
@@ -340,7 +354,7 @@ TESTS = [
     a_transfer_is_watched_step_by_step, it_paints_within_a_second, both_languages_and_themes_are_there,
     a_transfer_goes_on_when_its_leader_is_killed, every_page_opens_on_a_phone, who_logs_in_may_do_what_the_role_allows,
     the_list_is_live_and_goes_on_when_the_leader_dies, the_page_waits_for_its_node,
-    a_minority_says_whom_it_cannot_reach,
+    a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
 ]
 
 

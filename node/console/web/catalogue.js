@@ -17,9 +17,18 @@ const EXAMPLE = {
     ],
 };
 
+/** The template with the declared parameters, which saving a type would otherwise drop.
+ * @param {any} b a business type */
+function planOf(b) {
+    const parameters = b.parameters?.map((/** @type {any} */ p) =>
+        Object.fromEntries(Object.entries(p).filter(([, v]) => v !== null && v !== false)),
+    );
+    return { parameters, ...b.template };
+}
+
 /** @param {any} b a business type, or {} for a new one @param {() => void} done */
 function define(b, done) {
-    const { mode, businessType: _, execute: __, ...rest } = b.template ?? {};
+    const { mode, businessType: _, execute: __, ...rest } = planOf(b);
     ask({
         title: b.businessType ? t("type.change", { name: b.businessType }) : t("type.add"),
         needs: "admin",
@@ -206,8 +215,8 @@ export function catalogue() {
                                       "details",
                                       null,
                                       h("summary", { class: "small" }, t("type.plan")),
-                                      h("pre", { class: "text" }, pretty(b.template)),
-                                      copier(pretty(b.template)),
+                                      h("pre", { class: "text" }, pretty(planOf(b))),
+                                      copier(pretty(planOf(b))),
                                   ),
                               ),
                           ),

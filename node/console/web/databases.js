@@ -218,12 +218,15 @@ function one(r, again) {
                                     (d) =>
                                         h(
                                             "div",
-                                            { class: "note good" },
+                                            { class: `note ${d.advice || d.warnings?.length ? "warn" : "good"}` },
                                             t("db.test.good", {
                                                 version: d.version,
                                                 span: span(d.tookUs / 1000),
                                             }),
                                             d.advice && h("div", { class: "mono small" }, d.advice),
+                                            d.warnings?.map((/** @type {string} */ warning) =>
+                                                h("div", { class: "mono small" }, warning),
+                                            ),
                                         ),
                                 ),
                         },

@@ -138,6 +138,12 @@ static void unsafe_settings_are_named(void **state)
     expect_line(unsafe, false);
     expect_line(other, true);
     expect_line("binlog_format", false);
+    expect_line("the account has", false);
+    if (world_postgresql)
+        return;
+    world_exec("grant super on *.* to clerk");
+    pass_test();
+    expect_line("the account has SUPER", true);
 }
 
 static int open_world(void **state)

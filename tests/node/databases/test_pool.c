@@ -250,6 +250,28 @@ static void who_waits_for_a_reset_does_so_for_a_moment(void **state)
     assert_int_equal(opened, 2);
 }
 
+static void a_server_that_falls_silent_loses_all_its_connections(void **state)
+{
+    (void)state;
+    const struct assent_bytes sql = bytes_of("x");
+    struct databases_metrics metrics;
+    enum sm_outcome outcome[2];
+    run(&outcome[0]);
+    run(&outcome[1]);
+    wait_for(&outcome[0]);
+    wait_for(&outcome[1]);
+    uv_run(&loop, UV_RUN_NOWAIT); /* their resets are answered */
+    databases_metrics(db, &metrics);
+    assert_int_equal(metrics.connections, 2);
+    slow = true;
+    outcome[0] = 0;
+    databases_run(db, bytes_of("bank"), &sql, 1, NULL, 0, 1, 20, on_answer, &outcome[0]);
+    while (outcome[0] == 0)
+        uv_run(&loop, UV_RUN_ONCE);
+    databases_metrics(db, &metrics);
+    assert_int_equal(metrics.connections, 0);
+}
+
 /* Its address may lead to another server by then. */
 static void a_connection_in_constant_use_is_replaced(void **state)
 {
@@ -274,6 +296,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_waits_for_a_reset_does_so_for_a_moment, open_as_usual,
                                         close_wing),
         cmocka_unit_test_setup_teardown(a_connection_in_constant_use_is_replaced, open_short_lived,
+                                        close_wing),
+        cmocka_unit_test_setup_teardown(a_server_that_falls_silent_loses_all_its_connections, open_as_usual,
                                         close_wing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
