@@ -13,7 +13,7 @@ assent_test(test_executor_call executor/test_executor_call.c LIBS executor_world
 assent_test(test_executor_host executor/test_executor_host.c LIBS executor_world)
 assent_test(test_simulate executor/test_simulate.c LIBS executor_world)
 assent_test(test_executor_tls executor/test_executor_tls.c LIBS executor_world PkgConfig::LIBMICROHTTPD PkgConfig::GNUTLS)
-assent_test(test_executor_soak executor/test_executor_soak.c LIBS executor_world)
+assent_test(test_executor_soak executor/test_executor_soak.c LIBS executor_world LABEL sim)
 assent_test(test_executor_database executor/test_executor_database.c LIBS executor_world assent_seal)
 assent_test(test_executor_manager executor/test_executor_manager.c LIBS executor_world)
 target_link_options(test_executor_database PRIVATE -Wl,--wrap=sm_work_load)

@@ -6,7 +6,7 @@ target_link_libraries(core_chaos PUBLIC core_cluster)
 assent_switched(raftlog_testguards assent_raftlog "guard_on" ASSENT_TEST_GUARDS)
 
 assent_test(test_core consensus/test_core.c LIBS core_chaos)
-assent_test(test_core_chaos consensus/test_core_chaos.c LIBS core_chaos TIMEOUT 180)
+assent_test(test_core_chaos consensus/test_core_chaos.c LIBS core_chaos TIMEOUT 180 LABEL raftlog)
 assent_test(test_guard consensus/test_guard.c LIBS core_chaos)
 assent_test(test_figure8 consensus/test_figure8.c LIBS core_chaos)
 assent_test(test_guards_off consensus/test_guards_off.c consensus/guard_scenarios.c consensus/guard_scenarios_lone.c
