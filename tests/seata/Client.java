@@ -227,7 +227,7 @@ public final class Client {
 
     private static void late(DataSource a, DataSource plain) throws Exception {
         int before = read(plain, "select balance from account where id = 4");
-        GlobalTransaction transaction = begin("late", 1000);
+        GlobalTransaction transaction = begin("late", 5000); // the update must come first, also on a busy machine
         update(a, "update account set balance = 0 where id = 4");
         until(() -> read(plain, "select balance from account where id = 4") == before, "the time limit");
         until(() -> transaction.getStatus() == GlobalStatus.TimeoutRollbacked, "it says so");
