@@ -7,7 +7,8 @@
 
 #include "assent/guard.h"
 
-/* True for `table` or `schema.table`: ASCII letters, digits and underscores, no part beginning with a digit. */
+/* True for `table` or `schema.table`: ASCII letters, digits and underscores, no part beginning with
+ * a digit. */
 static inline bool sql_check_table_name(const char *table)
 {
     size_t n = strlen(table), dots = 0;
