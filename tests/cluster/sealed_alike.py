@@ -81,8 +81,8 @@ def ask(port, method, path, body):
     answer = connection.getresponse()
     text = answer.read().decode()
     connection.close()
-    # times, and tokens that follow them
-    return answer.status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
+    # times, and the tokens and incarnations that follow them
+    return answer.status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|incarnation|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
 
 
 def run(build, folder, url, flags):
