@@ -48,7 +48,7 @@ struct parameter {
 };
 struct parameter parameter_read(const struct codec_node *node);
 
-/* Is the list a consistent declaration?  False: `why` has the error, which is part of the replicated state. */
+/* Is the list a consistent declaration?  False: `why` has the error, which becomes replicated state. */
 bool parameters_validate(const struct codec_node *list, char *why, size_t why_size);
 
 /* Compare two JSON numbers without exponents exactly: below, equal to or above 0. */
