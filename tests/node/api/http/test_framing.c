@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include <cmocka.h>
-#include <microhttpd.h>
 
+#include "node/api/http/framing.h"
 #include "node/api/http/http.h"
 #include "nodes.h"
 
@@ -23,6 +23,12 @@
 #define MORE              LINE HOST SIZE BODY /* a second request, which must not be taken for one */
 #define ROW(text, status) text, sizeof(text) - 1, status
 
+/* Statuses that differ in the strict mode of libmicrohttpd 1.0. */
+enum {
+    OK_UNLESS_STRICT = 1, /* 200; strict: 400 */
+    DROPPED_IF_STRICT     /* 400; strict: closed without an answer */
+};
+
 static const struct row {
     const char *text;
     size_t size;
@@ -32,7 +38,7 @@ static const struct row {
     {ROW("POST ~ HTTP/1.0\r\n" SIZE BODY, 200)},
     {ROW("\r\n" LINE HOST SIZE BODY, 200)}, /* an empty line before (2.2) */
     /* LF alone may be taken for the end of a line (2.2); the library's strict mode does not */
-    {ROW("POST ~ HTTP/1.1\nHost: localhost\nContent-Length: ^\n\n$", MHD_VERSION < 0x01000000 ? 200 : 400)},
+    {ROW("POST ~ HTTP/1.1\nHost: localhost\nContent-Length: ^\n\n$", OK_UNLESS_STRICT)},
     {ROW(LINE "Host:localhost\r\nX-Empty:\r\nX-Tab:\t a \tb\r\n" SIZE BODY, 200)},
     {ROW(LINE HOST "Transfer-Encoding: Chunked\r\n\r\n;\r\n$\r\n0\r\n\r\n", 200)},
     {ROW(LINE HOST SIZE SIZE BODY, 200)}, /* twice the same */
@@ -105,15 +111,15 @@ static const struct row {
     {ROW(LINE HOST SIZE "X: a\rTransfer-Encoding: chunked\r\n" BODY, 400)},
     {ROW(LINE HOST SIZE "X: a\r\r\n" BODY, 400)},
     {ROW("POST ~\r HTTP/1.1\r\n" HOST SIZE BODY, 400)},
-    {ROW("POST\r~ HTTP/1.1\r\n" HOST SIZE BODY, 400)},
+    {ROW("POST\r~ HTTP/1.1\r\n" HOST SIZE BODY, DROPPED_IF_STRICT)},
     {ROW(LINE HOST SIZE "X: a\0b\r\n" BODY, 400)},
     {ROW(LINE HOST SIZE "X: a\0\r\n" BODY, 400)},
     {ROW(LINE HOST "X: \0evil\r\n" SIZE BODY, 400)},
     {ROW(LINE "Host: localhost\0.evil.example\r\n" SIZE BODY, 400)},
     {ROW("POST ~ HTTP/1.0\n\0o\n" SIZE BODY, 400)}, /* ends the head, too */
     {ROW(LINE HOST SIZE "X\0: a\r\n" BODY, 400)},
-    {ROW("POST ~\0/more HTTP/1.1\r\n" HOST SIZE BODY, 400)},
-    {ROW("POST\0x ~ HTTP/1.1\r\n" HOST SIZE BODY, 400)},
+    {ROW("POST ~\0/more HTTP/1.1\r\n" HOST SIZE BODY, DROPPED_IF_STRICT)},
+    {ROW("POST\0x ~ HTTP/1.1\r\n" HOST SIZE BODY, DROPPED_IF_STRICT)},
     {ROW(LINE HOST SIZE "X: a\x1b[2J\r\n" BODY, 400)},
     {ROW(LINE HOST SIZE "X: a\x7f\r\n" BODY, 400)},
 
@@ -154,6 +160,10 @@ static size_t compose(const struct row *row, const struct door *door, char *out)
 static void judge(size_t i, const struct door *door)
 {
     const struct row *row = &rows[i];
+    const bool strict = framing_choose_strictness() != 0;
+    const int status = row->status == OK_UNLESS_STRICT    ? (strict ? 400 : 200)
+                       : row->status == DROPPED_IF_STRICT ? 400
+                                                          : row->status;
     char text[4096];
     const size_t size = compose(row, door, text);
     const uint64_t before = h.node[0].applied_index;
@@ -161,19 +171,25 @@ static void judge(size_t i, const struct door *door)
     struct reply r;
     client_open_at(&c, &h, http_address_at(h.node[0].http, door->listener));
     client_send(&c, text, size);
+    if (strict && row->status == DROPPED_IF_STRICT) {
+        assert_false(client_more(&c) && c.size > 0);
+        assert_true(c.closed);
+        assert_int_equal(h.node[0].applied_index, before);
+        client_close(&c);
+        return;
+    }
     client_wait(&c, &r);
-    if (r.status != row->status)
-        fail_msg("row %zu, %s: %d in place of %d: %.*s\n%s", i, door->path, r.status, row->status, (int)size,
-                 text, r.body);
-    if (row->status == 400) {
+    if (r.status != status)
+        fail_msg("row %zu, %s: %d in place of %d: %.*s\n%s", i, door->path, r.status, status, (int)size, text,
+                 r.body);
+    if (status == 400) {
         while (!c.closed)
             assert_true(client_more(&c) || c.closed);
         if (c.size > 0 && strstr(c.in, "HTTP/1.") != NULL)
             fail_msg("row %zu, %s: a second answer: %s", i, door->path, c.in);
     }
-    if ((h.node[0].applied_index > before) != (row->status == 200))
-        fail_msg("row %zu, %s: %s", i, door->path,
-                 row->status == 200 ? "nothing was done" : "something was done");
+    if ((h.node[0].applied_index > before) != (status == 200))
+        fail_msg("row %zu, %s: %s", i, door->path, status == 200 ? "nothing was done" : "something was done");
     reply_free(&r);
     client_close(&c);
 }
