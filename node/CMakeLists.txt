@@ -171,6 +171,7 @@ add_library(assent_node STATIC
     config/serves.c
     leader/business_check.c
     leader/commit_check.c
+    leader/evidence.c
     leader/forward.c
     leader/leader_call.c
     leader/manager_call.c

@@ -54,6 +54,8 @@ static const struct row rows[] = {
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid",
      "a transaction with its branches and its timeline"},
     {"txn", "tree", "GET", BASE "/transaction/{xid}/tree", "xid", "a transaction and those nested in it"},
+    {"txn", "evidence", "GET", BASE "/transaction/{xid}/evidence", "xid",
+     "what the registered databases know of its branches"},
     {"txn", "status", "GET", BASE "/transaction/status/{xid}", "xid", "the status of a transaction"},
     {"txn", "freezes", "GET", BASE "/transaction/{xid}/freezes", "xid",
      "what a transaction holds and waits for", .columns = "resource status mode waitingFor deadlineUs",

@@ -51,8 +51,8 @@ static const struct help others[] = {
     {"txn", "resume", "XID", "continue a suspended one, with its retries counted anew", FILTERS, ON_ALL},
     {"txn", "back", "XID", "turn back one that is not decided yet", FILTERS, ON_ALL},
     {"txn", "force", "XID", "stop it for good: nothing more is called or taken back", FILTERS, ON_ALL},
-    {"txn", "settle", "XID --decision commit|rollback|continue|reviewed",
-     "decide one that is in doubt, or mark a heuristic outcome as reviewed", FILTERS, ON_ALL},
+    {"txn", "settle", "XID --decision DECISION",
+     "commit, rollback or continue one in doubt; reviewed clears a heuristic one", FILTERS, ON_ALL},
     {"member", "replace", "OLD NEW ADDRESS", "put a new node in the place of a dead one", NULL,
      "NEW runs already, started with --join; ADDRESS is where the other nodes reach it.\n"
      "After an interruption the same command continues where it stopped."},

@@ -11,6 +11,7 @@
 #include "node/base/address.h"
 #include "node/executor/executor.h"
 #include "node/leader/business_check.h"
+#include "node/leader/evidence.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
 #include "node/replica/context.h"
@@ -478,6 +479,36 @@ static int start_resource(struct leader_call *call, const struct codec_node *arg
     return status;
 }
 
+static void on_evidence_current(struct read_wait *wait, int status)
+{
+    struct leader_call *call = wait->data;
+    if (status != ASSENT_OK) {
+        fail(call, status, NULL);
+        return;
+    }
+    call->wait.resource = (struct resource_call){.data = call};
+    evidence_collect(&call->wait.resource, call->node,
+                     (struct assent_bytes){call->answer.base, call->answer.size}, on_resource);
+}
+
+/* Until the state is known to be current, `answer` holds the xid as stored. */
+static int start_evidence(struct leader_call *call, const struct codec_node *args)
+{
+    const struct assent_bytes xid = codec_as_bytes(codec_at(args, 0)), ns = codec_as_bytes(codec_at(args, 1));
+    uint8_t stored[STORED_XID_BYTES_MAX], *end = stored;
+    if (xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX || ns.size > NAMESPACE_BYTES_MAX)
+        return ASSENT_INVALID;
+    if (ns.size > 0) {
+        end = mempcpy(end, ns.base, ns.size);
+        *end++ = NAMESPACE_MARK;
+    }
+    end = mempcpy(end, xid.base, xid.size);
+    call->answer = copy_of((struct assent_bytes){stored, (size_t)(end - stored)});
+    call->wait.gate.data = call;
+    read_gate_wait(call->node->reads, &call->wait.gate, on_evidence_current);
+    return ASSENT_OK;
+}
+
 static int start_special(struct leader_call *call, uint32_t special, const struct codec_node *args)
 {
     if (special == SPECIAL_MANAGER)
@@ -514,6 +545,8 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
     case SPECIAL_AT_DROP:
     case SPECIAL_AT_VERIFY:
         return start_resource(call, args);
+    case SPECIAL_EVIDENCE:
+        return start_evidence(call, args);
     case SPECIAL_PARTICIPANTS:
         call->wait.read.data = call;
         return raftlog_read(call->node->log, &call->wait.read, on_participants);
@@ -537,6 +570,7 @@ struct need leader_call_needs(uint32_t special)
         [SPECIAL_AT_ENROL] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_AT_DROP] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_AT_VERIFY] = {ROLE_OPERATOR, REACH_CLUSTER},
+        [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_PARTICIPANTS] = {ROLE_VIEWER, REACH_CLUSTER},
     };
     return special < sizeof needs / sizeof needs[0] ? needs[special]

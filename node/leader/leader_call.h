@@ -35,6 +35,7 @@ enum special {
     SPECIAL_PARTICIPANTS = 13,
     SPECIAL_MANAGER = 14,        /* any node, for the leader: manager_call.h */
     SPECIAL_MANAGER_ANSWER = 15, /* any node, for any other */
+    SPECIAL_EVIDENCE = 16,       /* arguments: xid, namespace */
 };
 
 /* Position of an argument of RESOURCE_TEST: the member that logs in.  Any can, since any may lead. */

@@ -18,7 +18,7 @@
 
 /* ---- who waits ---- */
 
-static void enlist(struct resource_call *call, struct node *node, resource_call_cb cb)
+void resource_call_enlist(struct resource_call *call, struct node *node, resource_call_cb cb)
 {
     call->node = node;
     call->cb = cb;
@@ -29,7 +29,7 @@ static void enlist(struct resource_call *call, struct node *node, resource_call_
     node->resource_calls = call;
 }
 
-static void unlist(struct resource_call *call)
+void resource_call_unlist(struct resource_call *call)
 {
     *(call->prev != NULL ? &call->prev->next : &call->node->resource_calls) = call->next;
     if (call->next != NULL)
@@ -40,8 +40,9 @@ void resource_calls_fail(struct node *node, int status)
 {
     while (node->resource_calls != NULL) {
         struct resource_call *call = node->resource_calls;
-        unlist(call);
+        resource_call_unlist(call);
         databases_drop(call->request);
+        free(call->evidence);
         call->cb(call, status, NULL, NULL);
     }
     free(node->resource_left);
@@ -58,7 +59,7 @@ static struct assent_bytes cell_of(const struct databases_answer *answer, uint32
 /* False: the callback was told that it failed. */
 static bool succeeded(struct resource_call *call, const struct databases_answer *answer)
 {
-    unlist(call);
+    resource_call_unlist(call);
     if (answer->outcome == SM_OUTCOME_SUCCESS)
         return true;
     /* UNREACHABLE would be about a node of the cluster: clients try the next one then. */
@@ -156,7 +157,7 @@ static void on_table_done(void *data, const struct databases_answer *answer)
 
 static void no_memory(struct resource_call *call)
 {
-    unlist(call);
+    resource_call_unlist(call);
     call->cb(call, ASSENT_NOMEM, NULL, NULL);
 }
 
@@ -273,7 +274,7 @@ static int begun(struct resource_call *call, struct node *node, resource_call_cb
 {
     if (call->request == NULL)
         return ASSENT_NOMEM;
-    enlist(call, node, cb);
+    resource_call_enlist(call, node, cb);
     return ASSENT_OK;
 }
 
@@ -364,7 +365,7 @@ int resource_call_enrol(struct resource_call *call, struct node *node, struct as
     if (status == ASSENT_OK)
         status = call->at->installed != NULL ? look(call, node) : install(call, node, false);
     if (status == ASSENT_OK)
-        enlist(call, node, cb);
+        resource_call_enlist(call, node, cb);
     return status;
 }
 
@@ -375,7 +376,7 @@ int resource_call_drop(struct resource_call *call, struct node *node, struct ass
     if (status == ASSENT_OK)
         status = start_at(call, node, UINT32_MAX, call->at->drop, on_planned);
     if (status == ASSENT_OK)
-        enlist(call, node, cb);
+        resource_call_enlist(call, node, cb);
     return status;
 }
 
@@ -386,6 +387,6 @@ int resource_call_verify(struct resource_call *call, struct node *node, struct a
     if (status == ASSENT_OK)
         status = start_at(call, node, UINT32_MAX, call->at->verify, on_verified);
     if (status == ASSENT_OK)
-        enlist(call, node, cb);
+        resource_call_enlist(call, node, cb);
     return status;
 }

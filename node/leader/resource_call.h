@@ -10,6 +10,7 @@
 
 struct at_sql;
 struct databases_request;
+struct evidence;
 struct node;
 struct resource_call;
 
@@ -34,7 +35,8 @@ struct resource_call {
     uint64_t started_us;
     const struct at_sql *at; /* the texts for its kind; NULL: it has no AT mode */
     char table[RESOURCE_TABLE_BYTES_MAX + 1];
-    uint32_t skipped; /* statements of the installation that need not run again */
+    uint32_t skipped;          /* statements of the installation that need not run again */
+    struct evidence *evidence; /* of evidence_collect(); one block of memory */
 };
 
 /* Log in anew, and see whether it can prepare transactions: {resource, version, tookUs, warnings}, and
@@ -58,6 +60,9 @@ int resource_call_drop(struct resource_call *call, struct node *node, struct ass
 int resource_call_verify(struct resource_call *call, struct node *node, struct assent_bytes resource,
                          resource_call_cb cb);
 
+/* For evidence.c: while a call is on the node's list, resource_calls_fail() ends it and its `request`. */
+void resource_call_enlist(struct resource_call *call, struct node *node, resource_call_cb cb);
+void resource_call_unlist(struct resource_call *call);
 /* The node closes: all that are under way end with this status. */
 void resource_calls_fail(struct node *node, int status);
 

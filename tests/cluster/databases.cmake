@@ -18,10 +18,14 @@ if(TARGET assent_xa_pq AND TARGET assent_xa_mariadb)
         LIBS test_cluster guard_server assent_xa_pq assent_xa_mariadb assent TIMEOUT 300 LABEL cluster)
     add_dependencies(test_xa_failover assentd)
 
+    assent_test(test_restore test_restore.c money.c ${xa}/coordinator.c
+        LIBS test_cluster guard_server assent_tx assent_xa_pq assent_xa_mariadb assent TIMEOUT 300 LABEL cluster)
+    add_dependencies(test_restore assentd assentctl)
+
     assent_test(test_databases_steps test_databases_steps.c money.c
         LIBS test_cluster guard_server assent_xa_pq assent_xa_mariadb assent TIMEOUT 300 LABEL cluster)
     add_dependencies(test_databases_steps assentd)
-    set_tests_properties(test_xa_programs test_xa_failover test_databases_steps PROPERTIES
+    set_tests_properties(test_restore test_xa_programs test_xa_failover test_databases_steps PROPERTIES
         SKIP_RETURN_CODE 77 PROCESSORS 2)
 endif()
 

@@ -56,6 +56,7 @@ def transactions(c, url):
     c.postTransactionBegin(xid="x1", mode="XA")
     c.postTransactionCommit(xid="x1")
     c.postTransactionFinished(xid="x1")
+    c.getTransactionXidEvidence(xid="t1")
     c.postTransactionResolve(xid="x1", branch="a")
     c.postTransactionBegin(xid="t2", branches=[{"branch": "a", **branch}])
     c.postTransactionRollback(xid="t2", reason="no", waitMs=5000)

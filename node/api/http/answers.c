@@ -100,6 +100,10 @@ SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("sta
       WORD("branchStatus", BRANCHES));
 SHAPE(resolved, "BranchResolved", TEXT("xid"), TEXT("branch"),
       WORD("decision", "COMMIT ROLLBACK WAIT OPERATOR"), WORD("status", STATUSES), BOOL("presumed"));
+SHAPE(finding, "BranchEvidence", TEXT("branch"), TEXT("resource"), BOOL("registered"),
+      WORD("evidence", "PREPARED COMMITTED ROLLED_BACK ABSENT UNKNOWN"), TEXT("detail"));
+SHAPE(evidence, "TransactionEvidence", TEXT("xid"), WORD("status", STATUSES),
+      WORD_IF("suggestion", "COMMIT ROLLBACK MIXED"), BOOL("more"), LIST("branches", finding));
 SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"), NEXT);
 
 SHAPE(step, "WorkflowStep", TEXT("branch"), TEXT("op"), WORD("status", "SUCCEEDED FAILED"), JSON("data"),
@@ -395,6 +399,7 @@ static const struct {
 } specials[] = {
     {SPECIAL_RESOURCE_TEST, &resource_tested},
     {SPECIAL_RESOURCE_PREPARED, &prepared},
+    {SPECIAL_EVIDENCE, &evidence},
     {SPECIAL_AT_VERIFY, &problems},
     {SPECIAL_PARTICIPANTS, &participants},
     {SPECIAL_AT_ENROL, &table},

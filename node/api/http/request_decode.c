@@ -44,14 +44,17 @@ static int encode(struct request *r, const struct command_session *session)
     struct arguments *a = r->tools.arguments;
     struct codec_writer *writer = r->tools.writer;
     bool special = r->route->kind == ROUTE_LEADER;
+    bool scoped = special && r->route->type == SPECIAL_EVIDENCE; /* the namespace follows its arguments */
     codec_writer_reset(writer);
     if (special)
-        codec_list(writer, a->n);
+        codec_list(writer, a->n + scoped);
     else
         command_begin(writer, r->route->type, session, a->n);
     int status = arguments_write(a, writer);
     if (status != ASSENT_OK)
         return status;
+    if (scoped)
+        codec_text(writer, session->ns);
     struct assent_bytes bytes = codec_written(writer);
     struct command command;
     const struct codec_node *list = special ? codec_parse(r->tools.arena, bytes) : NULL;

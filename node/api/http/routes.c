@@ -51,6 +51,8 @@ const struct route routes[] = {
     {"GET", "/transaction/status/{xid}", ROUTE_QUERY, QUERY_TXN_STATUS, "Status of a transaction."},
     {"GET", "/transaction/{xid}", ROUTE_QUERY, QUERY_TXN, "A transaction with its branches."},
     {"GET", "/transaction/{xid}/tree", ROUTE_QUERY, QUERY_TXN_TREE, "A transaction and those nested in it."},
+    {"GET", "/transaction/{xid}/evidence", ROUTE_LEADER, SPECIAL_EVIDENCE,
+     "What the registered databases know of its branches."},
     {"GET", "/transactions", ROUTE_QUERY, QUERY_TXN_LIST, "List transactions."},
     {"GET", "/transactions/counts", ROUTE_QUERY, QUERY_TXN_COUNTS, "Transactions by mode and status."},
     {"POST", "/transaction/{xid}/correct", ROUTE_COMMAND, COMMAND_TXN_CORRECT,
@@ -263,6 +265,8 @@ static const struct field snapshot_fields[] = {WHO_AND_WHY, {"atLeast", FIELD_UI
     {                                                                                                        \
         "resource", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, RESOURCE_NAME_BYTES_MAX, NULL                   \
     }
+static const struct field evidence_fields[] = {
+    {"xid", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, ASSENT_XID_BYTES_MAX, NULL}, {0}};
 static const struct field resource_fields[] = {RESOURCE, {0}};
 static const struct field resource_test_fields[] = {
     RESOURCE, [RESOURCE_TEST_NODE] = {"node", FIELD_UINT, 0, 0, NULL}, {0}};
@@ -287,6 +291,8 @@ const struct field *route_special_fields(uint32_t special)
         return transfer_fields;
     case SPECIAL_SNAPSHOT:
         return snapshot_fields;
+    case SPECIAL_EVIDENCE:
+        return evidence_fields;
     case SPECIAL_RESOURCE_TEST:
         return resource_test_fields;
     case SPECIAL_RESOURCE_PREPARED:

@@ -1,0 +1,372 @@
+/* Collects evidence with one database request at a time:
+ *
+ *   1. each registered branch is inspected where it is;
+ *   2. for XA and AT, each resource is searched for branches whose registration a restore has lost:
+ *      among its prepared transactions, in its guard table and in its table of AT branches. */
+#include "node/leader/evidence.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "assent/guard.h"
+#include "common/codec/bytes.h"
+#include "node/leader/prepared_row.h"
+#include "node/replica/context.h"
+#include "node/seal/seal.h"
+
+#define BRANCHES_MAX  200u
+#define SCAN_ROWS_MAX 10000u
+/* For one request, and for all together; below what an HTTP request may take. */
+#define REQUEST_MS 2000u
+#define TOTAL_MS   6000u
+
+enum search { SEARCH_PREPARED, SEARCH_GUARD, SEARCH_AT, SEARCH_NR };
+
+struct finding {
+    char branch[ASSENT_NAME_BYTES_MAX + 1]; /* empty: the resource could not be searched */
+    char resource[RESOURCE_NAME_BYTES_MAX + 1];
+    char detail[DATABASES_ERROR_BYTES_MAX];
+    enum databases_evidence evidence;
+    bool registered;
+};
+
+struct evidence {
+    uint8_t xid[STORED_XID_BYTES_MAX];
+    uint32_t xid_size;
+    struct incarnation incarnation;
+    char status[16];
+    bool searches, more;
+    uint64_t until_ms;                          /* loop time */
+    uint32_t ordinal;                           /* of the next registered branch */
+    char resource[RESOURCE_NAME_BYTES_MAX + 1]; /* that is being searched */
+    enum search next;
+    uint32_t n;
+    struct finding findings[BRANCHES_MAX];
+};
+
+static void proceed(struct resource_call *call);
+
+static struct assent_bytes stored_xid(const struct evidence *e)
+{
+    return (struct assent_bytes){e->xid, e->xid_size};
+}
+
+static void copy_text(char *out, size_t size, struct assent_bytes text)
+{
+    snprintf(out, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
+}
+
+/* NULL: the list is full, or has that branch at that resource already. */
+static struct finding *add_finding(struct evidence *e, struct assent_bytes branch,
+                                   struct assent_bytes resource)
+{
+    for (uint32_t i = 0; i < e->n; i++)
+        if (bytes_equal(branch, bytes_of(e->findings[i].branch)) &&
+            (e->findings[i].resource[0] == 0 || bytes_equal(resource, bytes_of(e->findings[i].resource))))
+            return NULL;
+    if (e->n == BRANCHES_MAX) {
+        e->more = true;
+        return NULL;
+    }
+    struct finding *f = &e->findings[e->n++];
+    copy_text(f->branch, sizeof f->branch, branch);
+    copy_text(f->resource, sizeof f->resource, resource);
+    return f;
+}
+
+/* ---- registered branches ---- */
+
+static void on_inspected(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct finding *f = &call->evidence->findings[call->evidence->n - 1];
+    if (answer->outcome == SM_OUTCOME_SUCCESS)
+        f->evidence = answer->evidence;
+    snprintf(f->detail, sizeof f->detail, "%s", answer->error);
+    proceed(call);
+}
+
+static void inspect_branch(struct resource_call *call, struct sm_work *work)
+{
+    const size_t scheme = sizeof "xa://" - 1;
+    const bool database = database_url(work->url);
+    const struct assent_bytes resource = {work->url.base + (database ? scheme : 0),
+                                          database ? work->url.size - scheme : 0};
+    struct finding *f = add_finding(call->evidence, work->branch, resource);
+    if (f == NULL)
+        return;
+    f->registered = true;
+    uint8_t *payload = database ? malloc(work->payload.size + 1) : NULL;
+    size_t size = 0;
+    uint32_t key;
+    if (payload == NULL)
+        return;
+    if (seal_untext(call->node->seal, work->payload, payload, &size, &key) != SEAL_IS_NONE)
+        work->payload = (struct assent_bytes){payload, size};
+    call->request = databases_inspect(call->node->databases, work, REQUEST_MS, on_inspected, call);
+    free(payload);
+}
+
+/* Go through the branches until one has to be waited for. */
+static void inspect_next(struct resource_call *call)
+{
+    struct evidence *e = call->evidence;
+    struct sm *sm = call->node->sm;
+    struct sm_work_cursor cursor = {.size = 0};
+    struct sm_work work;
+    sm_work_begin(sm, &cursor);
+    while (call->request == NULL && !e->more &&
+           sm_work_of_branch(sm, &cursor, stored_xid(e), e->ordinal, &work)) {
+        e->ordinal++;
+        inspect_branch(call, &work);
+    }
+    sm_work_end(sm, &cursor);
+}
+
+/* ---- branches that the state does not know ---- */
+
+static void add_found(struct evidence *e, struct assent_bytes branch, enum databases_evidence evidence,
+                      const char *detail)
+{
+    struct finding *f = add_finding(e, branch, bytes_of(e->resource));
+    if (f != NULL) {
+        f->evidence = evidence;
+        snprintf(f->detail, sizeof f->detail, "%s", detail);
+    }
+}
+
+static void on_scanned(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct evidence *e = call->evidence;
+    if (answer->outcome != SM_OUTCOME_SUCCESS) {
+        add_found(e, bytes_of(""), DATABASES_UNKNOWN, answer->error);
+        e->next = SEARCH_NR;
+    } else if (node_sm_enter(call->node)) {
+        for (uint32_t i = 0; i < answer->rows; i++) {
+            struct prepared_row row;
+            prepared_row_read(&row, call->node, answer, i);
+            if (row.ours && bytes_equal(prepared_row_xid(&row), stored_xid(e)))
+                add_found(e, prepared_row_branch(&row), DATABASES_PREPARED, "");
+        }
+        node_sm_leave(call->node);
+        e->more = e->more || answer->more;
+    }
+    proceed(call);
+}
+
+/* Rows of (branch, state).  An XA branch writes TRIED inside itself, so it is visible after the commit; an AT
+ * branch is TRIED while it waits.  A missing table is an error too, and no finding. */
+static void on_rows(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct evidence *e = call->evidence;
+    const bool at = e->next == SEARCH_AT + 1;
+    if (answer->unreachable)
+        add_found(e, bytes_of(""), DATABASES_UNKNOWN, answer->error);
+    for (size_t i = 0; answer->outcome == SM_OUTCOME_SUCCESS && i < answer->rows; i++) {
+        const struct assent_bytes *row = &answer->cells[i * answer->columns];
+        const int state = row[1].size == 1 ? row[1].base[0] - '0' : 0;
+        if (state == ASSENT_GUARD_TRIED && at)
+            add_found(e, row[0], DATABASES_PREPARED, "");
+        else if (state == ASSENT_GUARD_TRIED || state == ASSENT_GUARD_CONFIRMED)
+            add_found(e, row[0], DATABASES_COMMITTED, "");
+        else if (state == ASSENT_GUARD_CANCELLED || state == ASSENT_GUARD_TOMBSTONE)
+            add_found(e, row[0], DATABASES_ROLLED_BACK, "");
+    }
+    proceed(call);
+}
+
+/* The xid that the transaction was begun with; empty if only its incarnation is known (sm_prepared_xid()). */
+static struct assent_bytes original_xid(const struct evidence *e, struct assent_bytes *ns)
+{
+    char suffix[1 + INCARNATION_DIGITS + 1] = "/";
+    struct assent_bytes xid = scoped_name(stored_xid(e), ns);
+    const size_t size = 1 + strlen(incarnation_write(suffix + 1, e->incarnation));
+    if (size > 1 && xid.size >= size && memcmp(xid.base + xid.size - size, suffix, size) == 0)
+        xid.size -= size;
+    return xid;
+}
+
+static void select_branches(struct resource_call *call, const char *table, const char *compare,
+                            const char *key, bool postgresql)
+{
+    char sql[128];
+    snprintf(sql, sizeof sql, "select branch, state from %s where xid %s %s", table, compare,
+             postgresql ? "$1" : "?");
+    const struct assent_bytes text = bytes_of(sql), arg = bytes_of(key);
+    call->request = databases_run(call->node->databases, bytes_of(call->evidence->resource), &text, 1, &arg,
+                                  1, BRANCHES_MAX, REQUEST_MS, on_rows, call);
+}
+
+/* The key is that of call_identity.c.  A row under the plain xid may belong to another incarnation. */
+static void search_guard(struct resource_call *call, bool postgresql)
+{
+    const struct evidence *e = call->evidence;
+    char scope[INCARNATION_SCOPE_BYTES], key[STORED_XID_BYTES_MAX + 1];
+    struct assent_bytes ns, xid = original_xid(e, &ns);
+    incarnation_write_scope(scope, e->incarnation, ns, xid);
+    if (xid.size == 0)
+        snprintf(key, sizeof key, "%%%s", scope);
+    else if (e->incarnation.token != 0)
+        incarnation_write_key(key, xid, scope);
+    else
+        copy_text(key, sizeof key, stored_xid(e));
+    if (e->incarnation.token == 0 && ns.size > 0)
+        key[ns.size] = '@';
+    select_branches(call, ASSENT_GUARD_BRANCH_TABLE, xid.size == 0 ? "like" : "=", key, postgresql);
+}
+
+static void search_at(struct resource_call *call, bool postgresql)
+{
+    struct prepared_name name;
+    struct assent_bytes ns, xid = original_xid(call->evidence, &ns);
+    if (!prepared_write(&name, sm_resources_tag(call->node->sm), ns, xid, call->evidence->incarnation,
+                        bytes_of("b")))
+        return;
+    name.gid[name.gtrid_size] = 0;
+    select_branches(call, postgresql ? "assent_at.branch" : "assent_at_branch", "=", name.gid, postgresql);
+}
+
+/* Go through the searches of all resources until one has to be waited for. */
+static void search_next(struct resource_call *call)
+{
+    struct evidence *e = call->evidence;
+    struct sm *sm = call->node->sm;
+    struct sm_resource resource;
+    while (call->request == NULL) {
+        if (e->next == SEARCH_NR || !sm_resource(sm, bytes_of(e->resource), &resource)) {
+            if (!sm_resource_next(sm, bytes_of(e->resource), &resource))
+                return;
+            copy_text(e->resource, sizeof e->resource, resource.name);
+            e->next = SEARCH_PREPARED;
+        }
+        const bool postgresql = bytes_equal(resource.kind, bytes_of("postgresql"));
+        const enum search search = e->next++;
+        if (search == SEARCH_PREPARED)
+            call->request = databases_scan(call->node->databases, bytes_of(e->resource), SCAN_ROWS_MAX,
+                                           REQUEST_MS, on_scanned, call);
+        else if (search == SEARCH_GUARD)
+            search_guard(call, postgresql);
+        else
+            search_at(call, postgresql);
+    }
+}
+
+/* ---- the result ---- */
+
+static const char *suggest(const struct evidence *e)
+{
+    bool committed = false, rolled_back = false;
+    for (uint32_t i = 0; i < e->n; i++) {
+        committed = committed || e->findings[i].evidence == DATABASES_COMMITTED;
+        rolled_back = rolled_back || e->findings[i].evidence == DATABASES_ROLLED_BACK;
+    }
+    return committed ? (rolled_back ? "MIXED" : "COMMIT") : rolled_back ? "ROLLBACK" : "";
+}
+
+static void write_result(struct codec_writer *w, const struct evidence *e)
+{
+    static const char *const names[] = {[DATABASES_UNKNOWN] = "UNKNOWN",
+                                        [DATABASES_PREPARED] = "PREPARED",
+                                        [DATABASES_COMMITTED] = "COMMITTED",
+                                        [DATABASES_ROLLED_BACK] = "ROLLED_BACK",
+                                        [DATABASES_ABSENT] = "ABSENT"};
+    codec_writer_init(w);
+    codec_list(w, 3);
+    codec_uint(w, ASSENT_OK);
+    codec_map(w, 5);
+    codec_pair_text(w, "xid", scoped_name(stored_xid(e), NULL));
+    codec_pair_cstr(w, "status", e->status);
+    codec_pair_cstr(w, "suggestion", suggest(e));
+    codec_pair_bool(w, "more", e->more);
+    codec_cstr(w, "branches");
+    codec_list(w, e->n);
+    for (const struct finding *f = e->findings; f < e->findings + e->n; f++) {
+        codec_map(w, 5);
+        codec_pair_cstr(w, "branch", f->branch);
+        codec_pair_cstr(w, "resource", f->resource);
+        codec_pair_bool(w, "registered", f->registered);
+        codec_pair_cstr(w, "evidence", names[f->evidence]);
+        codec_pair_cstr(w, "detail", f->detail);
+    }
+}
+
+static void finish(struct resource_call *call, int status)
+{
+    struct codec_writer w;
+    if (status == ASSENT_OK)
+        write_result(&w, call->evidence);
+    free(call->evidence);
+    resource_call_unlist(call);
+    call->cb(call, status, status == ASSENT_OK ? &w : NULL, NULL);
+}
+
+static void proceed(struct resource_call *call)
+{
+    struct evidence *e = call->evidence;
+    call->request = NULL;
+    if (uv_now(call->node->loop) >= e->until_ms) {
+        e->more = true;
+    } else if (call->node->role == RAFTLOG_LEADER && call->node->ready) {
+        /* No snapshot is installed meanwhile.  The requests take the state's lock themselves. */
+        inspect_next(call);
+        if (e->searches)
+            search_next(call);
+    } else {
+        finish(call, ASSENT_NOT_LEADER);
+        return;
+    }
+    if (call->request == NULL)
+        finish(call, ASSENT_OK);
+}
+
+static int load_transaction(struct evidence *e, struct node *node)
+{
+    struct command_session session = {.kind = SESSION_NONE};
+    const struct assent_bytes xid = scoped_name(stored_xid(e), &session.ns);
+    struct codec_writer query;
+    struct codec_arena arena;
+    struct result r;
+    if (!node_sm_enter(node))
+        return ASSENT_BUSY;
+    codec_writer_init(&query);
+    codec_arena_init(&arena);
+    command_begin(&query, QUERY_TXN, &session, 1);
+    codec_text(&query, xid);
+    const int status =
+        result_decode(&arena, sm_query(node->sm, codec_written(&query)), &r) ? r.code : ASSENT_NOMEM;
+    if (status == ASSENT_OK) {
+        const struct assent_bytes mode = codec_as_bytes(codec_get(r.data, "mode")),
+                                  incarnation = codec_as_bytes(codec_get(r.data, "incarnation"));
+        copy_text(e->status, sizeof e->status, codec_as_bytes(codec_get(r.data, "status")));
+        (void)incarnation_read(&e->incarnation, (const char *)incarnation.base, incarnation.size);
+        e->searches = bytes_equal(mode, bytes_of("XA")) || bytes_equal(mode, bytes_of("AT"));
+    }
+    node_sm_leave(node);
+    codec_arena_close(&arena);
+    codec_writer_close(&query);
+    return status;
+}
+
+void evidence_collect(struct resource_call *call, struct node *node, struct assent_bytes xid,
+                      resource_call_cb cb)
+{
+    resource_call_enlist(call, node, cb);
+    struct evidence *e = call->evidence = calloc(1, sizeof *e);
+    if (e == NULL || node->databases == NULL) {
+        finish(call, e == NULL ? ASSENT_NOMEM : ASSENT_SHUTDOWN);
+        return;
+    }
+    assert(xid.size <= sizeof e->xid);
+    memcpy(e->xid, xid.base, xid.size);
+    e->xid_size = (uint32_t)xid.size;
+    e->until_ms = uv_now(node->loop) + TOTAL_MS;
+    e->next = SEARCH_NR;
+    const int status = load_transaction(e, node);
+    if (status == ASSENT_OK)
+        proceed(call);
+    else
+        finish(call, status);
+}
