@@ -269,6 +269,58 @@ def who_logs_in_may_do_what_the_role_allows(w: World) -> None:
         ctl("local", "down", "--dir", nodes)
 
 
+def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
+    """On a node of its own, which is recovered as after the loss of its majority."""
+    ports, data = free_ports(3), f"{w.dir}/recovered"
+    assentd, address = str(shutil.which("assentd", path=w.path)), f"127.0.0.1:{ports[1]}"
+    node = ports[0] - w.port
+
+    def start() -> subprocess.Popen[bytes]:
+        return subprocess.Popen([assentd, "--id", "1", "--data", data, "--cluster", f"1={address}", "--insecure",
+                                 "--http", f"127.0.0.1:{ports[0]}", "--rpc", f"127.0.0.1:{ports[2]}"],
+                                stderr=subprocess.DEVNULL)
+
+    process = start()
+    try:
+        w.until("a leader", lambda: w.api("GET", "/cluster", node=node)["ready"])
+        for xid in "order-1", "order-2", "order-3":
+            w.api("POST", "/transaction/begin", {"xid": xid, "branches": [
+                {"branch": "stock", "confirmUrl": "", "cancelUrl": ""}]}, node)
+        process.terminate()
+        process.wait()
+        subprocess.run([assentd, "recover", "--id", "1", "--data", data, "--raft-address", address,
+                        "--accept-lost-entries"], check=True, capture_output=True, timeout=90)
+        process = start()
+        w.until("doubts", lambda: w.api("GET", "/transactions/counts", node=node)["outcomes"]["IN_DOUBT"])
+        w.open("#/overview", node)
+        w.click("a.outcome", "Transactions in doubt: 3")
+        w.click(".tx", "order-1")
+        w.text(".outcome", "The decision may have been lost")
+        w.text(".evidence", "No database shows a decision")
+        w.text(".evidence .branch", "stock")
+        assert [b.text for b in w.browser.find_elements(By.CSS_SELECTOR, ".acts button")] == [
+            "Commit", "Roll back", "Continue", "Give up"]
+        w.click(".acts button", "Commit")
+        w.type("dialog input[name=by]", "ann")
+        w.type("dialog input[name=reason]", "the stock was booked")
+        w.click("dialog button", "Commit")
+        w.text(".title .badge", "Committed")
+        w.text(".story", "Settle (Commit)")
+        w.open("#/transactions?outcome=IN_DOUBT", node)
+        w.text(".tx", "In doubt")
+        w.click("button", "Act on all of these")
+        w.text("dialog", "will be touched: 2")
+        w.browser.find_element(By.CSS_SELECTOR, "dialog select[name=act] option[value=rollback]").click()
+        w.type("dialog input[name=reason]", "nothing was booked")
+        w.click("dialog button", "Do it")
+        w.text(".toast", "2 done")
+        assert len(w.api("GET", "/transactions?status=ROLLED_BACK", node=node)["transactions"]) == 2
+        w.no_complaint()
+    finally:
+        process.kill()
+        process.wait()
+
+
 def the_list_is_live_and_goes_on_when_the_leader_dies(w: World) -> None:
     leader = w.leader()
     w.open("#/transactions", node=(leader + 1) % 3)
@@ -355,6 +407,7 @@ TESTS = [
     a_transfer_goes_on_when_its_leader_is_killed, every_page_opens_on_a_phone, who_logs_in_may_do_what_the_role_allows,
     the_list_is_live_and_goes_on_when_the_leader_dies, the_page_waits_for_its_node,
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
+    transactions_in_doubt_are_announced_and_settled,
 ]
 
 

@@ -8,6 +8,17 @@ const ENDED = new Set(["COMMITTED", "ROLLED_BACK", "STOPPED"]);
 const UNDECIDED = new Set(["ACTIVE", "RUNNING"]);
 
 /**
+ * The decisions that settle a transaction's outcome.
+ * @param {any} tx
+ * @returns {string[]}
+ */
+export function decisionsOf(tx) {
+    if (tx.outcome !== "IN_DOUBT") return tx.outcome ? ["reviewed"] : [];
+    return tx.mode === "WORKFLOW" ? ["continue"] : ["commit", "rollback", "continue"];
+}
+const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
+
+/**
  * From which status an act is allowed, as docs/operations.md says.
  * @type {Record<string, (tx: any) => boolean>}
  */
@@ -15,9 +26,14 @@ const from = {
     retry: (tx) => !ENDED.has(tx.status) && tx.status !== "PREPARING",
     resume: (tx) => tx.status === "SUSPENDED",
     pause: (tx) => !ENDED.has(tx.status) && tx.status !== "SUSPENDED" && tx.status !== "PREPARING",
-    back: (tx) => UNDECIDED.has(tx.status) || (tx.status === "SUSPENDED" && UNDECIDED.has(tx.stands)),
+    back: (tx) => tx.mode !== "WORKFLOW" && tx.status !== "STOPPED" && UNDECIDED.has(tx.stands),
     force: (tx) => !ENDED.has(tx.status),
 };
+/** @param {string} act or a decision @param {any} tx */
+function allows(act, tx) {
+    if (DECISIONS.includes(act)) return decisionsOf(tx).includes(act);
+    return from[act](tx) && (tx.outcome !== "IN_DOUBT" || act === "force");
+}
 export const isEnded = (/** @type {string} */ status) => ENDED.has(status);
 
 const DONE = new Set(["CONFIRMED", "CANCELLED", "COMPENSATED", "TRIED", "EXECUTED", "RECORDED"]);
@@ -194,13 +210,13 @@ export function correct(tx, b, done) {
 export function buttons(tx, done) {
     const acts = tx.status === "SUSPENDED" ? ["retry", "back", "force"] : ["retry", "pause", "back", "force"];
     return acts
-        .filter((act) => from[act](tx))
-        .map((act, i) =>
+        .filter((act) => allows(act, tx))
+        .map((act) =>
             h(
                 "button",
                 {
                     class:
-                        i === 0 && (tx.status === "SUSPENDED" || tx.failures > 0)
+                        act === "retry" && (tx.status === "SUSPENDED" || tx.failures > 0)
                             ? "main-act"
                             : act === "force"
                               ? "danger"
@@ -222,10 +238,15 @@ export function many(filter, done) {
     const preview = h("div", { class: "stack", "aria-live": "polite" }, loading());
     const progress = h("p", { class: "soft", "aria-live": "polite" });
     const what = h("p");
+    const acts = !filter.outcome
+        ? ["retry", "resume", "pause", "back", "force"]
+        : filter.outcome === "IN_DOUBT"
+          ? ["continue", "commit", "rollback", "force"]
+          : ["reviewed"];
     const select = choice(
         "act",
-        ["retry", "resume", "pause", "back", "force"].map((a) => [a, t(`act.${a}`)]),
-        "retry",
+        acts.map((a) => [a, t(`act.${a}`)]),
+        acts[0],
         { onchange: () => draw() },
     );
     /** @type {any[]} */
@@ -233,7 +254,7 @@ export function many(filter, done) {
     let more = false;
     const draw = () => {
         const act = select.value,
-            fit = found.filter(from[act]);
+            fit = found.filter((tx) => allows(act, tx));
         fill(what, [t(`act.${act}.what`)]);
         fill(preview, [
             h("h3", null, t(more ? "many.more" : "many.count", { n: number(fit.length) })),
@@ -257,7 +278,7 @@ export function many(filter, done) {
     };
     get("/transactions", { ...filter, limit: 1000 }).then(
         (page) => {
-            found = page.transactions.filter((/** @type {any} */ tx) => !ENDED.has(tx.status));
+            found = page.transactions;
             more = page.next !== null;
             draw();
         },
@@ -295,8 +316,9 @@ export function many(filter, done) {
                 for (const name of ["fromUs", "toUs", "olderThanMs", "nextAfterMs"])
                     if (values[name] !== undefined) values[name] = Number(values[name]);
                 if (values.failing !== undefined) values.failing = values.failing === "true";
+                if (DECISIONS.includes(act)) values.decision = act;
                 /** @type {any} */
-                const page = await send("POST", `/transactions/${act}`, values);
+                const page = await send("POST", `/transactions/${values.decision ? "settle" : act}`, values);
                 acted += page.acted;
                 refused += page.refused;
                 after = page.next;

@@ -4,6 +4,7 @@ import { drawRates, rates } from "./charts.js";
 import { fill, h } from "./dom.js";
 import { badge, card, empty, every, figure, linkTo, loading, since, trouble, middle } from "./parts.js";
 import { drawing } from "./drawing.js";
+import { warnings } from "./outcome.js";
 import { bytes, number, span, t } from "./text.js";
 
 /** @param {any} tx */
@@ -17,7 +18,7 @@ const line = (tx) =>
             h(
                 "span",
                 { class: "row" },
-                badge(tx.status),
+                badge(tx.outcome || tx.status),
                 h("b", { class: "cut grow" }, middle(tx.businessKey || tx.xid)),
                 h("span", { class: "soft small" }, since(tx.createdUs)),
             ),
@@ -80,6 +81,7 @@ function needs(d) {
                     ),
                 ),
             ),
+        d.irregular.transactions.map(line),
         d.suspended.transactions.map(line),
         d.failing.transactions.filter((/** @type {any} */ tx) => tx.status !== "SUSPENDED").map(line),
     ]
@@ -110,13 +112,14 @@ export function overview() {
     async function load() {
         const mine = ++turn;
         try {
-            const [cluster, counts, statistics, suspended, failing, called] = await Promise.all([
+            const [cluster, counts, statistics, suspended, failing, called, irregular] = await Promise.all([
                 get("/cluster"),
                 get("/transactions/counts", { stale: true }),
                 get("/statistics", { stale: true }),
                 get("/transactions", { status: "SUSPENDED", limit: 5 }),
                 get("/transactions", { failing: true, limit: 5 }),
                 get("/participants").catch(() => ({ participants: [], orphans: 0 })) /* for all namespaces */,
+                get("/transactions", { outcome: "HEURISTIC,UNVERIFIED", status: "COMMITTED,ROLLED_BACK", limit: 5 }),
             ]);
             if (closed || mine !== turn) return;
             rates.take(statistics);
@@ -126,6 +129,7 @@ export function overview() {
                 statistics,
                 suspended,
                 failing,
+                irregular,
                 hosts: called.participants.filter((/** @type {any} */ p) => p.breaker !== "CLOSED"),
                 orphans: called.orphans,
             });
@@ -145,6 +149,7 @@ export function overview() {
             .reduce((/** @type {number} */ n, /** @type {any} */ c) => n + c.count, 0);
         fill(node, [
             h("h1", null, t("nav.overview")),
+            warnings(d.counts.outcomes),
             h(
                 "div",
                 { class: "figures" },

@@ -34,11 +34,16 @@ const tones = {
     FAILED: "bad",
     DOWN: "bad",
     OPEN: "bad",
+    IN_DOUBT: "bad",
+    HEURISTIC: "bad",
+    UNVERIFIED: "warn",
 };
 
-/** @param {string} status as the API says it */
-export function badge(status) {
-    const name = `status.${status}`;
+/**
+ * @param {string} status as the API says it
+ * @param {string} [name] of its text
+ */
+export function badge(status, name = `status.${status}`) {
     return h(
         "span",
         { class: `badge ${tones[status] ?? ""}`, title: status },

@@ -204,6 +204,7 @@ export function story(tx, events) {
             what: [
                 h("b", null, t(`event.${a.event}`)),
                 a.branch && ` ${a.branch}`,
+                a.event === "settle" && ` (${t(`act.${a.subject}`)})`,
                 a.after && [" ", badge(a.after)],
             ],
             bad: false,

@@ -20,6 +20,7 @@ import {
     isSealed,
     middle,
 } from "./parts.js";
+import { evidence, explanation, settleButtons } from "./outcome.js";
 import { gantt, story } from "./timeline.js";
 import { span, t } from "./text.js";
 
@@ -30,6 +31,7 @@ const EVENTS_MAX = 4000; /* of one that fails for days */
  * @param {any} tx
  */
 function stands(tx) {
+    if (tx.outcome === "IN_DOUBT" || (tx.outcome && isEnded(tx.status))) return false;
     if (tx.status === "SUSPENDED")
         return h(
             "div",
@@ -69,6 +71,7 @@ function branch(tx, b, again) {
             { class: "row" },
             h("b", { class: "wrap" }, b.branch),
             badge(b.status),
+            b.outcome && badge(b.outcome),
             h(
                 "span",
                 { class: "soft small" },
@@ -82,6 +85,7 @@ function branch(tx, b, again) {
             "div",
             { class: "row" },
             !isEnded(tx.status) &&
+                tx.outcome !== "IN_DOUBT" &&
                 isOpen(b) &&
                 (b.attempts > 0 || tx.status === "SUSPENDED") &&
                 url !== "" && [
@@ -176,6 +180,8 @@ export function transaction(_, xid) {
     let tx = null;
     /** @type {any} */
     let tree = null;
+    /** @type {(() => HTMLElement) | undefined} */
+    let evidenceCard;
     let closed = false;
 
     const load = async () => {
@@ -224,8 +230,9 @@ export function transaction(_, xid) {
                     { class: "title" },
                     h("h1", { class: "wrap" }, tx.businessKey || tx.xid),
                     badge(tx.status),
+                    tx.outcome && badge(tx.outcome),
                     h("span", { class: "grow" }),
-                    h("div", { class: "row acts" }, buttons(tx, load)),
+                    h("div", { class: "row acts" }, settleButtons(tx, load), buttons(tx, load)),
                 ),
                 h(
                     "div",
@@ -234,7 +241,9 @@ export function transaction(_, xid) {
                     copier(tx.xid),
                 ),
             ),
+            tx.outcome && explanation(tx),
             stands(tx),
+            tx.outcome === "IN_DOUBT" && (evidenceCard ??= evidence(xid, draw))(),
             h(
                 "div",
                 { class: "two" },

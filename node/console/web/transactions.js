@@ -4,6 +4,7 @@ import { many } from "./act.js";
 import { fill, h } from "./dom.js";
 import { Live } from "./live.js";
 import { LongList } from "./list.js";
+import { OUTCOMES } from "./outcome.js";
 import { badge, choice, empty, every, gently, linkTo, loading, since, trouble, middle } from "./parts.js";
 import { number, span, t } from "./text.js";
 
@@ -24,6 +25,7 @@ const STATUSES = [
 const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW"];
 const NAMES = [
     "status",
+    "outcome",
     "mode",
     "businessType",
     "businessKey",
@@ -42,6 +44,7 @@ const NAMES = [
 const VIEWS = [
     ["all", {}],
     ["person", { status: "SUSPENDED" }],
+    ["outcome", { outcome: OUTCOMES.join(",") }],
     ["failing", { failing: "true" }],
     ["long", { olderThanMs: "60000" }],
 ];
@@ -49,11 +52,11 @@ const VIEWS = [
 /** @param {any} tx */
 function row(tx) {
     const ended = tx.finishedUs > 0;
-    const trouble = tx.finishedUs > 0 && tx.status === "COMMITTED" ? "" : tx.reason || tx.lastError;
+    const trouble = tx.status !== "COMMITTED" ? tx.reason || tx.lastError : tx.outcome ? tx.lastError : "";
     return h(
         "a",
         { href: linkTo(tx.xid), class: "tx" },
-        h("span", { class: "tx-state" }, badge(tx.status)),
+        h("span", { class: "tx-state" }, badge(tx.outcome || tx.status)),
         h(
             "span",
             { class: "tx-name" },
@@ -250,6 +253,16 @@ export function transactions(first) {
                     ],
                     now.status ?? "",
                     { onchange: set("status"), "aria-label": t("filter.status") },
+                ),
+                choice(
+                    "outcome",
+                    [
+                        ["", t("filter.outcome.any")],
+                        [OUTCOMES.join(","), t("view.outcome")],
+                        ...OUTCOMES.map((o) => /** @type {[string, string]} */ ([o, t(`status.${o}`)])),
+                    ],
+                    now.outcome ?? "",
+                    { onchange: set("outcome"), "aria-label": t("filter.outcome") },
                 ),
                 choice(
                     "mode",
