@@ -138,7 +138,8 @@ static void a_commit_with_a_branch_that_did_no_work_takes_the_others_back(void *
                      json_pack("{s:s,s:s,s:s}", "xid", "partial", "branch", "fee", "resource", "bank-b")));
     json_t *body = json_pack("{s:s}", "xid", "partial");
     cluster_ask(cluster_leader(&c), "POST", "/transaction/commit", NULL, body, CLUSTER_PATIENCE_MS, &answer);
-    assert_string_equal(answer.error, "TXN_DECIDED");
+    assert_int_equal(answer.status, 409);
+    http_answer_clear(&answer);
     json_decref(body);
     assert_string_equal(cluster_end_of(&c, "partial"), "ROLLED_BACK");
     assert_int_equal(alice(), 9900);

@@ -253,7 +253,7 @@ static void the_cluster_knows_every_end(void **state)
     for (int i = 0; !all_ended(&n) && i < CLUSTER_PATIENCE_MS / 50; i++)
         usleep(50 * 1000);
     assert_true(all_ended(&n));
-    assert_int_equal(n, 5);
+    assert_int_equal(n, 6); /* five of libassent-xa, and the rollback that libassent-tx has resolved */
     assert_int_equal(cluster_metric(&m.cluster.nodes[0], "assent_database_heuristics_total"), 0);
 }
 

@@ -83,8 +83,12 @@ static void prepare_and_close_slowly(const struct branch *b, int variables)
     const char *name = world_name(b);
     fprintf(out, "; xa start %s; %s; xa end %s; xa prepare %s", name, write_work(b), name, name);
     assert_int_equal(fclose(out), 0);
-    assert_int_equal(world_run(sql)->outcome, SM_OUTCOME_SUCCESS);
+    struct got got = {.done = false};
+    const struct assent_bytes statement = bytes_of(sql);
+    databases_run(world_db, bytes_of("bank"), &statement, 1, NULL, 0, 1, 200000, on_got, &got);
     free(sql);
+    if (world_wait(&got)->outcome != SM_OUTCOME_SUCCESS)
+        fail_msg("%s", got.error);
 }
 
 static void a_commit_waits_for_a_closing_session(void **state)
@@ -151,7 +155,7 @@ static void a_lost_commit_is_repeated_until_the_server_shows_the_branch_again(vo
     for (int i = 0; got.outcome == SM_OUTCOME_SUCCESS; i++) {
         assert_true(i < 12);
         snprintf(xid, sizeof xid, "hidden-%d", i);
-        prepare_and_close_slowly(&b, 400000 + 100000 * i);
+        prepare_and_close_slowly(&b, 300000 + 100000 * i);
         use_account("teller");
         got = *confirm_detached(&b);
         use_account("root");

@@ -260,9 +260,10 @@ static void must(const char *method, const char *path, const char *body)
     reply_expect(http_call(&h, 0, method, path, NULL, body), 200, NULL);
 }
 
-static int start(void **state)
+static int start_node(void **state, bool without_at)
 {
     memset(&db, 0, sizeof db);
+    db.without_at = without_at; /* before the first scan */
     nodes_start(state);
     snprintf(hook_url, sizeof hook_url, "http://127.0.0.1:%u/ok", hook.port);
     must("PUT", "/api/v1/resource/bank-a",
@@ -272,6 +273,16 @@ static int start(void **state)
     snprintf(tag, sizeof tag, "%.12s", at + 7);
     free(list);
     return 0;
+}
+
+static int start(void **state)
+{
+    return start_node(state, false);
+}
+
+static int start_without_at(void **state)
+{
+    return start_node(state, true);
 }
 
 static void prepare(int i, const char *of, const char *xid_and_branch)
@@ -414,7 +425,6 @@ static void rows_of_a_java_service_are_free_although_nobody_confirms(void **stat
 static void a_database_without_at_mode_is_seldom_asked_for_it(void **state)
 {
     (void)state;
-    db.without_at = true;
     rounds(12);
     assert_int_equal(db.scans_at, 1);
     assert_int_equal(db.upgrades, 1);
@@ -540,7 +550,8 @@ int main(void)
         T(branches_in_at_mode_are_given_back_too),
         T(rows_of_a_java_service_are_free_after_the_commit),
         T(rows_of_a_java_service_are_free_although_nobody_confirms),
-        T(a_database_without_at_mode_is_seldom_asked_for_it),
+        cmocka_unit_test_setup_teardown(a_database_without_at_mode_is_seldom_asked_for_it, start_without_at,
+                                        nodes_stop),
         T(who_does_not_lead_finishes_nothing),
         T(a_branch_that_had_ended_otherwise_is_an_alert),
         T(what_stays_for_long_is_an_alert),
