@@ -153,7 +153,7 @@ static void read_op(struct audit *a, const struct op *o)
             a->windows[a->windows_n++] = (struct window){a->backup_ns, o->time_ns, true};
     } else if (strcmp(get_text(o->key), "all") != 0) {
         read_transfer(a, o);
-    } else if (strcmp(o->f, "crash") == 0 || strcmp(o->f, "failover") == 0 ||
+    } else if (strcmp(o->f, "crash") == 0 || strcmp(o->f, "restart") == 0 || strcmp(o->f, "failover") == 0 ||
                strcmp(o->f, "switchover") == 0) {
         if (o->type == OP_INVOKE) /* one at a time */
             a->event_ns = o->time_ns;

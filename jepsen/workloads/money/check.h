@@ -9,7 +9,7 @@
  *   "settle"     {name: [suggestion, decision, error]}: transfers that were in doubt
  *   "effects"    {"listed": the whole listing at the end, "settled": as above, "postgresql": state,
  *                "mariadb": state}; the state is that of ledger_state()
- *   "crash", "failover", "switchover", and the fault "restore": what can destroy evidence
+ *   "crash", "restart", "failover", "switchover", and the fault "restore": what can destroy evidence
  *
  * The rules:
  *

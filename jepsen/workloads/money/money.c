@@ -42,7 +42,7 @@ static const struct tenant many_tenants[] = {
 
 static const struct environment
     plain = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, false},
-    pooler = {ALL_MODES, {DATABASE_POOLED, DATABASE_SINGLE}, one_tenant, NULL, 1, false},
+    pooler = {ALL_MODES, {DATABASE_POOLED, DATABASE_SINGLE}, one_tenant, "restart", 1, false},
     failover = {ALL_MODES, {DATABASE_STANDBY, DATABASE_SINGLE}, one_tenant, "failover", 1, false},
     /* A service whose database loses a committed step cannot keep its promise, and nobody can tell. */
     lagging = {DATABASE_MODES, {DATABASE_LAGGING, DATABASE_SINGLE}, one_tenant, "failover", 1, false},
@@ -246,16 +246,18 @@ static void fail_over_with_loss(struct money *m)
     database_pause(mariadb, false);
 }
 
-static void change_primary(struct run *r, struct money *m, struct op *done)
+static void perform_event(struct run *r, struct money *m, struct op *done)
 {
+    struct database *pq = m->banks.databases[DATABASE_POSTGRESQL];
     const enum database_setup setup = m->environment->setup[DATABASE_POSTGRESQL];
-    if (setup == DATABASE_LAGGING)
+    if (setup == DATABASE_POOLED)
+        database_crash(pq); /* new connections meet new sessions, as after a quiet time */
+    else if (setup == DATABASE_LAGGING)
         fail_over_with_loss(m);
     else
-        database_change_primary(
-            m->banks.databases[setup == DATABASE_STANDBY ? DATABASE_POSTGRESQL : DATABASE_MARIADB]);
-    if (setup != DATABASE_SINGLE)
-        database_add_standby(m->banks.databases[DATABASE_POSTGRESQL]);
+        database_change_primary(setup == DATABASE_STANDBY ? pq : m->banks.databases[DATABASE_MARIADB]);
+    if (setup == DATABASE_LAGGING || setup == DATABASE_STANDBY)
+        database_add_standby(pq);
     pthread_mutex_lock(&r->lock);
     m->event_ns = run_now_ns(r) + (EVENT_MS / 2 + run_random(r, EVENT_MS)) * NS_PER_MS;
     m->in_event = false;
@@ -292,7 +294,7 @@ static void perform(struct run *r, uint32_t worker, const struct sut_node *node,
     else if (strcmp(invoke->f, "effects") == 0)
         operator_collect_effects(m, node, done);
     else if (!banks_perform(r, &m->banks, invoke, done))
-        change_primary(r, m, done);
+        perform_event(r, m, done);
     if (done->type == OP_FAIL)
         nap_ms(BACK_OFF_MS);
 }
@@ -315,7 +317,7 @@ static void perform(struct run *r, uint32_t worker, const struct sut_node *node,
         .figures = money_figures}
 
 WORKLOAD(plain, "money", "in every mode the reported status of a transfer matches its rows", "saga", FEW);
-WORKLOAD(pooler, "money-pooler", "the same with PgBouncer in transaction mode", "xa-sql", FEW);
+WORKLOAD(pooler, "money-pooler", "the same with PgBouncer in transaction mode", "restart", 1);
 WORKLOAD(failover, "money-failover", "the same with failover to a synchronous standby of PostgreSQL",
          "failover", 1);
 WORKLOAD(lagging, "money-lagging", "the same with failover to a standby that lags", "failover", 1);

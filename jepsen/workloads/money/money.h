@@ -39,7 +39,7 @@ struct environment {
     unsigned modes;                   /* a bit for each */
     enum database_setup setup[BANKS]; /* of each database */
     const struct tenant *tenants;     /* ends with a NULL namespace */
-    const char *event;                /* "failover", "switchover"; NULL: servers crash */
+    const char *event;                /* "failover", "switchover", "restart" (pooler); NULL: servers crash */
     uint32_t instances;               /* of each service */
     bool reuses_xids;
 };
