@@ -85,7 +85,9 @@ def run_matrix(options: argparse.Namespace) -> list[Result]:
 
 def has_enough(options: argparse.Namespace, results: list[Result], running: int) -> bool:
     """Runs in progress are expected to add as many transfers as the average one."""
-    expected = count_transfers(results) * (len(results) + running) / max(len(results), 1)
+    if not results:
+        return True  # nothing is known before the first run has ended
+    expected = count_transfers(results) * (len(results) + running) / len(results)
     return expected >= options.transfers or any(result.status != 0 for result in results)
 
 
