@@ -1,7 +1,7 @@
 /* Brings the routines and triggers of AT mode in a database up to date (at/at.h), while its branches go on.
  *
- * That is needed after an upgrade of assent, after the restore of a dump, and when an enrolled table has a new
- * partition or trigger.  A database in which no table was ever enrolled is left alone. */
+ * That is needed after an upgrade of assent, after the restore of a dump, and when an enrolled table has a
+ * new partition or trigger.  A database in which no table was ever enrolled is left alone. */
 #ifndef NODE_DATABASES_AT_UPGRADE_H
 #define NODE_DATABASES_AT_UPGRADE_H
 

@@ -80,7 +80,10 @@ select unhex(rpad(lpad(hex(a.i + 8 * b.i + 64 * c.i + 512 * d.i), 3, '0'), 32, '
 begin not atomic
     declare counted bigint default (select auto_increment from information_schema.tables
                                     where table_schema = database() and table_name = 'assent_at_undo');
-    execute immediate concat('create sequence if not exists assent_at_seq start with ', ifnull(counted, 0) + 1000000);
+    -- IF NOT EXISTS alone would wait for open branches.
+    if not exists (select 1 from information_schema.tables where table_schema = database() and table_name = 'assent_at_seq') then
+        execute immediate concat('create sequence if not exists assent_at_seq start with ', ifnull(counted, 0) + 1000000);
+    end if;
 end
 --//
 create trigger if not exists assent_at_undo_seq before insert on assent_at_undo for each row
@@ -94,11 +97,6 @@ create or replace function assent_at_shape(t varchar(64) charset utf8mb4) return
     return (select bit_xor(cast(conv(left(md5(concat_ws('|', ordinal_position, column_name, column_type,
                 ifnull(collation_name, ''), column_key = 'PRI', is_generated)), 16), 16, 10) as unsigned))
             from information_schema.columns where table_schema = database() and table_name = t)
---//
--- How many transactions this session has begun and ended.
-create or replace function assent_at_turns() returns bigint reads sql data
-    return (select sum(variable_value) from information_schema.session_status
-            where variable_name in ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START'))
 --//
 -- A key for people: texts instead of hexadecimal digits.
 create or replace function assent_at_readable(k text charset utf8mb4) returns text charset utf8mb4 deterministic

@@ -1,4 +1,13 @@
 -- Enrolment on MariaDB: which tables can be covered, and the triggers that they get (mariadb.sql).
+--
+-- Replacing a function waits for the open transactions that have used it.  The first two are here so that
+-- mariadb_restore.sql is installed before that wait.
+--
+-- How many transactions this session has begun and ended.
+create or replace function assent_at_turns() returns bigint reads sql data
+    return (select sum(variable_value) from information_schema.session_status
+            where variable_name in ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START'))
+--//
 -- Expressions of the triggers call it where there is no text of the row.
 create or replace function assent_at_too_large() returns longtext charset utf8mb4 no sql
 begin

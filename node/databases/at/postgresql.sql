@@ -86,8 +86,10 @@ end $$
 create or replace function assent_at.shape(rel oid) returns bigint language sql stable as
 $$ select assent_at.hash_columns(rel, false) $$
 --//
-create or replace function assent_at.has_shape(rel oid, shape bigint) returns boolean language sql stable as
-$$ select coalesce(shape in (assent_at.hash_columns(rel, false), assent_at.hash_columns(rel, true)), false) $$
+create or replace function assent_at.has_shape(rel oid, shape bigint) returns boolean language plpgsql stable as $$
+begin
+    return coalesce(shape = assent_at.hash_columns(rel, false) or shape = assent_at.hash_columns(rel, true), false);
+end $$
 --//
 -- The same for a constant `rel`, which the planner computes once: name `rel` in the same expression,
 -- and the plan is made anew when the table is altered.  NULL where the snapshot may be older than that.

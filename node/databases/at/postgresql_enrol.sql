@@ -6,8 +6,10 @@ create or replace function assent_at.leaves(rel regclass) returns setof regclass
     and c.oid = any (rel::oid || array(select relid::oid from pg_catalog.pg_partition_tree(rel))) $$
 --//
 -- The name of a table may be that of a built-in type, such as line or money, which comes first in the search path.
-create or replace function assent_at.row_type(rel oid) returns regtype language sql stable as
-$$ select reltype::regtype from pg_catalog.pg_class where oid = rel $$
+create or replace function assent_at.row_type(rel oid) returns regtype language plpgsql stable as $$
+begin
+    return (select reltype from pg_catalog.pg_class where oid = rel);
+end $$
 --//
 -- What would hide rows of one of these from a rollback, or replace its statements.
 create or replace function assent_at.filters(rel regclass) returns setof text language sql stable as $$

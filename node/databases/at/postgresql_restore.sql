@@ -4,13 +4,17 @@
 -- user's triggers, rules and cascades write because of it.  Each record takes one image of a row away and adds one.
 -- The rows are restored exactly when all records together cancel out.  Otherwise the rollback fails and changes nothing.
 --
+-- What every rollback calls is in PL/pgSQL, which keeps its plans; SQL functions are planned at each call.
+--
 -- Copy the changes that are kept in locks to `undo`.
-create or replace function assent_at.collect_changes(xid text) returns void language sql as $$
+create or replace function assent_at.collect_changes(xid text) returns void language plpgsql as $$
+begin
     insert into assent_at.undo (xid, seq, branch, tbl, rel, shape, op, old_key, new_key, old, new) overriding system value
         select l.xid, l.seq, l.branch, l.tbl, l.rel, l.shape,
                case when l.old is null then 'I' when l.new is null then 'D' else 'U' end::"char",
                case when l.old is not null then l.key end, case when l.new is not null then l.key end, l.old, l.new
-        from assent_at.lock l where l.xid = $1 and l.seq is not null on conflict do nothing $$
+        from assent_at.lock l where l.xid = $1 and l.seq is not null on conflict do nothing;
+end $$
 --//
 -- The images that the records of `xid` have added (surplus > 0) or taken away (< 0) in all.  This does not depend on
 -- their order, which is not that of the changes where statements of triggers run within other statements.
@@ -21,14 +25,17 @@ returns table (rel regclass, key text, image text, surplus bigint, seq bigint) l
     where u.xid = $1 and c.image is not null group by 1, 3 having sum(c.n) <> 0 $$
 --//
 -- The condition that the rows t and v.w have equal keys.
-create or replace function assent_at.equal_keys(rel regclass) returns text language sql stable as $$
-    select string_agg(format('t.%1$I::%2$s %3$s (v.w).%1$I::%2$s', name, format_type(type, -1), equals), ' and ')
-    from assent_at.key_parts(rel) $$
+create or replace function assent_at.equal_keys(rel regclass) returns text language plpgsql stable as $$
+begin
+    return (select string_agg(format('t.%1$I::%2$s %3$s (v.w).%1$I::%2$s', name, format_type(type, -1), equals), ' and ')
+            from assent_at.key_parts(rel));
+end $$
 --//
 -- Statements that write rows of a table: `source` gives rows v (r, w), where r is the row to write.  `target` is the
 -- condition for the row t to change or remove.  change: NULL if no column can be updated.
 create or replace function assent_at.row_statements(rel regclass, source text, target text,
-    out put text, out change text, out remove text) language sql stable as $$
+    out put text, out change text, out remove text) language plpgsql stable as $$
+begin
     with c as (
         select string_agg(quote_ident(attname), ', ' order by attnum) names,
                string_agg('(v.r).' || quote_ident(attname), ', ' order by attnum) cells,
@@ -38,7 +45,8 @@ create or replace function assent_at.row_statements(rel regclass, source text, t
     select format('insert into %s (%s) overriding system value select %s from %s', rel, names, cells, source),
            format('update only %s t set ', rel) || sets || format(' from %s where %s', source, target),
            format('delete from only %s t using %s where %s', rel, source, target)
-    from c $$
+    into put, change, remove from c;
+end $$
 --//
 -- Lock the rows that `xid` has left in `rel`.  Gives the key of one that is no longer as it left it; NULL: none.
 create or replace function assent_at.find_dirty_row(xid text, rel regclass) returns text language plpgsql
@@ -203,8 +211,9 @@ begin
     if exists (select from unnest(shapes) s where not assent_at.has_shape(rel, s)) then
         raise exception 'table % was altered after % had changed it: take its rows back by hand', rel, xid using errcode = 'ZA004';
     end if;
-    if assent_at.equal_keys(rel) is null or not exists (select from pg_catalog.pg_trigger where tgrelid = rel
-            and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A')) then
+    if not exists (select from pg_catalog.pg_index where indrelid = rel and indisprimary)
+       or not exists (select from pg_catalog.pg_trigger where tgrelid = rel
+                      and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A')) then
         raise exception 'table % has lost its primary key or its triggers: enrol it again', rel using errcode = 'ZA004';
     end if;
     key := assent_at.find_dirty_row(xid, rel);

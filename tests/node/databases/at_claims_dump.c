@@ -1,5 +1,5 @@
-/* A database with enrolled tables and open transactions is dumped and restored with the server's own tools.  The
- * copy has all rows, holds the same ones, and ends the transactions. */
+/* A database with enrolled tables and open transactions is dumped and restored with the server's own tools.
+ * The copy has all rows, holds the same ones, and ends the transactions. */
 #include "at_claims.h"
 
 static void check_copy(void *copy, bool has_routines, const char *before, const char *dumped)

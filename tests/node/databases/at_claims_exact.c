@@ -1,5 +1,5 @@
-/* A rollback restores every row exactly, or fails and says why: tables with triggers of their own, and keys that
- * are equal without being the same. */
+/* A rollback restores every row exactly, or fails and says why: tables with triggers of their own, and keys
+ * that are equal without being the same. */
 #include "at_claims.h"
 
 #include <string.h>

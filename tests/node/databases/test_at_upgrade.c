@@ -55,6 +55,8 @@ static void install_last_release(void)
     size_t n;
     const char *const *sql = at_released_statements(AT_RELEASED_NEWEST, world_postgresql, &n);
     world_exec("%s", PG("drop schema if exists assent_at cascade", "drop table if exists assent_at_release"));
+    if (!world_postgresql)
+        world_exec("drop procedure if exists assent_at_restore_exactly");
     world_install(sql, (uint32_t)n);
     world_enrol_table("account");
     world_enrol_table("journal");
@@ -97,22 +99,37 @@ static void rollbacks_upgrade_the_database_first(void **state)
     assert_int_equal(count_outdated_tables(), 0);
 }
 
-/* A prepared transaction stands for a long one of an application: it keeps its locks. */
+static void wait_for_sleeper(void)
+{
+    const char *sql = PG("select count(*) from pg_stat_activity where wait_event = 'PgSleep'",
+                         "select count(*) from information_schema.processlist where state = 'User sleep'");
+    for (int i = 0; world_number(sql) == 0; i++)
+        assert_true(i < 100000);
+}
+
+/* Rollbacks need only the new routines, and these do not wait for the open transaction. */
 static void an_upgrade_that_would_wait_gives_up_and_says_so(void **state)
 {
     (void)state;
-    struct branch other = {.xid = "long", .branch = "b"};
-    only_for(world_postgresql, "PostgreSQL");
+    const struct assent_bytes sql =
+        bytes_of(PG("begin; select from assent_at.enrolled for update; select pg_sleep(300)",
+                    "set transaction isolation level read committed; begin; do assent_at_turns(); "
+                    "update account set balance = 0 where id = 1; select sleep(300)"));
+    struct branch b = debit("meanwhile", "{\"id\": 0}");
+    struct got open = {.done = false};
     install_last_release();
-    world_prepare(&other, "select from assent_at.enrolled for update");
+    expect_success(world_call(SM_OP_TRY, &b));
+    databases_run(world_db, bytes_of("bank"), &sql, 1, NULL, 0, 1, 300000, on_got, &open);
+    wait_for_sleeper();
     const struct got *got = upgrade();
     assert_int_equal(got->outcome, SM_OUTCOME_ERROR);
     assert_non_null(strstr(got->error, "run assentctl at enrol"));
-    struct branch b = debit("meanwhile", "{\"id\": 0}");
-    expect_success(world_call(SM_OP_TRY, &b));
     expect_success(world_call(SM_OP_CANCEL, &b));
     expect_original_rows();
-    expect_success(world_call(SM_OP_CANCEL, &other));
+    world_exec("%s(%ld)", PG("select pg_terminate_backend", "kill "),
+               world_number(PG("select pid from pg_stat_activity where wait_event = 'PgSleep'",
+                               "select id from information_schema.processlist where state = 'User sleep'")));
+    world_wait(&open);
     expect_success(upgrade());
     assert_int_equal(count_outdated_tables(), 0);
 }
