@@ -132,6 +132,8 @@ static void on_present(struct databases_request *r, const struct conn_answer *a)
         finish(r, AT_UPGRADE_ABSENT);
     } else if (a->class == CONN_FAULT) {
         finish(r, AT_UPGRADE_FORBIDDEN);
+    } else if (a->class == CONN_DONE && a->rows->n == 0 && !r->call.at) {
+        finish(r, AT_UPGRADE_NOT_NEEDED); /* the first enrolment may be installing just now */
     } else if (a->class != CONN_DONE || short_waits == NULL) {
         on_ready(r, a);
     } else {

@@ -10,7 +10,7 @@
 
 static const struct at_sql postgresql = {
     INSTALL(at_install_postgresql),
-    .present = "select 1 from assent_at.branch limit 0",
+    .present = "select 1 from assent_at.enrolled limit 1",
     .installed = "select 1 from pg_catalog.pg_proc where pronamespace = to_regnamespace('assent_at') "
                  "and obj_description(to_regclass('assent_at.release'), 'pg_class') = '" AT_DIGEST_postgresql
                  "' having count(*) filter (where proname !~ '[0-9]$') >= " AT_ROUTINES_postgresql,
@@ -27,7 +27,7 @@ static const struct at_sql postgresql = {
 };
 static const struct at_sql mariadb = {
     INSTALL(at_install_mariadb),
-    .present = "select 1 from assent_at_branch limit 0",
+    .present = "select 1 from assent_at_enrolled limit 1",
     .short_waits = "set lock_wait_timeout = 1",
     .renew = "call assent_at_renew()",
     .installed = "select 1 from information_schema.routines where routine_schema = database() "

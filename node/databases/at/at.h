@@ -38,8 +38,8 @@ struct at_sql {
      * open transactions of all enrolled tables, and others wait behind them, so who need not run them should
      * not. */
     const char *installed;
-    /* (): fails for a missing table if no release was ever installed.  Routines may be missing all the same:
-     * mariadb-dump leaves them out by default. */
+    /* (): a row if a table is enrolled; fails for a missing table if no release was ever installed.  Routines
+     * may be missing all the same: mariadb-dump leaves them out by default. */
     const char *present;
     /* (): limits such waits to a second, until the session is reset.  NULL: not needed. */
     const char *short_waits;

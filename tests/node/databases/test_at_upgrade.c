@@ -72,6 +72,16 @@ static void a_database_without_at_mode_is_left_alone(void **state)
                      0);
 }
 
+static void an_unfinished_first_installation_is_left_to_the_enrolment(void **state)
+{
+    (void)state;
+    const struct at_sql *texts = at_sql(world_resource.kind);
+    world_install(texts->install, 12);
+    assert_int_equal(world_run(texts->present)->outcome, SM_OUTCOME_SUCCESS);
+    expect_success(upgrade());
+    assert_int_equal(world_run(texts->installed)->rows, 0);
+}
+
 /* One of the rollbacks upgrades.  The others may have to be repeated, as the executor does. */
 static void rollbacks_upgrade_the_database_first(void **state)
 {
@@ -220,6 +230,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_database_without_at_mode_is_left_alone),
+        cmocka_unit_test(an_unfinished_first_installation_is_left_to_the_enrolment),
         cmocka_unit_test(rollbacks_upgrade_the_database_first),
         cmocka_unit_test(an_upgrade_that_would_wait_gives_up_and_says_so),
         cmocka_unit_test(missing_routines_do_not_mean_that_nothing_is_to_restore),
