@@ -116,6 +116,7 @@ func method(name string, do func(ctx context.Context, gid string) error) grpc.Me
 func serve(server *grpc.Server) {
 	service := grpc.ServiceDesc{ServiceName: "bank.Bank", HandlerType: (*any)(nil)}
 	for name, do := range methods {
+		do := do // before Go 1.22 all iterations share the variable
 		service.Methods = append(service.Methods, method(name, func(_ context.Context, gid string) error {
 			return do(gid)
 		}))
@@ -175,9 +176,11 @@ func (u user) workflow(server, gid string) error {
 func (u user) registerWorkflows(servers []string) error {
 	var left sync.Map
 	for _, server := range servers {
+		server := server
 		err := workflow.Register(server, func(wf *workflow.Workflow, data []byte) error {
 			gid := string(data)
 			for i, step := range []string{"Out", "In"} {
+				step := step
 				wf.NewBranch().OnRollback(func(*dtmcli.BranchBarrier) error {
 					return u.bank.Invoke(wf.Context, "/bank.Bank/"+step+"Undo", wrapperspb.String(gid),
 						&emptypb.Empty{})

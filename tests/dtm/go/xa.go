@@ -93,6 +93,7 @@ func runXA(socket, server string) {
 	b := openXA(socket)
 	service := grpc.ServiceDesc{ServiceName: "bank.XA", HandlerType: (*any)(nil)}
 	for name := range changes {
+		name := name
 		service.Methods = append(service.Methods, method(name, func(ctx context.Context, _ string) error {
 			return b.branch(ctx, name)
 		}))
