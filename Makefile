@@ -121,7 +121,7 @@ test: build-dev ## all tests, with address and undefined behaviour sanitizers; t
 test-thread: build-thread ## the tests labelled `threads`, with the thread sanitizer
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
-bench: build ## the figures of docs/performance.md (takes minutes; leave the machine alone)
+bench: build ## the figures of docs/reference/performance.md (takes minutes; leave the machine alone)
 	@$(RELEASE)/tests/bench/assent-bench all
 
 bench-peers: build ## the same load on assent, etcd (if it is installed) and DTM (DTM=127.0.0.1:36789,PID,...: a server that you have started, and its processes)

@@ -1,6 +1,6 @@
 # assentd with the operator's tool and the demonstrations, on Debian 12.  In the folder of the sources:
 #   make image
-# docs/containers.md says how the image is used.
+# docs/how-to/kubernetes.md says how the image is used.
 FROM debian:12-slim AS build
 WORKDIR /assent
 COPY deploy/packages.txt deploy/setup.sh deploy/

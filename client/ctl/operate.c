@@ -13,7 +13,7 @@
 #include "client/ctl/local/process.h"
 
 #define BASE "/api/v1"
-/* In front of the image; the checksum is of what follows (docs/api.md). */
+/* In front of the image; the checksum is of what follows (docs/reference/http-api.md). */
 #define COVER_BYTES 64
 /* A node may fetch a large snapshot before it can be promoted. */
 #define REPLACE_MS_LEAST (10 * 60 * 1000)

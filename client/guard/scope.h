@@ -1,4 +1,4 @@
-/* Guard rows of transactions that have the same xid.  docs/identity.md specifies the rules.
+/* Guard rows of transactions that have the same xid.  docs/reference/branch-identity.md specifies the rules.
  *
  * The plain row has the key (xid, branch).  A call that knows its transaction's scope also has a scoped
  * row, whose key no other transaction has.  The first transaction of an xid keeps its state in the plain

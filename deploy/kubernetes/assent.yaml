@@ -1,4 +1,4 @@
-# Three nodes of assent.  docs/containers.md says how to use this file.
+# Three nodes of assent.  docs/how-to/kubernetes.md says how to use this file.
 # It is what the chart makes by default: change deploy/helm/, then run tests/deploy/chart.sh . write
 ---
 apiVersion: policy/v1
@@ -118,7 +118,7 @@ spec:
         - name: assentd
           image: assent:0.2.0
           imagePullPolicy: IfNotPresent
-          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/containers.md.
+          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/how-to/kubernetes.md.
           command:
             - sh
             - -c

@@ -111,7 +111,7 @@ struct assent_options {
     /* The token by which the nodes know this client.  Only with TLS. */
     const char *token;
     bool tls;
-    /* Whose transactions, freezes, topics and business types the calls mean (docs/operations.md,
+    /* Whose transactions, freezes, topics and business types the calls mean (docs/how-to/troubleshooting.md,
      * "Namespaces"): 1 to 47 bytes.  NULL or "" means the default namespace. */
     const char *ns;
 };
@@ -273,7 +273,7 @@ int assent_tso_get(struct assent_client *client, uint32_t count, uint64_t *first
  * same numbers. */
 int assent_sequence_next(struct assent_client *client, const char *name, uint32_t count, uint64_t *first);
 
-/* ---- the clock service (docs/clocks.md) ---- */
+/* ---- the clock service (docs/reference/clocks.md) ---- */
 
 /* Advance a Lamport clock by `count` (1 to ASSENT_COUNT_MAX).  `*value` is its new value, which
  * is the last of the `count` stamps.  For all calls of Lamport clocks `clock` may be NULL and
@@ -379,7 +379,7 @@ int assent_clock_event_sync(struct assent_client *client, const struct assent_ev
 int assent_clock_event_compare(struct assent_client *client, const char *event_id1, const char *event_id2,
                                enum assent_order *order);
 
-/* ---- transactions (docs/transactions.md) ---- */
+/* ---- transactions (docs/reference/transactions.md) ---- */
 
 /* What every transaction may carry.  Fields that are NULL or 0 are left out. */
 struct assent_txn_options {
@@ -427,7 +427,7 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
 int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait_ms, char *status,
                     size_t status_size);
 
-/* What is to become of a branch that is found prepared (docs/databases.md). */
+/* What is to become of a branch that is found prepared (docs/how-to/register-databases.md). */
 enum assent_decision {
     ASSENT_DECISION_WAIT = 0, /* undecided: ask again later */
     ASSENT_DECISION_COMMIT = 1,
@@ -445,7 +445,7 @@ int assent_txn_resolve(struct assent_client *client, const char *xid, const char
 int assent_txn_resolve_prepared(struct assent_client *client, const char *prepared_id,
                                 struct assent_resolution *out);
 
-/* ---- sagas and messages (docs/sagas.md, docs/messages.md) ---- */
+/* ---- sagas and messages (docs/reference/sagas.md, docs/reference/messages.md) ---- */
 
 /* A step.  The cluster calls `action_url` until it answers 2xx (success) or 409 (refused for
  * good), and `compensate_url` when a saga is rolled back.  Fields that are NULL or 0 are
@@ -558,7 +558,7 @@ int assent_workflow_end(struct assent_client *client, const char *xid, bool comm
 /* ---- the business catalogue, and operators ---- */
 
 /* Begin a transaction as the catalogue describes the business type txn->business_type
- * (docs/business.md).  `data_json` is the body of the calls of branches that have none of their
+ * (docs/reference/business.md).  `data_json` is the body of the calls of branches that have none of their
  * own.  If txn->mode ("TCC", "XA", "AT", "SAGA" or "MESSAGE") is not NULL, a type of another mode
  * is refused. */
 int assent_business_execute(struct assent_client *client, const struct assent_txn_options *txn,
@@ -570,7 +570,7 @@ int assent_business_execute(struct assent_client *client, const struct assent_tx
 int assent_txn_act(struct assent_client *client, const char *xid, const char *act, const char *by,
                    const char *reason, const char *branch);
 
-/* ---- freezes: named resources held by an ACTIVE transaction (docs/freeze.md) ---- */
+/* ---- freezes: named resources held by an ACTIVE transaction (docs/reference/locks.md) ---- */
 
 enum assent_freeze_mode {
     ASSENT_FREEZE_SHARED = 1,   /* any number of transactions may hold the resource */

@@ -10,7 +10,7 @@
  *              state of the branch and the largest fencing token seen.  So it also refuses
  *              stale calls and a confirm without a try, and it answers "did it commit?"
  *              for good.  It keeps transactions apart that have the same xid: in other
- *              namespaces or clusters, or at another time (docs/identity.md).
+ *              namespaces or clusters, or at another time (docs/reference/branch-identity.md).
  *
  * The library assent-guard holds this logic and needs libc only.  assent-guard-pq, -mariadb and
  * -redis are built where the client library of the database was found.  None of them needs
@@ -130,7 +130,7 @@ enum assent_guard_state {
     ASSENT_GUARD_CONFIRMED = 2,
     ASSENT_GUARD_CANCELLED = 3,
     ASSENT_GUARD_TOMBSTONE = 4, /* cancelled or barred before any try */
-    /* Only in a transaction's scoped row (docs/identity.md): */
+    /* Only in a transaction's scoped row (docs/reference/branch-identity.md): */
     ASSENT_GUARD_SHARED = 5,  /* the state is in the plain row */
     ASSENT_GUARD_UNBOUND = 6, /* only a confirm without a try has come */
 };

@@ -17,7 +17,7 @@
 #define CONFIG_LIST_MAX      64 /* values of a list that is not one of listeners */
 #define CONFIG_ERROR_BYTES   512
 
-/* What an address serves; docs/security.md says which paths each has. */
+/* What an address serves; docs/how-to/authentication.md says which paths each has. */
 enum config_serves {
     SERVES_PUBLIC = 1,   /* applications, and reading */
     SERVES_OPERATOR = 2, /* what operators do */
@@ -92,7 +92,7 @@ void config_close(struct config *config);
  * ones. */
 void config_differences(const struct config *a, const struct config *b, char *out, size_t size);
 
-/* The text of --help, and the table of docs/configuration.md. */
+/* The text of --help, and the table of docs/reference/configuration.md. */
 void config_help(FILE *out);
 void config_manual(FILE *out);
 

@@ -226,7 +226,7 @@ bool config_check(struct config *config, char *err, size_t err_size)
         put_missing(config, files, sizeof files);
         snprintf(
             err, err_size,
-            "a node needs TLS, because passwords and payloads travel: give it %s (docs/security.md has the "
+            "a node needs TLS, because passwords and payloads travel: give it %s (docs/how-to/authentication.md has the "
             "steps), or let everybody in by --insecure and keep its ports on a private network",
             files);
         return false;

@@ -1,4 +1,4 @@
-/* JSON-RPC 2.0 as DTM's participants speak it: docs/participants.md. */
+/* JSON-RPC 2.0 as DTM's participants speak it: docs/reference/participant-protocol.md. */
 #ifndef NODE_JSONRPC_H
 #define NODE_JSONRPC_H
 

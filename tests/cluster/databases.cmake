@@ -36,7 +36,7 @@ if(CLUSTER_PQ_FOUND AND CLUSTER_MARIADB_FOUND)
     assent_test(test_cluster_databases test_databases.c
         LIBS test_cluster guard_server assent PkgConfig::CLUSTER_PQ PkgConfig::CLUSTER_MARIADB TIMEOUT 300
         LABEL cluster)
-    target_compile_definitions(test_cluster_databases PRIVATE MANUAL="${CMAKE_SOURCE_DIR}/docs/databases.md")
+    target_compile_definitions(test_cluster_databases PRIVATE MANUAL="${CMAKE_SOURCE_DIR}/docs/how-to/register-databases.md")
     add_dependencies(test_cluster_databases assentd assentctl)
     set_tests_properties(test_cluster_databases PROPERTIES PROCESSORS 2 SKIP_RETURN_CODE 77)
 endif()

@@ -7,7 +7,7 @@ command -v helm >/dev/null || { echo 'SKIPPED: helm is not installed (conda-forg
 out=$(mktemp)
 trap 'rm -f "$out"' EXIT
 cat >"$out" <<'EOF'
-# Three nodes of assent.  docs/containers.md says how to use this file.
+# Three nodes of assent.  docs/how-to/kubernetes.md says how to use this file.
 # It is what the chart makes by default: change deploy/helm/, then run tests/deploy/chart.sh . write
 EOF
 helm template assent deploy/helm/assent 2>/dev/null | sed '/^# Source: /d' >>"$out"

@@ -28,7 +28,7 @@ BRIDGE = "pods"
 NET = "10.77.0"
 INSIDE = "ASSENT_TEST_PODS"  # set in the namespaces of the test
 DOMAIN = "assent-nodes.default.svc"
-# As docs/containers.md has them.
+# As docs/how-to/kubernetes.md has them.
 NAMES = f"assent,assent.default,assent.default.svc,assent.default.svc.cluster.local,*.{DOMAIN}"
 
 

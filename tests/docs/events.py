@@ -3,7 +3,7 @@
 
     events.py FOLDER
 
-FOLDER holds the sources.  Each event that they write at one of these levels stands in docs/log.md, and the page names no
+FOLDER holds the sources.  Each event that they write at one of these levels stands in docs/reference/log-events.md, and the page names no
 event that they do not write.  Exit: 0, or 1 and what is missing."""
 import os
 import re
@@ -58,13 +58,13 @@ def main():
                     with open(os.path.join(folder, file), encoding="utf-8") as source:
                         for name, matters in events(source.read()):
                             written[name] = written.get(name, False) or matters
-    with open(os.path.join(root, "docs/log.md"), encoding="utf-8") as page:
+    with open(os.path.join(root, "docs/reference/log-events.md"), encoding="utf-8") as page:
         tables = re.findall(r"^\| event \|.*\n((?:\|.*\n)*)", page.read(), re.MULTILINE)
     rows = [row.split("|")[1] for table in tables for row in table.splitlines()]
     told = {name for row in rows for name in re.findall(r"`([a-z_]+)`", row)}
-    faults = [f"docs/log.md does not say what {name} means" for name, matters in sorted(written.items())
+    faults = [f"docs/reference/log-events.md does not say what {name} means" for name, matters in sorted(written.items())
               if matters and name not in told]
-    faults += [f"docs/log.md has {name}, which no node writes" for name in sorted(told - set(written))]
+    faults += [f"docs/reference/log-events.md has {name}, which no node writes" for name in sorted(told - set(written))]
     if len(written) < 50:
         faults.append(f"only {len(written)} events were found in the sources: has the way of writing them changed?")
     sys.exit("\n".join(faults) or 0)

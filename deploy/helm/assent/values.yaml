@@ -8,7 +8,7 @@ image:
 imagePullSecrets: []
 #  - name: registry
 
-# Secrets in the namespace of the release.  docs/containers.md makes them.
+# Secrets in the namespace of the release.  docs/how-to/kubernetes.md makes them.
 tls:
   secret: assent-tls  # tls.crt, tls.key, ca.crt
 token:
@@ -18,7 +18,7 @@ token:
 # Without TLS and logins, and without these secrets: for a cluster of your own machine.
 insecure: false
 
-# Further options of assentd: docs/configuration.md.
+# Further options of assentd: docs/reference/configuration.md.
 options: {}
 #  alert-url: https://hooks.example/assent
 

@@ -420,7 +420,7 @@ static void help_and_version_are_answers(void **state)
     free(text);
 }
 
-/* docs/configuration.md holds the table the program prints. */
+/* docs/reference/configuration.md holds the table the program prints. */
 static void the_manual_holds_every_option(void **state)
 {
     (void)state;

@@ -3,7 +3,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- range (index .spec.template.spec.containers 0).env }}
 {{- if and (eq .name "ASSENT_CLUSTER") (ne .value (include "assent.cluster" $)) }}
-{{- fail "replicas is chosen at the installation and never changed: docs/containers.md" }}
+{{- fail "replicas is chosen at the installation and never changed: docs/how-to/kubernetes.md" }}
 {{- end }}
 {{- end }}
 {{- else }}
@@ -64,7 +64,7 @@ spec:
         - name: assentd
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/containers.md.
+          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/how-to/kubernetes.md.
           command:
             - sh
             - -c

@@ -182,7 +182,7 @@ static void docs_name_every_path(void **state)
         snprintf(row, sizeof row, "%s %s%s", routes[i].method, routes[i].root ? "" : ROUTES_BASE,
                  routes[i].pattern);
         if (strstr(manual, row) == NULL)
-            fail_msg("docs/api.md does not name '%s'", row);
+            fail_msg("docs/reference/http-api.md does not name '%s'", row);
     }
 }
 
