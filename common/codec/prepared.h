@@ -1,5 +1,6 @@
 /* What a prepared branch is called in its database, so that whoever finds it there knows the
- * cluster, the transaction and the branch.  Pure; no memory.  docs/reference/branch-identity.md specifies the format.
+ * cluster, the transaction and the branch.  Pure; no memory.  docs/reference/branch-identity.md
+ * specifies the format.
  *
  *                 gtrid                                              bqual
  *   MariaDB       assent:1f3a9c04b2d7:order-17/09cmn1j3f5fjh500      debit

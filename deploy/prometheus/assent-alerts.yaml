@@ -14,7 +14,7 @@ groups:
           description: >-
             Three nodes survive the loss of one, not of two. Start the node again. If its disk is lost, replace it
             under a new number.
-          runbook: docs/how-to/troubleshooting.md#a-node-is-lost-replace-it
+          runbook: docs/how-to/membership.md#replace-a-node
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0
         for: 30s
@@ -24,7 +24,7 @@ groups:
           description: >-
             Start the nodes that are down: a majority must run and reach each other. The reason is in the answer of
             /readyz and in the logs (peer_unreachable, disk_full).
-          runbook: docs/how-to/troubleshooting.md#without-a-leader
+          runbook: docs/how-to/troubleshooting.md#no-leader
       - alert: AssentLeaderChanges
         expr: max by (job, namespace) (increase(assent_raft_leader_changes_total[1h])) > 6
         labels: {severity: warning}
@@ -33,7 +33,7 @@ groups:
           description: >-
             Without restarts that is too often: a network or a disk is slow for moments. Compare the disks' commit
             times, or raise election-ms.
-          runbook: docs/how-to/troubleshooting.md#without-a-leader
+          runbook: docs/how-to/troubleshooting.md#no-leader
       - alert: AssentNodesApart
         expr: >-
           min by (job, namespace) (assent_raft_peer_connected) == 0
@@ -45,7 +45,7 @@ groups:
           description: >-
             The event peer_unreachable or peer_refused in their logs has the reason: a firewall, a name, a
             certificate, or another version.
-          runbook: docs/how-to/troubleshooting.md#what-to-watch
+          runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentNodeLags
         expr: max by (job, namespace, peer) (assent_raft_peer_lag_entries) > 10000
         for: 5m
@@ -55,7 +55,7 @@ groups:
           description: >-
             While it lags it cannot stand in for another one. Look at its disk and its network; a node that was away
             for long catches up by a snapshot.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentClockDrift
         expr: >-
           assent_clock_leader_ahead_seconds > 0.25
@@ -67,7 +67,7 @@ groups:
           summary: The clocks of {{ $labels.instance }} and of the leader are {{ printf "%.2f" $value }} s apart.
           description: >-
             Look at NTP on both machines. No time limit depends on these clocks; the times that people see do.
-          runbook: docs/how-to/troubleshooting.md#clocks
+          runbook: docs/internals/time.md#time
       - alert: AssentFeatureLevelWaits
         expr: assent_feature_level < assent_feature_level_newest
         for: 1h
@@ -77,7 +77,7 @@ groups:
           description: >-
             An upgrade is not complete. The event feature_level_waits in the leader's log names the member that
             holds it up: upgrade, start or remove it.
-          runbook: docs/how-to/troubleshooting.md#upgrade
+          runbook: docs/how-to/rolling-upgrade.md#upgrade
       - alert: AssentCertificateExpires
         expr: assent_http_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -86,7 +86,7 @@ groups:
           description: >-
             Then clients and the other nodes refuse it. Put a new one in the place of the old files; the node reads
             them within seconds.
-          runbook: docs/how-to/troubleshooting.md#what-to-watch
+          runbook: docs/how-to/monitoring.md#what-to-watch
 
   - name: assent-transactions
     rules:
@@ -99,7 +99,7 @@ groups:
           description: >-
             Their transactions wait and go on by themselves when they are back. The page Participants of the console
             and GET /api/v1/participants name them: start them again.
-          runbook: docs/how-to/troubleshooting.md#participants-that-do-not-answer
+          runbook: docs/how-to/stuck-transactions.md#unreachable-participants
       - alert: AssentCallsFail
         expr: >-
           sum by (job, namespace) (rate(assent_executor_failures_total[5m]) - rate(assent_executor_refusals_total[5m]))
@@ -110,7 +110,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of the calls to participants fail, refusals left aside."
           description: >-
             `assentctl txn list failing=true` shows the transactions, `assentctl events --type call` the errors.
-          runbook: docs/how-to/troubleshooting.md#participants-that-do-not-answer
+          runbook: docs/how-to/stuck-transactions.md#unreachable-participants
       - alert: AssentTransactionsFail
         expr: >-
           sum by (job, namespace) (rate(assent_transactions_ended_total{outcome=~"gave_up|stopped"}[10m]))
@@ -122,7 +122,7 @@ groups:
           description: >-
             `assentctl txn list status=ROLLED_BACK` shows them with the reason. Mend the participant, or give them
             more time and tries.
-          runbook: docs/how-to/troubleshooting.md#finding-transactions
+          runbook: docs/how-to/stuck-transactions.md#find-them
       - alert: AssentTransactionsSuspended
         expr: max by (job, namespace) (assent_transactions_suspended) > 0
         for: 5m
@@ -131,7 +131,7 @@ groups:
           summary: "Transactions that wait for an operator: {{ $value }}."
           description: >-
             They do nothing until somebody resumes, corrects or ends them: `assentctl txn list status=SUSPENDED`.
-          runbook: docs/how-to/troubleshooting.md#acting-on-them
+          runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentTransactionsInDoubt
         expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
         labels: {severity: critical}
@@ -139,7 +139,7 @@ groups:
           summary: "Transactions whose decision a restore may have lost: {{ $value }}."
           description: >-
             They hold their locks until you settle them: `assentctl txn list outcome=IN_DOUBT`.
-          runbook: docs/how-to/troubleshooting.md#after-a-restore-or-recover
+          runbook: docs/how-to/backup-restore.md#after-a-restore-or-recover
       - alert: AssentOutcomesNotReviewed
         expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
         labels: {severity: warning}
@@ -158,7 +158,7 @@ groups:
           description: >-
             Its calls have been failing for long, or nobody decides: `assentctl txn list order=oldest
             olderThanMs=3600000` shows which. Raise the limit of this alert if yours may take longer.
-          runbook: docs/how-to/troubleshooting.md#acting-on-them
+          runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentCallsQueue
         expr: max by (job, namespace) (assent_executor_queued) > 1000
         for: 5m
@@ -168,7 +168,7 @@ groups:
           description: >-
             Participants are slower than transactions arrive. Look for the slowest on the page Participants of the
             console, or raise branch-calls and branch-calls-per-host.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentOrphans
         expr: max by (job, namespace) (assent_database_orphans) > 0
         for: 10m
@@ -177,7 +177,7 @@ groups:
           summary: "Branches prepared in databases that no transaction knows: {{ $value }}."
           description: >-
             They hold locks. The page Databases of the console names them, and why they could not be ended.
-          runbook: docs/how-to/troubleshooting.md#what-to-watch
+          runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentPreparedLong
         expr: max by (job, namespace) (assent_database_prepared_oldest_seconds) > 900
         for: 1m
@@ -187,7 +187,7 @@ groups:
           description: >-
             It holds locks and keeps PostgreSQL from cleaning up. Decide its transaction, or make its database
             reachable.
-          runbook: docs/how-to/troubleshooting.md#what-to-watch
+          runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentHeuristicOutcome
         expr: sum by (job, namespace) (increase(assent_database_heuristics_total[1h])) > 0
         labels: {severity: critical}
@@ -196,7 +196,7 @@ groups:
           description: >-
             The databases disagree now. `assentctl events --type call` and the alert `heuristic` name the branch:
             mend its rows by hand.
-          runbook: docs/how-to/troubleshooting.md#what-to-watch
+          runbook: docs/how-to/monitoring.md#what-to-watch
 
   - name: assent-requests
     rules:
@@ -211,7 +211,7 @@ groups:
           description: >-
             503: no leader, or too much at once. 504: slow. 507: no space. The panel "Errors by code" of the
             dashboard tells which.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentNativeErrors
         expr: >-
           sum by (job, namespace) (rate(assent_rpc_failed_total[5m]))
@@ -223,7 +223,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of the requests by the native protocol fail."
           description: >-
             Programs with the C library are refused. Look for a leader first, then for space.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentSlowWrites
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, le) (rate(assent_log_quorum_commit_seconds_bucket[5m])))
@@ -234,7 +234,7 @@ groups:
           summary: One write in a hundred takes longer than {{ printf "%.2f" $value }} s.
           description: >-
             Each write waits for the disks of a majority and the network between them. Find the slow one.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, instance, le)
@@ -245,7 +245,7 @@ groups:
           summary: One sync in a hundred takes longer than {{ printf "%.2f" $value }} s on {{ $labels.instance }}.
           description: >-
             Something else uses the disk, or it is failing. Give the data directory a disk of its own.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentCommandsQueue
         expr: max by (job, namespace) (assent_raft_queued_bytes) > 33554432
         for: 1m
@@ -254,7 +254,7 @@ groups:
           summary: Commands of {{ humanize1024 $value }}B wait to be committed.
           description: >-
             At queue-mb (64) requests get BUSY. The disks or the network are slower than the clients write.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
 
   - name: assent-space
     rules:
@@ -266,7 +266,7 @@ groups:
           summary: "{{ $labels.instance }} has {{ humanize1024 $value }}B of free space left."
           description: >-
             Log and snapshots need room for two more snapshots and 1 GiB. Make room; no restart is needed.
-          runbook: docs/how-to/troubleshooting.md#running-out-of-space
+          runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentDiskFull
         expr: assent_raft_no_space == 1
         labels: {severity: critical}
@@ -275,7 +275,7 @@ groups:
           description: >-
             The node does not lead any more. When all nodes are short, commands are refused. Make room; no restart
             is needed.
-          runbook: docs/how-to/troubleshooting.md#running-out-of-space
+          runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentStateFills
         expr: assent_state_used_bytes / assent_state_limit_bytes > 0.8
         for: 5m
@@ -285,7 +285,7 @@ groups:
           description: >-
             At the limit nothing new begins. Raise state-map-gb node by node, or shorten the retention of
             transactions.
-          runbook: docs/how-to/troubleshooting.md#running-out-of-space
+          runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotsFail
         expr: assent_raft_snapshot_failures > 0
         for: 2m
@@ -295,7 +295,7 @@ groups:
           description: >-
             The log grows meanwhile, until the node takes no more entries. The event
             snapshot_failed in its log says why; mostly there is no room for another snapshot.
-          runbook: docs/how-to/troubleshooting.md#running-out-of-space
+          runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotLate
         expr: assent_raft_memory_bytes / assent_raft_memory_limit_bytes > 0.5
         for: 2m
@@ -305,7 +305,7 @@ groups:
           description: >-
             The last snapshot is too long ago: the disk is too slow to write one, or they fail. At the limit, or at four
             times as much while they succeed, the node takes no more entries.
-          runbook: docs/how-to/troubleshooting.md#running-out-of-space
+          runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotsOften
         expr: increase(assent_raft_snapshots_taken_total[1h]) > 30
         labels: {severity: warning}
@@ -314,7 +314,7 @@ groups:
           description: >-
             Each one writes the whole state. Raise snapshot-log-mb and snapshot-log-entries, so that more time lies
             between them.
-          runbook: docs/how-to/troubleshooting.md#slow-answers
+          runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentStateDamaged
         expr: assent_state_found_damaged == 1
         labels: {severity: warning}
@@ -322,4 +322,4 @@ groups:
           summary: The disk of {{ $labels.instance }} changed bits of the state.
           description: >-
             The node noticed and built the state anew. A disk that did this once does it again: replace it.
-          runbook: docs/how-to/troubleshooting.md#a-disk-that-changes-bits
+          runbook: docs/how-to/disaster-recovery.md#corrupt-data

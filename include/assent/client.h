@@ -111,7 +111,7 @@ struct assent_options {
     /* The token by which the nodes know this client.  Only with TLS. */
     const char *token;
     bool tls;
-    /* Whose transactions, freezes, topics and business types the calls mean (docs/how-to/troubleshooting.md,
+    /* Whose transactions, freezes, topics and business types the calls mean (docs/reference/namespaces.md,
      * "Namespaces"): 1 to 47 bytes.  NULL or "" means the default namespace. */
     const char *ns;
 };

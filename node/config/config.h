@@ -17,7 +17,7 @@
 #define CONFIG_LIST_MAX      64 /* values of a list that is not one of listeners */
 #define CONFIG_ERROR_BYTES   512
 
-/* What an address serves; docs/how-to/authentication.md says which paths each has. */
+/* What an address serves; docs/how-to/listeners.md says which paths each has. */
 enum config_serves {
     SERVES_PUBLIC = 1,   /* applications, and reading */
     SERVES_OPERATOR = 2, /* what operators do */

@@ -224,11 +224,11 @@ bool config_check(struct config *config, char *err, size_t err_size)
     if (!config->insecure && config->tls_cert_file == NULL) {
         char files[128];
         put_missing(config, files, sizeof files);
-        snprintf(
-            err, err_size,
-            "a node needs TLS, because passwords and payloads travel: give it %s (docs/how-to/authentication.md has the "
-            "steps), or let everybody in by --insecure and keep its ports on a private network",
-            files);
+        snprintf(err, err_size,
+                 "a node needs TLS, because passwords and payloads travel: give it %s "
+                 "(docs/how-to/authentication.md has the "
+                 "steps), or let everybody in by --insecure and keep its ports on a private network",
+                 files);
         return false;
     }
     if ((config->tls_cert_file == NULL) != (config->tls_key_file == NULL) ||

@@ -231,7 +231,8 @@ const struct option_def config_options[] = {
      "File with a line 'ACCESS-KEY TOKEN' for each access key that clients of Seata log in with; the token "
      "is their secret key."},
     {"dtm-environment", FLAG(dtm_environment), NULL, 0, 0, NULL,
-     "Take options that are set nowhere else from the environment under DTM's names (docs/how-to/migrate-from-dtm.md lists "
+     "Take options that are set nowhere else from the environment under DTM's names "
+     "(docs/how-to/migrate-from-dtm.md lists "
      "them)."},
     {"log-format", TEXT(log_format), "json", 0, 0, "json|text", "Format of the log on standard error."},
     {"log-level", TEXT(log_level), "info", 0, 0, "debug|info|warning|error", "Lowest level that is logged."},

@@ -108,7 +108,8 @@ struct conn_driver {
      * runs only if all before it were as they should be; those may go out together, without ';' in them. */
     void (*run)(struct conn *conn, const struct conn_statement *list, uint32_t n, conn_cb cb, void *data);
     /* Make the session as it was at its start: an open transaction is rolled back, locks and
-     * settings end (`pooled`: see there). Not after an XA PREPARE of MariaDB: the session cannot use InnoDB any
+     * settings end (`pooled`: see there). Not after an XA PREPARE of MariaDB: the session cannot use
+     * InnoDB any
      * more (1031) and has to be closed. */
     void (*reset)(struct conn *conn, conn_cb cb, void *data);
     /* Is it idle and, as far as one can tell without asking the server, alive? */

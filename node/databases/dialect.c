@@ -70,7 +70,8 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "create_time datetime(6) not null default now(6), update_time datetime(6) not null default now(6), "     \
     "primary key (xid, branch)) engine=InnoDB default charset=utf8mb4 collate=" collation
 
-/* A branch that an application has prepared may have its state in the plain row (docs/reference/branch-identity.md). */
+/* A branch that an application has prepared may have its state in the plain row
+ * (docs/reference/branch-identity.md). */
 #define SHARED_READ                                                                                          \
     "select state, token, calls from {table} where branch = {branch} and "                                   \
     "(xid in ({xid}, {scoped}) and state <= 4 "                                                              \

@@ -50,7 +50,8 @@ enum dialect_text {
     DIALECT_TEXT_NR
 };
 
-/* Keys under which an application's guard may keep a branch (docs/reference/branch-identity.md).  `plain` empty: there is
+/* Keys under which an application's guard may keep a branch (docs/reference/branch-identity.md).
+ * `plain` empty: there is
  * only the coordinator's own row. */
 struct dialect_shared {
     struct assent_bytes scoped, plain;

@@ -134,9 +134,10 @@ static bool rule_parse(struct rule *r, const char *text, char *err, size_t err_s
             *value++ = 0;
         ok = value != NULL && rule_set(r, pair, value);
         if (!ok)
-            snprintf(err, err_size,
-                     "--simulate: '%.60s%s%.60s' is no part of a rule; see docs/reference/participant-protocol.md", pair,
-                     value != NULL ? "=" : "", value != NULL ? value : "");
+            snprintf(
+                err, err_size,
+                "--simulate: '%.60s%s%.60s' is no part of a rule; see docs/reference/participant-protocol.md",
+                pair, value != NULL ? "=" : "", value != NULL ? value : "");
     }
     free(whole);
     if (ok && r->fault == SIMULATE_NONE) {

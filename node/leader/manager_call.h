@@ -40,7 +40,8 @@ struct manager_branch {
  * return. */
 typedef void (*managers_cb)(void *data, int status, uint8_t branch_status, const char *error);
 
-/* The resource managers that are connected to this node; node/api/seata/managers.h describes each function. */
+/* The resource managers that are connected to this node; node/api/seata/managers.h describes each
+ * function. */
 struct manager_ops {
     struct managers_call *(*call)(struct node *node, const struct manager_branch *b, managers_cb cb,
                                   void *data);
@@ -57,7 +58,8 @@ void manager_calls_close(struct manager_calls *calls);
 /* `work` is a branch whose URL begins with seata://; what is needed of it is copied.  `cb` fires exactly
  * once, later, unless the call is dropped: as managers_cb says, or with NOT_FOUND when no node has a resource
  * manager that fits, or with UNKNOWN_OUTCOME and the branch status when XAER_NOTA has come only from
- * other connections than the registering one.  NULL: the URL or the name of the branch is none of a resource manager. */
+ * other connections than the registering one.  NULL: the URL or the name of the branch is none of a
+ * resource manager. */
 struct manager_call *manager_call_start(struct manager_calls *calls, const struct sm_work *work,
                                         uint32_t timeout_ms, managers_cb cb, void *data);
 void manager_call_drop(struct manager_call *call);

@@ -44,7 +44,8 @@ struct resource_call {
  * Non-zero, with `cb` never called: NOT_FOUND, BUSY, NOMEM. */
 int resource_call_test(struct resource_call *call, struct node *node, struct assent_bytes resource,
                        resource_call_cb cb);
-/* What is prepared there: {resource, prepared: [...], more}, the rows as docs/how-to/register-databases.md shows
+/* What is prepared there: {resource, prepared: [...], more}, the rows as
+ * docs/how-to/register-databases.md shows
  * them.  Likewise. */
 int resource_call_prepared(struct resource_call *call, struct node *node, struct assent_bytes resource,
                            resource_call_cb cb);

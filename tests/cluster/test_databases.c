@@ -1,5 +1,6 @@
 /* Money between a PostgreSQL and a MariaDB server, moved by three nodes: the commands of the manual, and what
- * is left when the leader, the application or a database dies in the middle.  docs/how-to/register-databases.md. */
+ * is left when the leader, the application or a database dies in the middle.
+ * docs/how-to/register-databases.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -13,7 +13,8 @@ from typing import Dict, List, Set
 
 from cluster import Cluster
 
-FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/how-to/monitoring.md", "docs/how-to/troubleshooting.md")
+FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/how-to/monitoring.md",
+         "docs/how-to/troubleshooting.md")
 LINE = re.compile(r"^(assent_\w+)(?:{(.*)})? (\S+)$", re.MULTILINE)
 LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 # A name, and the matchers or the labels behind it; in JSON quotes are escaped.

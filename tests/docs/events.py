@@ -3,8 +3,8 @@
 
     events.py FOLDER
 
-FOLDER holds the sources.  Each event that they write at one of these levels stands in docs/reference/log-events.md, and the page names no
-event that they do not write.  Exit: 0, or 1 and what is missing."""
+FOLDER holds the sources.  Each event that they write at one of these levels stands in docs/reference/log-events.md,
+and the page names no event that they do not write.  Exit: 0, or 1 and what is missing."""
 import os
 import re
 import sys

@@ -1,5 +1,6 @@
 # Crash images: production code over the real LMDB, with every write recorded and bugs that can be planted.
-assent_test(test_crash_images storage/test_crash_images.c storage/crash_log.c storage/crash_store.c ${CMAKE_SOURCE_DIR}/tests/lib/disk_trace.c
+assent_test(test_crash_images storage/test_crash_images.c storage/crash_log.c storage/crash_store.c
+    ${CMAKE_SOURCE_DIR}/tests/lib/disk_trace.c
     LIBS planted planted_raftlog planted_statemachine sm_harness assent_raftlog PkgConfig::LMDB LABEL raftlog TIMEOUT 300)
 target_compile_definitions(test_crash_images PRIVATE ASSENT_MUSEUM)
 add_test(NAME test_crash_journal COMMAND test_crash_images "journal_*")

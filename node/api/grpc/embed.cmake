@@ -2,5 +2,6 @@
 file(READ ${IN} hex HEX)
 file(SIZE ${IN} size)
 string(REGEX REPLACE "(..)" "\\\\x\\1" hex "${hex}") # one text: tools read it faster than a list
-file(WRITE ${OUT} "/* Written by embed.cmake. */\n#include \"node/api/grpc/grpc_protos.h\"\n\nstatic const char set[] = \"${hex}\";\n"
+file(WRITE ${OUT} "/* Written by embed.cmake. */\n#include \"node/api/grpc/grpc_protos.h\"\n\n"
+    "static const char set[] = \"${hex}\";\n"
      "const uint8_t *const grpc_protos = (const uint8_t *)set;\nconst size_t grpc_protos_size = ${size};\n")

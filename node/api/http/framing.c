@@ -148,7 +148,8 @@ static bool is_complete(struct MHD_Connection *mhd, const struct framing_line *l
     return (gap == 2 || gap == 4) && memcmp(end, (char[4]){0}, gap) == 0;
 }
 
-/* Before 1.0 the library can neither refuse a folded line or a NUL nor report one.  The only trace is where it
+/* Before 1.0 the library can neither refuse a folded line or a NUL nor report one.  The only trace is
+ * where it
  * leaves the fields in its buffer.  A build that placed them otherwise would have all requests refused. */
 static bool has_old_parser(void)
 {

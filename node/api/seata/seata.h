@@ -8,7 +8,8 @@
  *   seata_calls.c      each request as a command or query, and its answer, whoever leads
  *   managers.h         resource managers that are connected here, and what they are asked
  *
- * A door translates and holds no rules.  docs/how-to/migrate-from-seata.md says what is different from Seata's own server. */
+ * A door translates and holds no rules.  docs/how-to/migrate-from-seata.md says what is different from
+ * Seata's own server. */
 #ifndef NODE_SEATA_H
 #define NODE_SEATA_H
 

@@ -19,7 +19,7 @@ export function decisionsOf(tx) {
 const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
 
 /**
- * From which status an act is allowed, as docs/how-to/troubleshooting.md says.
+ * From which status an act is allowed, as docs/how-to/stuck-transactions.md says.
  * @type {Record<string, (tx: any) => boolean>}
  */
 const from = {

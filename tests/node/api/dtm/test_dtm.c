@@ -1,4 +1,5 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): legal moves, bodies that make no sense,
+/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): legal moves, bodies
+ * that make no sense,
  * and what the metrics and listings have of so many transactions.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done

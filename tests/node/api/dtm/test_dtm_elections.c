@@ -1,4 +1,5 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): what clients are told while leaders change.
+/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): what clients are
+ * told while leaders change.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done
  * at once, or lead to a port nobody listens on. */

@@ -1,4 +1,5 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): topics, workflows, JSON-RPC and namespaces.
+/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): topics, workflows,
+ * JSON-RPC and namespaces.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done
  * at once, or lead to a port nobody listens on. */

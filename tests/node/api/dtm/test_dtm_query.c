@@ -1,4 +1,5 @@
-/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): what query shows, and waiting for a result.
+/* Claims about the interface for DTM's clients (docs/how-to/migrate-from-dtm.md): what query shows,
+ * and waiting for a result.
  *
  * The nodes run over the fake log.  Nothing is called: the URLs are empty, which counts as done
  * at once, or lead to a port nobody listens on. */
