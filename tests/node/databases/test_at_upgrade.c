@@ -86,7 +86,7 @@ static void an_unfinished_first_installation_is_left_to_the_enrolment(void **sta
 static void rollbacks_upgrade_the_database_first(void **state)
 {
     (void)state;
-    char xid[TOGETHER][16], payload[TOGETHER][16];
+    char xid[TOGETHER][32], payload[TOGETHER][32];
     struct branch b[TOGETHER];
     struct got got[TOGETHER];
     int succeeded = 0;
@@ -177,7 +177,7 @@ static void all_of_it_works_behind_a_pooler(void **state)
 {
     (void)state;
     static struct guard_server pooler;
-    char xid[TOGETHER][16], payload[TOGETHER][16];
+    char xid[TOGETHER][32], payload[TOGETHER][32];
     struct branch b[TOGETHER];
     struct got got[TOGETHER];
     only_for(world_postgresql, "PostgreSQL");

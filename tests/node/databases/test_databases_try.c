@@ -169,7 +169,7 @@ static void refusals_leave_nothing(void **state)
     for (size_t i = 0; i < 2 * sizeof rows / sizeof rows[0]; i++) {
         char xid[32];
         snprintf(xid, sizeof xid, "refused-%zu", i / 2);
-        struct branch b = {xid, "debit", rows[i / 2].payload, rows[i / 2].statements, false};
+        struct branch b = {xid, "debit", rows[i / 2].payload, rows[i / 2].statements, .at = false};
         expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE, rows[i / 2].error);
     }
     assert_string_equal(balance("anna"), "1.0000000000");
@@ -181,7 +181,7 @@ static void a_constraint_at_the_end_refuses(void **state)
 {
     (void)state;
     struct branch b = {"deferred", "debit", NULL, "insert into twice values (1);insert into twice values (1)",
-                       false};
+                       .at = false};
     only_for(world_postgresql, "PostgreSQL");
     world_exec("create table twice (id int unique deferrable initially deferred)");
     expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE, "23505");
@@ -193,7 +193,7 @@ static void some_statements_may_change_nothing(void **state)
     (void)state;
     struct branch b = {"any", "debit", "{\"n\": null, \"b\": true, \"o\": {\"x\": [1.50]}}",
                        "?delete from account where id = 'nobody';insert into notes values (:n, :b, :o)",
-                       false};
+                       .at = false};
     expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
     expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
     const struct got *got = world_run("select * from notes");
