@@ -10,7 +10,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/api/http/routes.h"
-#include "node/metrics.h"
+#include "node/replica/counters.h"
 
 static int find(const char *method, const char *path, struct route_match *m)
 {
