@@ -22,6 +22,7 @@ struct commit_check {
     raftlog_propose_cb cb;
     struct databases_request *request;
     struct raftlog_propose rollback;
+    bool required;                    /* an unreachable database fails the commit */
     uint32_t next;                    /* ordinal of the next branch */
     char branch[256];                 /* the one that is inspected, for messages */
     struct assent_bytes command, xid; /* in `copies`; the xid as stored */
@@ -125,12 +126,13 @@ static void on_inspected(void *data, const struct databases_answer *answer)
 {
     struct commit_check *check = data;
     LIST_REMOVE(check, link);
-    if (answer->outcome != SM_OUTCOME_SUCCESS) {
+    const bool answered = answer->outcome == SM_OUTCOME_SUCCESS;
+    if (!answered && check->required) {
         char detail[sizeof check->branch + DATABASES_ERROR_BYTES_MAX + 64];
         snprintf(detail, sizeof detail, "cannot verify that %s is prepared: %s", check->branch,
                  answer->error);
         fail_check(check, ASSENT_BUSY, detail);
-    } else if (!databases_can_commit(answer->evidence)) {
+    } else if (answered && !databases_can_commit(answer->evidence)) {
         propose_rollback(check);
     } else {
         const int status = inspect_next(check);
@@ -163,6 +165,7 @@ static int start_check(struct node *node, struct raftlog_propose *req, struct as
     codec_arena_init(&arena);
     const bool wanted = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK &&
                         !codec_as_bool(codec_at(command.args, TXN_COMMIT_PREPARED));
+    const bool required = wanted && codec_kind(codec_at(command.args, TXN_COMMIT_PREPARED)) == CODEC_BOOL;
     struct commit_check *check =
         wanted ? create_check(bytes, codec_as_bytes(codec_at(command.args, TXN_COMMIT_XID))) : NULL;
     codec_arena_close(&arena);
@@ -171,6 +174,7 @@ static int start_check(struct node *node, struct raftlog_propose *req, struct as
     check->node = node;
     check->req = req;
     check->cb = cb;
+    check->required = required;
     const int status = inspect_next(check);
     if (status != ASSENT_OK)
         free(check);

@@ -3,7 +3,10 @@
  *
  *     every branch is prepared ----> the commit is proposed
  *     one is not ------------------> a rollback is proposed, then the commit, which the log refuses
- *     a database cannot be asked --> BUSY; nothing is proposed
+ *     a database cannot be asked --> with `prepared: false`, BUSY, and nothing is proposed
+ *
+ * Without the field, the request itself counts as the vote of a branch that cannot be verified, as released
+ * programs expect.  If that branch turns out to be missing, the outcome is heuristic.
  *
  * The answer always comes from the log, so a commit that was decided meanwhile stays one. */
 #ifndef NODE_COMMIT_CHECK_H

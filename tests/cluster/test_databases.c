@@ -468,19 +468,29 @@ static void the_branches_of_a_namespace_are_verified_too(void **state)
                   "status 409");
 }
 
-static void a_commit_is_not_decided_while_a_database_cannot_be_asked(void **state)
+static void a_commit_without_a_database_is_refused_only_on_request(void **state)
 {
     static const char *const written[] = {"--innodb-flush-log-at-trx-commit=2", NULL};
     (void)state;
     prepare_both("away", 600000);
     guard_server_crash(&my);
-    expect_answer("/transaction/commit", "", "{\"xid\":\"away\"}",
+    expect_answer("/transaction/commit", "", "{\"xid\":\"away\",\"prepared\":false}",
                   "cannot verify that branch credit at xa://bank-b is prepared", "status 503");
     guard_server_restart(&my, written);
     assert_int_equal(prepared(), 2);
     json_decref(cluster_must(&c, "POST", "/transaction/rollback", json_pack("{s:s}", "xid", "away")));
     assert_string_equal(cluster_end_of(&c, "away"), "ROLLED_BACK");
     until_nothing_is_prepared();
+
+    const int64_t alice_before = alice(), bob_before = bob();
+    prepare_both("voted", 600000);
+    guard_server_crash(&my);
+    expect_answer("/transaction/commit", "", "{\"xid\":\"voted\"}", "COMMITTING", "status 200");
+    guard_server_restart(&my, written);
+    assert_string_equal(cluster_end_of(&c, "voted"), "COMMITTED");
+    until_nothing_is_prepared();
+    assert_true(alice() < alice_before);
+    assert_int_equal(alice() + bob(), alice_before + bob_before);
 }
 
 /* While transfers run, the leader and a database are killed. */
@@ -488,6 +498,7 @@ static void whatever_dies_the_sum_stays(void **state)
 {
     (void)state;
     static const char *const written[] = {"--innodb-flush-log-at-trx-commit=2", NULL};
+    const int64_t alice_before = alice(), bob_before = bob();
     char xid[20];
     for (int i = 0; i < TRANSFERS; i++) {
         snprintf(xid, sizeof xid, "t%d", i);
@@ -507,8 +518,8 @@ static void whatever_dies_the_sum_stays(void **state)
         committed += strcmp(cluster_end_of(&c, xid), "COMMITTED") == 0;
     }
     until_nothing_is_prepared();
-    assert_int_equal(alice(), 6900 - 10 * committed);
-    assert_int_equal(bob(), 13100 + 10 * committed);
+    assert_int_equal(alice(), alice_before - 10 * committed);
+    assert_int_equal(bob(), bob_before + 10 * committed);
     assert_int_equal(alice() + bob(), SUM);
     assert_true(committed > 0);
     for (uint32_t i = 0; i < c.n; i++) /* with open connections, and nothing is left in memory */
@@ -575,7 +586,7 @@ int main(void)
         cmocka_unit_test(a_prepare_in_a_failed_transaction_is_told_of),
         cmocka_unit_test(a_commit_with_an_unprepared_branch_rolls_everything_back),
         cmocka_unit_test(the_branches_of_a_namespace_are_verified_too),
-        cmocka_unit_test(a_commit_is_not_decided_while_a_database_cannot_be_asked),
+        cmocka_unit_test(a_commit_without_a_database_is_refused_only_on_request),
         cmocka_unit_test(whatever_dies_the_sum_stays),
     };
     return cmocka_run_group_tests(tests, start, stop);
