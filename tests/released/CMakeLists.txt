@@ -2,11 +2,20 @@
 # program that was compiled against its headers runs with today's library.
 find_program(PYTHON3 python3)
 
+# The first release looks for the modules `msgpack` and `raft`, which the system may lack: it gets those of this build.
+file(CONFIGURE OUTPUT pkgconfig/msgpack.pc CONTENT
+    "Name: msgpack\nDescription: as found\nVersion: ${MSGPACK_VERSION}\nLibs: ${MSGPACK_PC_LIBS}\n")
+if(TARGET raft)
+    file(CONFIGURE OUTPUT pkgconfig/raft.pc CONTENT
+        "Name: raft\nDescription: as built\nVersion: ${raft_version}
+Libs: -L${raft_dir} -lraft\nCflags: -I${raft_dir}/include\n")
+endif()
+
 if(PYTHON3 AND TARGET assentd)
     add_test(NAME released_upgrade COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/upgrade.py ${CMAKE_SOURCE_DIR}
         ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/released)
     set_tests_properties(released_upgrade PROPERTIES TIMEOUT 400 COST 90 PROCESSORS 2 LABELS released
-        SKIP_RETURN_CODE 77)
+        SKIP_RETURN_CODE 77 ENVIRONMENT_MODIFICATION PKG_CONFIG_PATH=path_list_prepend:${CMAKE_CURRENT_BINARY_DIR}/pkgconfig)
     add_test(NAME released_data COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/data.py ${CMAKE_BINARY_DIR})
     set_tests_properties(released_data PROPERTIES TIMEOUT 300 PROCESSORS 2 LABELS released SKIP_RETURN_CODE 77)
 endif()
