@@ -18,7 +18,7 @@
 
 static struct guard_server second;
 static uint16_t port; /* of the second server */
-static char link_path[128], address[320];
+static char link_path[128], address[400];
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *req, struct addrinfo **pai)
 {
