@@ -75,8 +75,11 @@ static void end_unfinished(struct databases_request *r, const char *why)
 
 static void on_privilege_probed(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a->class == CONN_DONE)
+    if (a->class == CONN_DONE && strcmp(rows_text(a->rows, 0, 0), "1") == 0)
         task_end(r, SM_OUTCOME_SUCCESS);
+    else if (a->class == CONN_DONE) /* MySQL loses commits even after quiet polls */
+        end_unverified(r, "the commit cannot be verified: the branch has no guard row, and MySQL needs "
+                          "xa_detach_on_prepare = ON for that");
     else
         end_unverified(r,
                        "the commit cannot be verified: the branch has no guard row, and the account of the "

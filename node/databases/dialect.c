@@ -111,7 +111,8 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
                         "else true end",
                         ""},
     [DIALECT_CLOSING] = {"", MARIADB_DETACH_PAUSE "; " MARIADB_DETACH_POLL},
-    [DIALECT_SEES_SESSIONS] = {"", "select count(*) from information_schema.innodb_cmp"},
+    [DIALECT_SEES_SESSIONS] =
+        {"", "select version() like '%MariaDB%', count(*) from information_schema.innodb_cmp"},
     [DIALECT_GUARD_BAR] = {POSTGRESQL_BEGIN "; " POSTGRESQL_PUT(4, "") "; commit",
                            MARIADB_SET MARIADB_PUT(4)},
     [DIALECT_GUARD_READ] = {"select state, token, calls from {table} where xid = {xid} and branch = {branch}",

@@ -94,9 +94,7 @@ static void prepare_and_close_slowly(const struct branch *b, int variables)
 static void a_commit_waits_for_a_closing_session(void **state)
 {
     (void)state;
-    only_for(!world_postgresql, "MariaDB and MySQL");
-    if (world_mysql) /* as before 8.0.29 */
-        world_exec("set global xa_detach_on_prepare = off");
+    only_for(!world_postgresql && !world_mysql, "MariaDB");
     for (int i = 0; i < 3; i++) {
         char xid[32];
         snprintf(xid, sizeof xid, "closing-%d", i);
@@ -105,8 +103,20 @@ static void a_commit_waits_for_a_closing_session(void **state)
         assert_int_equal(confirm_detached(&b)->outcome, SM_OUTCOME_SUCCESS);
         assert_int_equal(count_rows(&b), 1);
     }
-    if (world_mysql)
-        world_exec("set global xa_detach_on_prepare = on");
+}
+
+/* Waiting for its process list does not prevent a lost commit. */
+static void an_ok_of_mysql_without_detaching_is_unverified(void **state)
+{
+    const struct branch b = {.xid = "attached", .branch = "debit"};
+    (void)state;
+    only_for(world_mysql, "MySQL");
+    world_exec("set global xa_detach_on_prepare = off"); /* as before 8.0.29 */
+    prepare_and_close_slowly(&b, 0);
+    const struct got got = *confirm_detached(&b);
+    world_exec("set global xa_detach_on_prepare = on");
+    expect_success(&got, DATABASES_WITHOUT_TRACE);
+    assert_non_null(strstr(got.error, "xa_detach_on_prepare"));
 }
 
 static void create_limited_account(const char *user)
@@ -283,6 +293,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_commit_waits_for_a_closing_session),
+        cmocka_unit_test(an_ok_of_mysql_without_detaching_is_unverified),
         cmocka_unit_test(an_ok_without_a_row_or_the_process_list_is_unverified),
         cmocka_unit_test(a_lost_commit_is_repeated_until_the_server_shows_the_branch_again),
         /* These leave the resource at a server of their own. */
