@@ -141,6 +141,14 @@ static void learn(struct caller *c, CURL *easy)
         lean_learn(c->lean, url, address);
 }
 
+/* libcurl repeats a request whose kept connection had been closed, but version 8 does not for HTTP/2. */
+static bool used_dead_connection(CURL *easy, CURLcode result, long status)
+{
+    long connects = 1;
+    curl_easy_getinfo(easy, CURLINFO_NUM_CONNECTS, &connects);
+    return result == CURLE_HTTP2 && status == 0 && connects == 0;
+}
+
 static void call_done(struct caller_call *call, CURLcode result)
 {
     long status = 0;
@@ -162,9 +170,10 @@ static void call_done(struct caller_call *call, CURLcode result)
         snprintf(call->message, sizeof(call->message), "%s", curl_easy_strerror(result));
     char *location = result == CURLE_OK ? led_to(call, status) : NULL;
     struct asked *asked = call->request;
+    const bool reconnect = call->unconnected || used_dead_connection(call->easy, result, status);
     call->request = NULL;
     call_end(call);
-    if (call->unconnected)
+    if (reconnect)
         go_on(call, asked, &(struct caller_past){.fresh = true});
     else if (location != NULL)
         go_on(call, asked, &(struct caller_past){.redirect = (int)status, .location = location});

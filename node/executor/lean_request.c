@@ -81,6 +81,8 @@ static bool target_plain(struct assent_bytes target)
         } else if (!is_alnum(b) && (b == 0 || strchr(others, b) == NULL)) {
             return false;
         }
+        if (!query && b == '?' && i + 1 == target.size)
+            return false; /* an empty query, which libcurl 8 drops */
         query = query || b == '?';
         if (!query && b == '.' && target.base[i - 1] == '/')
             return false;
