@@ -109,6 +109,14 @@ static void the_answer_is_right_within_an_old_snapshot(void **state)
     assert_int_equal(assent_guard_mariadb_enter(other, &call, &result), ASSENT_OK);
     exec_mariadb(other, "commit");
     assert_int_equal(assent_guard_call_init(&call, "tcc", "snapshot", "01", "try"), ASSENT_OK);
+    /* The default since MariaDB 11.6: the server refuses the row, and the repeated call has the answer. */
+    if (number_mariadb(other,
+                       "select count(*) from information_schema.session_variables "
+                       "where variable_name = 'innodb_snapshot_isolation' and variable_value = 'ON'") > 0) {
+        assert_int_equal(assent_guard_mariadb_enter(old, &call, &result), ASSENT_BUSY);
+        exec_mariadb(old, "rollback");
+        exec_mariadb(old, "begin");
+    }
     assert_int_equal(assent_guard_mariadb_enter(old, &call, &result), ASSENT_OK);
     assert_int_equal(result.verdict, ASSENT_GUARD_LATE);
     exec_mariadb(old, "rollback");

@@ -74,8 +74,8 @@ void world_open(const char *kind)
                                           .address = bytes_of("/nonexistent"),
                                           .database = bytes_of(world_postgresql ? "postgres" : "mysql"),
                                           .user = bytes_of(world_postgresql ? "guard" : "root"),
-                                          /* MySQL has it by default; a busy machine takes long for it */
-                                          .tls = bytes_of(world_mysql ? "disable" : ""),
+                                          /* on by default in MySQL and MariaDB 11, and slows each login */
+                                          .tls = bytes_of(world_postgresql ? "" : "disable"),
                                           .pool = 4,
                                           .revision = 1};
     uv_loop_init(&world_loop);

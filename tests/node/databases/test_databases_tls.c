@@ -57,11 +57,14 @@ static void serve(bool tls)
     snprintf(options[0], sizeof options[0], PG("ssl_cert_file=%s", "--ssl-cert=%s"), cert_path);
     snprintf(options[1], sizeof options[1], PG("ssl_key_file=%s", "--ssl-key=%s"), key_path);
     snprintf(options[2], sizeof options[2], PG("port=%u", "--port=%u"), port);
-    const char *const postgresql[] = {
-        "-c", "listen_addresses=127.0.0.1", "-c", options[2], "-c", options[0], "-c", options[1],
-        "-c", tls ? "ssl=on" : "ssl=off",   NULL};
+    const char *const postgresql[] = {"-c", "listen_addresses=127.0.0.1,127.0.0.2",
+                                      "-c", options[2],
+                                      "-c", options[0],
+                                      "-c", options[1],
+                                      "-c", tls ? "ssl=on" : "ssl=off",
+                                      NULL};
     const char *const mariadb[] = {"--skip-networking=0",
-                                   "--bind-address=127.0.0.1",
+                                   "--bind-address=127.0.0.1,127.0.0.2",
                                    options[2],
                                    tls           ? options[0]
                                    : world_mysql ? "--tls-version="
@@ -69,7 +72,8 @@ static void serve(bool tls)
                                    tls ? options[1] : NULL,
                                    NULL};
     snprintf(name, sizeof name, "localhost:%u", port);
-    snprintf(number, sizeof number, "127.0.0.1:%u", port);
+    /* Not 127.0.0.1, for which libmariadb 3.4 does not compare the name in the certificate. */
+    snprintf(number, sizeof number, "127.0.0.2:%u", port);
     world_resource.address = bytes_of(name);
     world_resource.tls = bytes_of("prefer");
     world_resource.revision++;
@@ -104,7 +108,9 @@ static void tls_is_as_the_resource_says(void **state)
     expect(ask("disable", name), SM_OUTCOME_SUCCESS, "");
     assert_string_equal(ask("disable", name)->cell[0], "");
     expect(ask("require", number), SM_OUTCOME_SUCCESS, "");
-    expect(ask("verify", number), SM_OUTCOME_ERROR, "certificate");
+    const struct got *refused = ask("verify", number); /* libmariadb 3.4 has the second text */
+    expect(refused, SM_OUTCOME_ERROR,
+           strstr(refused->error, "certificate") ? "" : "Hostname verification failed");
 }
 
 static void on_tick(uv_timer_t *timer)

@@ -88,7 +88,8 @@ static void one_call_at_a_time_tries_it_again(void **state)
     backlog(w, "t", 1, "127.0.0.1", w->p.port, "/hold");
     until(w, world_metrics(w).breaker_opened == 3);
     uint32_t requests = w->p.requests;
-    assert_true(requests >= 5 && requests <= 10); /* 3 to 8 that were under way together, then one and one */
+    /* 3 to 8 under way together, up to 2 that replace the first failures, then one and one */
+    assert_in_range(requests, 5, 12);
     w->p.down = false;
     until(w, w->p.held == 1);
     struct executor_metrics m = world_metrics(w);
