@@ -41,7 +41,11 @@ for path in $(sed -n 's/^ExecStart=//p' $unit); do
 done
 if command -v systemd-analyze >/dev/null; then
     # The program is not where the unit has it, but an old or misspelt word is found.
-    systemd-analyze verify $unit 2>&1 | grep -v -e 'is not executable' -e 'man assentd' >"$out/unit" || true
+    # Without root it cannot create /run/systemd, which is missing where systemd does not run.
+    scope=--system
+    [ "$(id -u)" = 0 ] || [ -d /run/systemd ] || scope=--user
+    XDG_RUNTIME_DIR=$out systemd-analyze $scope verify $unit 2>&1 |
+        grep -v -e 'is not executable' -e 'man assentd' >"$out/unit" || true
     [ ! -s "$out/unit" ] || wrong "$(cat "$out/unit")"
 else
     echo "SKIPPED: the unit is not checked: systemd-analyze is not installed (systemd)"
