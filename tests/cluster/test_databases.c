@@ -40,11 +40,14 @@ static PGconn *pg_open(const char *database, const char *user)
 
 static MYSQL *my_open(const char *database)
 {
-    MYSQL *conn = mysql_init(NULL);
-    assert_non_null(conn);
-    while (mysql_real_connect(conn, NULL, "root", NULL, database, 0, my.socket, 0) == NULL)
+    for (;;) { /* a new handle each time: a failed login clears the options of the old one */
+        MYSQL *conn = mysql_init(NULL);
+        assert_non_null(conn);
+        if (mysql_real_connect(conn, NULL, "root", NULL, database, 0, my.socket, 0) != NULL)
+            return conn;
+        mysql_close(conn);
         guard_server_wait(&my);
-    return conn;
+    }
 }
 
 static void pg_run(PGconn *conn, const char *sql, const char *expected_tag)

@@ -2,6 +2,7 @@
  * anywhere in a transfer leave nothing behind, and the money is in both databases or in neither.
  *
  * The program under test is this one, started again with the point at which it kills itself. */
+#include <pwd.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -199,8 +200,12 @@ static void after_the_decision_the_leader_commits(void **state)
 
 static void the_examples_move_money(void **state)
 {
-    char program[512], conninfo[200], log[300];
+    char program[512], conninfo[200], log[300], grant[200];
     (void)state;
+    /* the example logs in under the name of the user who runs it */
+    snprintf(grant, sizeof grant, "grant all on bank.* to '%s'@localhost identified by ''",
+             getpwuid(geteuid())->pw_name);
+    money_my(&m, grant);
     cluster_program(program, sizeof program, "client/example/assent-example-databases");
     snprintf(conninfo, sizeof conninfo, "host=%s user=guard dbname=postgres", m.pq_server.socket);
     snprintf(log, sizeof log, "%s/example", m.cluster.dir);
