@@ -1,4 +1,5 @@
 /* assentd: reads what it is told, runs one node until it is asked to stop. */
+#include <dlfcn.h>
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -179,8 +180,20 @@ static int run(const struct config *config, int argc, char **argv)
     return EXIT_SUCCESS;
 }
 
+/* Detached threads of MariaDB connections may still be in OpenSSL when the process exits, so it must not
+ * free its state then.  Only other libraries link it, and this has to precede their first use of it. */
+static void disable_openssl_cleanup(void)
+{
+    const uint64_t no_atexit = 0x00080000; /* OPENSSL_INIT_NO_ATEXIT */
+    int (*init)(uint64_t, const void *);
+    *(void **)&init = dlsym(RTLD_DEFAULT, "OPENSSL_init_crypto");
+    if (init != NULL)
+        (void)init(no_atexit, NULL);
+}
+
 int main(int argc, char **argv)
 {
+    disable_openssl_cleanup();
     if (argc > 1 && strcmp(argv[1], "recover") == 0)
         return recover(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "restore") == 0)
