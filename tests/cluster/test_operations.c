@@ -199,8 +199,13 @@ static void check_restored(const struct known *k)
     assert_int_equal(one(&other, "/sequence/invoice", "first"), k->sequence + 1);
     snprintf(path, sizeof(path), "/transaction/status/%s", k->xid);
     json_t *data = cluster_must(&other, "GET", path, NULL);
-    assert_string_equal(json_string_value(json_object_get(data, "status")), "ACTIVE");
+    assert_string_equal(json_string_value(json_object_get(data, "status")), "SUSPENDED");
+    assert_string_equal(json_string_value(json_object_get(data, "outcome")), "IN_DOUBT");
     json_decref(data);
+    snprintf(path, sizeof(path), "/transaction/%s/settle", k->xid);
+    json_decref(cluster_must(
+        &other, "POST", path,
+        json_pack("{s:s,s:s,s:s}", "decision", "continue", "by", "ann", "reason", "nothing was decided")));
     json_decref(cluster_must(&other, "POST", "/transaction/commit", json_pack("{s:s}", "xid", k->xid)));
     cluster_id(&other, id);
     assert_string_not_equal(id, k->cluster_id);
