@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "cluster_case.h"
+#include "common/codec/level.h"
 
 static struct cluster other;
 
@@ -409,6 +410,9 @@ static void a_survivor_recovers_and_grows_again(void **state)
     cluster_start_all(&c);
     for (int i = 1; i <= 50; i++)
         assert_int_equal(cluster_tick(&c), i);
+    /* An early election delays the raise from level 1, whose xids have no random part. */
+    snprintf(said, sizeof(said), "\"feature_level\":%d", LEVEL_NEWEST);
+    assert_true(cluster_log_gets(survivor, said));
     begin_unnamed(&c, before);
     assert_true(cluster_agrees(&c));
     for (int i = 0; i < 3; i++)
