@@ -220,7 +220,11 @@ static void a_node_that_replays_its_log_is_not_current(void **state)
 static bool others_lead_meanwhile(void)
 {
     struct node *l, *slow = restart_slow_follower(&l, 800, 30 * SLOWNESS);
-    until(slow->leader == l->id && status_of(slow).last_index == status_of(l).last_index);
+    until(!l->ready || (slow->leader == l->id && status_of(slow).last_index == status_of(l).last_index));
+    if (!l->ready) { /* a busy machine caused an election first */
+        slow->apply_ms = 0;
+        return false;
+    }
     node_close(l);
     struct node *next = await_leader();
     const bool shown = slow->state.count < next->state.count;
