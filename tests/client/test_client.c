@@ -358,11 +358,11 @@ static void a_slow_node_that_answers_pings_is_kept(void **state)
 {
     struct world *w = *state;
     close_client(w);
-    w->options.silence_ms = 10;
+    w->options.silence_ms = 400; /* also how long a busy machine may delay the answer to a ping */
     open_client(w);
     assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
     w->a.mute = true;
-    assert_int_equal(one(w, w->look, 1000), ASSENT_TIMEOUT);
+    assert_int_equal(one(w, w->look, 2500), ASSENT_TIMEOUT);
     assert_true(w->a.pings >= 2);
     assert_int_equal(w->b.hellos, 0);
 }

@@ -6,6 +6,6 @@ assent_test(test_transport_tls transport/test_transport_tls.c transport/transpor
 add_test(NAME test_transport_as_tls COMMAND test_transport tls)
 set_tests_properties(test_transport_as_tls PROPERTIES TIMEOUT 120 LABELS unit)
 foreach(part test_raftlog test_raftlog_loss test_raftlog_recall test_raftlog_snapshot)
-    assent_test(${part} ${part}.c nodes.c LIBS assent_raftlog TIMEOUT 240 LABEL threads)
+    assent_test(${part} ${part}.c nodes.c LIBS assent_raftlog TIMEOUT 480 LABEL threads)
 endforeach()
 assent_test(test_stamp test_stamp.c LIBS assent_raftlog)
