@@ -66,7 +66,7 @@ struct dialect_branch {
     struct dialect_shared shared;
     struct assent_bytes xid, branch; /* key of the guard row */
     uint64_t token;
-    const char *table;       /* of guard rows; a name that assent_guard_table_ok() takes */
+    const char *table;       /* of guard rows; a name that sql_check_table_name() takes */
     const char *seen;        /* what the last DIALECT_AT_COMMIT gave on MariaDB; "": none */
     const char *transaction; /* digits: PostgreSQL's number of the branch's transaction */
     uint32_t wait_ms;        /* for a lock */
