@@ -219,6 +219,23 @@ enum sm_turn {
     SM_TURN_ENDED = 2 /* it is at the end there */
 };
 
+/* What the response to an action or a try was.  Numbers are stored. */
+enum sm_result_kind {
+    SM_RESULT_UNKNOWN = 0, /* no successful response was recorded */
+    SM_RESULT_JSON = 1,
+    SM_RESULT_TEXT = 2,   /* the value is a string */
+    SM_RESULT_BINARY = 3, /* the value is a string in base64 */
+    SM_RESULT_EMPTY = 4,
+    SM_RESULT_TOO_LARGE = 5,
+    SM_RESULT_KIND_NR
+};
+const char *sm_result_kind_name(enum sm_result_kind kind); /* "UNKNOWN", "JSON", ... */
+struct sm_result {
+    struct assent_bytes branch;
+    enum sm_result_kind kind;
+    struct assent_bytes value; /* JSON text, perhaps a sealed text as a string; empty: there is none */
+};
+
 /* One call of one branch operation.  All borrowed until sm_work_end(). */
 struct sm_work {
     int64_t due_us;
@@ -249,6 +266,11 @@ struct sm_work {
     /* Of a try that a service makes for a branch at a database: the name to prepare the branch under.
      * Of a branch that the orphan scan finishes: the name that it found.  Else empty. */
     struct assent_bytes prepared_id;
+    /* Step results, borrowed until the next sm_work_load().  `keep_result`: report the response. */
+    bool keep_result;
+    const struct sm_result *result;  /* of the branch itself, to be passed; NULL: none is */
+    const struct sm_result *sources; /* of the branches that its `useResults` names */
+    uint32_t n_sources;
     /* True: later steps wait for this call's success, so its report goes out at once; false: the report may
      * wait a little and share a command with others. */
     bool urgent;

@@ -111,6 +111,8 @@ static int check_text(const struct check *c, const struct field *f, const struct
     struct assent_bytes v = codec_as_bytes(n);
     if (v.size > max)
         return fail(c, ASSENT_INVALID, f, "is longer than %llu bytes", (unsigned long long)max);
+    if ((f->flags & FIELD_LONG) != 0 && v.size > FIELD_SHORT_BYTES_MAX && *c->level < LEVEL_LONG_ERRORS)
+        *c->level = LEVEL_LONG_ERRORS;
     if (name && v.size == 0)
         return fail(c, ASSENT_INVALID, f, "must not be empty");
     if (c->from == SOURCE_LOG)

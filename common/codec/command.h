@@ -120,15 +120,17 @@ enum field_kind {
 
 enum {
     FIELD_REQUIRED = 1,
-    FIELD_NAME = 2,     /* TEXT: a name: 1.. bytes, no control characters */
+    FIELD_NAME = 2,     /* TEXT: a name: 1.. bytes, no control characters.  LIST: of such names */
     FIELD_INTERNAL = 4, /* never from a door */
     FIELD_VOLATILE = 8, /* may differ when the same request is repeated: no part of its fingerprint */
     FIELD_SCOPED = 16,  /* TEXT: names something of the command's namespace; decoding puts it in front */
     FIELD_BODY = 32,    /* JSON: a text or bytes are taken too, and sent as they are */
     FIELD_SEVERAL = 64, /* TEXT with `words`: takes several of them, with commas between */
     FIELD_WANTED = 128, /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
-    FIELD_SECRET = 256  /* doors may seal it (node/seal/): nothing here looks into it */
+    FIELD_SECRET = 256, /* doors may seal it (node/seal/): nothing here looks into it */
+    FIELD_LONG = 512    /* TEXT: more than FIELD_SHORT_BYTES_MAX needs LEVEL_LONG_ERRORS */
 };
+#define FIELD_SHORT_BYTES_MAX 1024
 /* What a sealed text begins with. */
 #define SEALED_MARK "assent-sealed:1:"
 /* Flag of a field that nodes understand from feature level `n` on; without it, from level 1 on. */
@@ -238,8 +240,8 @@ enum { STATEMENT_SQL, STATEMENT_ANY /* it may change no row */ };
 #define STATEMENT_BYTES_MAX (16u * 1024)
 /* Options of a branch or a step.  They follow its own fields, from position TXN_BRANCH_OPTIONS or
  * SAGA_STEP_OPTIONS on, and the list is closed: the next position is taken in both.  A new field of
- * a branch gets the position after TXN_BRANCH_FAIL_FAST, one of a step the position after
- * SAGA_STEP_ACKNOWLEDGE_MS. */
+ * a branch gets the position after TXN_BRANCH_USE_RESULTS, one of a step the position after
+ * SAGA_STEP_USE_RESULTS. */
 enum branch_option {
     BRANCH_OPTION_PROTOCOL,      /* "http" (absent) or "json-rpc" */
     BRANCH_OPTION_RETRY_BASE_MS, /* these four: in place of the transaction's */
@@ -256,6 +258,11 @@ enum branch_option {
 /* Rows that a client of Seata has changed (rows.h): frozen with the registration, or it is refused. */
 #define TXN_BRANCH_LOCKS     16
 #define TXN_BRANCH_FAIL_FAST 17 /* who asks for them keeps others out of the database while it waits */
+/* Step results, of a branch here and of a step below: `useResults` is the next position. */
+#define TXN_BRANCH_KEEP_RESULT 18
+#define TXN_BRANCH_USE_RESULTS 19
+#define RESULT_BYTES_MAX       (64u * 1024) /* as JSON text */
+#define RESULT_SOURCES_MAX     16           /* names in `useResults`: a MiB of results */
 /* Longest list of rows: as many as one transaction may hold, with keys of 60 bytes. */
 #define LOCKS_BYTES_MAX (256u * 1024)
 /* Options of every command that begins a transaction, from position ..._OPTIONS on.  This list is
@@ -296,7 +303,7 @@ enum {
     WORKFLOW_END_RESULT,
     WORKFLOW_END_KEEP /* as TXN_COMMIT_KEEP */
 };
-enum { ACKNOWLEDGE_XID, ACKNOWLEDGE_BRANCH, ACKNOWLEDGE_OUTCOME, ACKNOWLEDGE_ERROR };
+enum { ACKNOWLEDGE_XID, ACKNOWLEDGE_BRANCH, ACKNOWLEDGE_OUTCOME, ACKNOWLEDGE_ERROR, ACKNOWLEDGE_RESULT };
 #define BRANCH_REPORTS_MAX 256
 enum { BRANCH_REPORTS_REPORTS };
 enum {
@@ -443,7 +450,8 @@ enum {
     BRANCH_CHANGE_XID,
     BRANCH_CHANGE_BRANCH,
     BRANCH_CHANGE_PAYLOAD, /* absent: it stays */
-    BRANCH_CHANGE_OVER     /* nothing is to be confirmed or cancelled: it did nothing, or undid it itself */
+    BRANCH_CHANGE_OVER,    /* nothing is to be confirmed or cancelled: it did nothing, or undid it itself */
+    BRANCH_CHANGE_RESULT   /* of a try that the application has called itself */
 };
 enum {
     TXN_ROLLBACK_XID,
@@ -461,9 +469,12 @@ enum {
     BRANCH_REPORT_OUTCOME, /* enum sm_outcome, of a saga's calls; absent: SUCCESS or ERROR by `success` */
     BRANCH_REPORT_RETRY_AFTER_MS, /* what the participant asked for; 0: nothing */
     BRANCH_REPORT_TURN,           /* enum sm_turn */
-    BRANCH_REPORT_CERTAINTY       /* enum sm_certainty; a success with an error and without it is heuristic */
+    BRANCH_REPORT_CERTAINTY,      /* enum sm_certainty; a success with an error and without it is heuristic */
+    BRANCH_REPORT_RESULT_KIND,    /* enum sm_result_kind */
+    BRANCH_REPORT_RESULT
 };
-#define RETRY_AFTER_MS_MAX (3600u * 1000) /* a wait that a participant may ask for */
+#define CALL_ERROR_BYTES_MAX (4096 + 128)   /* 4 KiB of what a participant said, after a status */
+#define RETRY_AFTER_MS_MAX   (3600u * 1000) /* a wait that a participant may ask for */
 /* As TXN_BEGIN up to the custom data. */
 enum {
     SAGA_SUBMIT_STEPS = TXN_BEGIN_BRANCHES,
@@ -483,6 +494,8 @@ enum {
 };
 #define SAGA_STEP_OPTIONS        7
 #define SAGA_STEP_ACKNOWLEDGE_MS 13 /* asynchronous: how long a 202 waits for the acknowledgement */
+#define SAGA_STEP_KEEP_RESULT    14
+#define SAGA_STEP_USE_RESULTS    15
 /* The numbers are written out, since old entries hold them: an option too many must not move them. */
 static_assert(TXN_BRANCH_OPTIONS + BRANCH_OPTION_NR == TXN_BRANCH_TRY_URL &&
                   SAGA_STEP_OPTIONS + BRANCH_OPTION_NR == SAGA_STEP_ACKNOWLEDGE_MS &&

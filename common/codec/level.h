@@ -50,6 +50,7 @@ enum {
     LEVEL_SERVER_LISTS = 8,  /* the address of a resource may list several servers */
     LEVEL_UNPREPARED_NAMED = 8, /* a refused commit names the branch that was not prepared */
     LEVEL_INCARNATIONS = 8,     /* a transaction whose xid may recur has an incarnation */
+    LEVEL_LONG_ERRORS = 8,      /* errors and reasons of more than 256 bytes are stored whole */
     LEVEL_NEWEST = 8
 };
 

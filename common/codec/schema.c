@@ -78,6 +78,15 @@
         .name = n, .kind = FIELD_JSON, .flags = FIELD_BODY | FIELD_SECRET | (f),                             \
         .max = ASSENT_PAYLOAD_BYTES_MAX                                                                      \
     }
+/* What an action or a try has returned. */
+#define RESULT(m)                                                                                            \
+    {                                                                                                        \
+        .name = "result", .kind = FIELD_JSON, .flags = FIELD_SECRET | SINCE(8), .max = (m)                   \
+    }
+#define RESULT_OPTION_FIELDS(at)                                                                             \
+    [(at)] = BOOL("keepResult", SINCE(8)),                                                                   \
+    [(at) + 1] = {                                                                                           \
+        .name = "useResults", .kind = FIELD_LIST, .flags = FIELD_NAME | SINCE(8), .max = RESULT_SOURCES_MAX}
 /* A name of the command's namespace. */
 #define SCOPED(n, f)                                                                                         \
     {                                                                                                        \
@@ -268,7 +277,8 @@ static const struct field statement_fields[] = {
                          [TXN_BRANCH_STATEMENTS - (at)] =                                                    \
                              OBJECTS("statements", SINCE(3), STATEMENTS_MAX, statement_fields),              \
                          [TXN_BRANCH_LOCKS - (at)] = TEXT("locks", SINCE(5), LOCKS_BYTES_MAX),               \
-                         [TXN_BRANCH_FAIL_FAST - (at)] = BOOL("failFast", SINCE(5))
+                         [TXN_BRANCH_FAIL_FAST - (at)] = BOOL("failFast", SINCE(5)),                         \
+                         RESULT_OPTION_FIELDS(TXN_BRANCH_KEEP_RESULT - (at))
 
 static const struct field branch_fields[] = {BRANCH_FIELDS(TXN_BRANCH_BRANCH), END};
 static const struct field txn_branch_fields[] = {
@@ -308,6 +318,7 @@ static const struct field saga_step_fields[] = {
     [SAGA_STEP_AFTER] = {.name = "after", .kind = FIELD_LIST, .max = ASSENT_BRANCHES_MAX},
     BRANCH_OPTION_FIELDS(SAGA_STEP_OPTIONS),
     [SAGA_STEP_ACKNOWLEDGE_MS] = UINT("acknowledgeMs", 0, TIME_MS_MAX),
+    RESULT_OPTION_FIELDS(SAGA_STEP_KEEP_RESULT),
     END,
 };
 static const struct field saga_submit_fields[] = {
@@ -360,7 +371,8 @@ static const struct field acknowledge_fields[] = {
     [ACKNOWLEDGE_XID] = XID("xid", REQ),
     [ACKNOWLEDGE_BRANCH] = NAME("branch", REQ),
     [ACKNOWLEDGE_OUTCOME] = WORD("outcome", REQ, "success failure"),
-    [ACKNOWLEDGE_ERROR] = TEXT("error", 0, TEXT_BYTES_MAX),
+    [ACKNOWLEDGE_ERROR] = TEXT("error", FIELD_LONG, CALL_ERROR_BYTES_MAX),
+    [ACKNOWLEDGE_RESULT] = RESULT(RESULT_BYTES_MAX),
     END,
 };
 static const struct field txn_act_fields[] = {
@@ -566,6 +578,7 @@ static const struct field branch_change_fields[] = {
     [BRANCH_CHANGE_BRANCH] = NAME("branch", REQ),
     [BRANCH_CHANGE_PAYLOAD] = BODY("payload", 0),
     [BRANCH_CHANGE_OVER] = BOOL("over", 0),
+    [BRANCH_CHANGE_RESULT] = RESULT(RESULT_BYTES_MAX),
     END,
 };
 static const struct field txn_rollback_fields[] = {
@@ -581,11 +594,13 @@ static const struct field branch_report_fields[] = {
     [BRANCH_REPORT_OP] = UINT("op", REQ, UINT8_MAX),
     [BRANCH_REPORT_ATTEMPT] = UINT("attempt", REQ, UINT32_MAX),
     [BRANCH_REPORT_SUCCESS] = BOOL("success", REQ),
-    [BRANCH_REPORT_ERROR] = TEXT("error", 0, TEXT_BYTES_MAX),
+    [BRANCH_REPORT_ERROR] = TEXT("error", FIELD_LONG, CALL_ERROR_BYTES_MAX),
     [BRANCH_REPORT_OUTCOME] = UINT("outcome", 0, 4),
     [BRANCH_REPORT_RETRY_AFTER_MS] = UINT("retryAfterMs", SINCE(2), RETRY_AFTER_MS_MAX),
     [BRANCH_REPORT_TURN] = UINT("turn", SINCE(6), 2),
     [BRANCH_REPORT_CERTAINTY] = UINT("certainty", SINCE(8), 2),
+    [BRANCH_REPORT_RESULT_KIND] = UINT("resultKind", SINCE(8), 5),
+    [BRANCH_REPORT_RESULT] = RESULT(2 * RESULT_BYTES_MAX), /* sealed it is longer */
     END,
 };
 static const struct field branch_reports_fields[] = {

@@ -88,6 +88,58 @@ bool text_has_control(struct assent_bytes v)
     return text_has_below(v, 0x20);
 }
 
+struct assent_bytes text_cut(struct assent_bytes v, size_t max)
+{
+    if (v.size <= max)
+        return v;
+    while (max > 0 && (v.base[max] & 0xc0) == 0x80)
+        max--;
+    return (struct assent_bytes){v.base, max};
+}
+
+/* Would the character of `size` bytes move a terminal's cursor or reorder the text around it? */
+static bool is_unsafe(const uint8_t *p, size_t size)
+{
+    const uint32_t c = size == 1   ? p[0]
+                       : size == 2 ? (p[0] & 0x1fu) << 6 | (p[1] & 0x3fu)
+                       : size == 3 ? (p[0] & 0x0fu) << 12 | (p[1] & 0x3fu) << 6 | (p[2] & 0x3fu)
+                                   : 0x10000;
+    return (c < 0x20 && c != '\n' && c != '\t') || (c >= 0x7f && c < 0xa0) || c == 0x61c || c == 0x200e ||
+           c == 0x200f || (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
+}
+
+/* Are the last `left` bytes of a text the beginning of a sequence? */
+static bool is_cut_short(const uint8_t *p, size_t left)
+{
+    const size_t whole = p[0] < 0xc2 || p[0] > 0xf4 ? 0 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : 4;
+    for (size_t i = 1; i < left && left < whole; i++)
+        if ((p[i] & 0xc0) != 0x80)
+            return false;
+    return left < whole;
+}
+
+size_t text_clean(char *out, size_t size, struct assent_bytes v)
+{
+    size_t used = 0;
+    for (size_t at = 0; at < v.size && !is_cut_short(v.base + at, v.size - at);) {
+        const uint8_t *p = v.base + at;
+        const size_t n = p[0] < 0x80 ? 1 : sequence(p, v.size - at);
+        const bool replaced = n == 0 || is_unsafe(p, n);
+        const size_t written = replaced ? 1 : n;
+        at += n > 0 ? n : 1;
+        if (p[0] == '\r' && (at == v.size || v.base[at] == '\n'))
+            continue;
+        if (used + written >= size)
+            break;
+        memcpy(out + used, replaced ? (const uint8_t *)"?" : p, written);
+        used += written;
+    }
+    while (used > 0 && (out[used - 1] == ' ' || out[used - 1] == '\n' || out[used - 1] == '\t'))
+        used--;
+    out[used] = 0;
+    return used;
+}
+
 /* ---- JSON */
 
 struct scan {
