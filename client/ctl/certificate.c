@@ -11,6 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/secret_file.h"
+
 #define HOST_BYTES_MAX 256
 #define SERIAL_BYTES   16
 
@@ -139,30 +141,37 @@ static void paths(const char *dir, const char *name, char crt[PATH_MAX], char ke
     (void)snprintf(key, PATH_MAX, "%s/%s-key.pem", dir, name);
 }
 
+/* `pem` borrows from `file`. */
+static int load_pem(const char *path, struct secret_file *file, gnutls_datum_t *pem)
+{
+    const char *why = secret_file_read(file, path, (size_t)1024 * 1024, SECRET_FILE_REGULAR);
+    *pem = (gnutls_datum_t){(unsigned char *)file->text, (unsigned int)file->size};
+    return why == NULL ? 0 : GNUTLS_E_FILE_ERROR;
+}
+
 bool certificate_read(struct certificate *out, const char *dir, const char *name, char *err, size_t err_size)
 {
     char crt_path[PATH_MAX], key_path[PATH_MAX];
-    gnutls_datum_t crt = {NULL, 0}, key = {NULL, 0};
+    struct secret_file crt = {0}, key = {0};
     paths(dir, name, crt_path, key_path);
     *out = (struct certificate){NULL, NULL};
     const char *at = crt_path;
-    int rc = gnutls_load_file(crt_path, &crt);
+    gnutls_datum_t pem;
+    int rc = load_pem(crt_path, &crt, &pem);
     if (rc >= 0)
         rc = gnutls_x509_crt_init(&out->crt);
     if (rc >= 0)
-        rc = gnutls_x509_crt_import(out->crt, &crt, GNUTLS_X509_FMT_PEM);
+        rc = gnutls_x509_crt_import(out->crt, &pem, GNUTLS_X509_FMT_PEM);
     if (rc >= 0) {
         at = key_path;
-        rc = gnutls_load_file(key_path, &key);
+        rc = load_pem(key_path, &key, &pem);
     }
     if (rc >= 0)
         rc = gnutls_x509_privkey_init(&out->key);
     if (rc >= 0)
-        rc = gnutls_x509_privkey_import(out->key, &key, GNUTLS_X509_FMT_PEM);
-    gnutls_free(crt.data);
-    if (key.data != NULL)
-        gnutls_memset(key.data, 0, key.size);
-    gnutls_free(key.data);
+        rc = gnutls_x509_privkey_import(out->key, &pem, GNUTLS_X509_FMT_PEM);
+    secret_file_close(&crt);
+    secret_file_close(&key);
     if (rc >= 0)
         return true;
     certificate_free(out);

@@ -12,6 +12,7 @@
 
 #include "client/ctl/ctl.h"
 #include "common/codec/command.h"
+#include "common/secret_file.h"
 
 #define KEY_BYTES   64
 #define FILE_MAX    (64 * 1024)
@@ -37,18 +38,18 @@ static uint64_t largest(const char *text)
 /* What the file holds, with a newline at its end; empty when there is none.  False: an errno says why not. */
 static bool file_read(const char *path, char text[FILE_MAX + 2])
 {
-    FILE *in = fopen(path, "re");
+    struct secret_file file;
     text[0] = '\0';
-    if (in == NULL)
+    if (secret_file_read(&file, path, FILE_MAX, SECRET_FILE_ANY) != NULL) {
+        errno = file.error;
         return errno == ENOENT;
-    size_t n = fread(text, 1, FILE_MAX, in);
-    bool good = ferror(in) == 0 && fgetc(in) == EOF;
-    (void)fclose(in);
-    if (n > 0 && text[n - 1] != '\n')
-        text[n++] = '\n';
-    text[n] = '\0';
-    errno = good ? 0 : EFBIG;
-    return good;
+    }
+    const bool binary = strlen(file.text) < file.size; /* rewriting it would drop what follows the NUL */
+    if (file.size > 0)
+        (void)snprintf(text, FILE_MAX + 2, "%s\n", file.text);
+    secret_file_close(&file);
+    errno = EILSEQ;
+    return !binary;
 }
 
 /* In one step: a node that looks meanwhile sees the old file or the new one.  Who could read the old one

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "client/ctl/ctl.h"
+#include "common/secret_file.h"
 
 #define TOKEN_BYTES_MAX 8192
 
@@ -60,14 +61,9 @@ enum exit_code login_find(struct ctl *ctl, const char *token_file)
     if (!ctl->https)
         return EXIT_DONE;
     if (token_file != NULL) {
-        FILE *in = fopen(token_file, "re");
-        const bool good = read_line(in, token, sizeof token);
-        const int why = errno;
-        if (in != NULL)
-            (void)fclose(in);
-        if (!good)
-            return usage_error("--token-file %s: %s", token_file,
-                               in == NULL ? strerror(why) : "it holds no token");
+        const char *why = secret_file_read_token(token_file, token, sizeof token);
+        if (why != NULL)
+            return usage_error("--token-file %s: %s", token_file, why);
         ctl->token = token;
     } else if (own != NULL && own[0] != '\0') {
         ctl->token = own;
@@ -87,18 +83,15 @@ enum exit_code login_find(struct ctl *ctl, const char *token_file)
 static bool ask(char *token, int size)
 {
     struct termios shown, hidden;
-    const bool person = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &shown) == 0;
-    if (person) {
-        hidden = shown;
-        hidden.c_lflag &= ~(tcflag_t)ECHO;
-        (void)fprintf(stderr, "token: ");
-        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden);
-    }
+    if (!isatty(STDIN_FILENO) || tcgetattr(STDIN_FILENO, &shown) != 0)
+        return secret_file_read_token(NULL, token, (size_t)size) == NULL;
+    hidden = shown;
+    hidden.c_lflag &= ~(tcflag_t)ECHO;
+    (void)fprintf(stderr, "token: ");
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden);
     const bool good = read_line(stdin, token, size);
-    if (person) {
-        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown);
-        (void)fprintf(stderr, "\n");
-    }
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown);
+    (void)fprintf(stderr, "\n");
     return good;
 }
 

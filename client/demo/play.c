@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "client/demo/plays.h"
+#include "common/secret_file.h"
 
 #define HOLDINGS_MAX 32
 
@@ -302,13 +303,8 @@ static void trust(const struct stage_options *o)
         return;
     if (beside(o, "certs/ca.pem", path))
         setenv("ASSENT_CA_FILE", path, 0);
-    FILE *file = beside(o, "admin-token", path) ? fopen(path, "re") : NULL;
-    if (file != NULL && fgets(token, sizeof(token), file) != NULL) {
-        token[strcspn(token, "\r\n")] = 0;
+    if (beside(o, "admin-token", path) && secret_file_read_token(path, token, sizeof(token)) == NULL)
         setenv("ASSENT_TOKEN", token, 0);
-    }
-    if (file != NULL)
-        fclose(file);
 }
 
 int play_main(const char *name, int argc, char **argv)

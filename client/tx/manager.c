@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "assent/client.h"
+#include "common/secret_file.h"
 
 #define TOKEN_BYTES  4098 /* the longest, and a line's end */
 #define CONFIG_BYTES (64 * 1024)
@@ -80,16 +81,11 @@ static bool load_switch(struct tx_resource *r, char detail[TX_DETAIL_BYTES])
 /* The first word of a file. */
 static bool read_token(const char *path, char token[TOKEN_BYTES], char detail[TX_DETAIL_BYTES])
 {
-    FILE *file = fopen(path, "re");
-    token[0] = '\0';
-    bool good = file != NULL && fgets(token, TOKEN_BYTES, file) != NULL;
-    token[strcspn(token, " \t\r\n")] = '\0';
-    if (!good)
-        snprintf(detail, TX_DETAIL_BYTES, "token-file %s: %s", path,
-                 file == NULL ? strerror(errno) : "there is no token in it");
-    if (file != NULL)
-        fclose(file);
-    return good;
+    const char *why = secret_file_read_token(path, token, TOKEN_BYTES);
+    token[strcspn(token, " \t")] = '\0';
+    if (why != NULL)
+        snprintf(detail, TX_DETAIL_BYTES, "token-file %s: %s", path, why);
+    return why == NULL;
 }
 
 static const char *given(const char *text)

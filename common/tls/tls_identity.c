@@ -2,21 +2,19 @@
 #include "common/tls/tls_identity.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
+
+#include "common/secret_file.h"
 
 /* A program that links the C library's archive may leave GnuTLS out. */
 #pragma weak gnutls_check_version
 
-#define FILE_BYTES_MAX (1024u * 1024) /* a long chain has some 10 KiB */
+#define FILE_BYTES_MAX ((size_t)1024 * 1024) /* a long chain has some 10 KiB */
 
 struct tls_identity {
     gnutls_certificate_credentials_t x509;
@@ -27,48 +25,21 @@ struct tls_identity {
 
 /* ---- files ---- */
 
-static void text_free(gnutls_datum_t *text)
-{
-    if (text->data != NULL)
-        gnutls_memset(text->data, 0, text->size);
-    free(text->data);
-}
-
-/* NULL: the open file can be read; otherwise why not. */
-static const char *objection(const struct stat *about)
-{
-    return !S_ISREG(about->st_mode)                 ? "this is no file"
-           : about->st_size == 0                    ? "the file is empty"
-           : about->st_size > (off_t)FILE_BYTES_MAX ? "the file is too large"
-                                                    : NULL;
-}
-
 static bool complain(const struct tls_file *file, const char *why, char *err, size_t err_size)
 {
     (void)snprintf(err, err_size, "%s %.200s: %s", file->name, file->path, why);
     return false;
 }
 
-/* Fill an empty `text`, with a zero at its end. */
-static bool text_read(const struct tls_file *file, gnutls_datum_t *text, char *err, size_t err_size)
+static bool text_read(const struct tls_file *file, struct secret_file *text, char *err, size_t err_size)
 {
-    struct stat about = {0};
-    int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    const char *why = fd < 0 || fstat(fd, &about) != 0 ? strerror(errno) : objection(&about);
-    const size_t size = (size_t)about.st_size;
-    if (why == NULL && (text->data = calloc(1, size + 1)) == NULL)
-        why = strerror(ENOMEM);
-    while (why == NULL && text->size < size) {
-        ssize_t n = read(fd, text->data + text->size, size - text->size);
-        if (n <= 0)
-            why = n < 0 ? strerror(errno) : "the file changes";
-        else
-            text->size += (unsigned int)n;
-    }
-    if (fd >= 0)
-        (void)close(fd);
+    const char *why = secret_file_read(text, file->path, FILE_BYTES_MAX, SECRET_FILE_REGULAR);
+    if (why == NULL && text->size == 0)
+        why = "the file is empty";
     return why == NULL || complain(file, why, err, err_size);
 }
+
+#define DATUM_OF(file) (&(const gnutls_datum_t){(unsigned char *)(file).text, (unsigned int)(file).size})
 
 /* ---- what is in them ---- */
 
@@ -99,28 +70,30 @@ static bool check_dates(struct tls_identity *made, const struct tls_file *file, 
 
 static bool take_pair(struct tls_identity *made, const struct tls_files *files, char *err, size_t err_size)
 {
-    gnutls_datum_t cert = {NULL, 0}, key = {NULL, 0};
+    struct secret_file cert = {0}, key = {0};
     bool good = text_read(&files->cert, &cert, err, err_size) &&
                 text_read(&files->key, &key, err, err_size) &&
-                check_dates(made, &files->cert, &cert, err, err_size);
-    int rc = good ? gnutls_certificate_set_x509_key_mem(made->x509, &cert, &key, GNUTLS_X509_FMT_PEM) : 0;
+                check_dates(made, &files->cert, DATUM_OF(cert), err, err_size);
+    int rc = good ? gnutls_certificate_set_x509_key_mem(made->x509, DATUM_OF(cert), DATUM_OF(key),
+                                                        GNUTLS_X509_FMT_PEM)
+                  : 0;
     if (rc == GNUTLS_E_CERTIFICATE_KEY_MISMATCH)
         (void)snprintf(err, err_size, "%s %.200s is not the key of the certificate in %.200s",
                        files->key.name, files->key.path, files->cert.path);
     else if (rc < 0)
         (void)complain(&files->key, gnutls_strerror(rc), err, err_size);
-    text_free(&cert);
-    text_free(&key);
+    secret_file_close(&cert);
+    secret_file_close(&key);
     return good && rc >= 0;
 }
 
 static bool take_authorities(struct tls_identity *made, const struct tls_file *file, char *err,
                              size_t err_size)
 {
-    gnutls_datum_t text = {NULL, 0};
+    struct secret_file text;
     bool good = text_read(file, &text, err, err_size);
-    int n = good ? gnutls_certificate_set_x509_trust_mem(made->x509, &text, GNUTLS_X509_FMT_PEM) : 0;
-    text_free(&text);
+    int n = good ? gnutls_certificate_set_x509_trust_mem(made->x509, DATUM_OF(text), GNUTLS_X509_FMT_PEM) : 0;
+    secret_file_close(&text);
     made->asks = true;
     if (good && n <= 0)
         return complain(file, n < 0 ? gnutls_strerror(n) : "there is no certificate in it", err, err_size);

@@ -1,38 +1,25 @@
 /* What all connections need: the password, and errors as one line. */
 #include "node/databases/conn.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
+
+#include "common/secret_file.h"
 
 /* Anybody who may register a resource names the file, and the server he names gets what is
  * in it.  So it has to look like a password: a regular file with one short line. */
 static const char *password_read(const char *path, char *out, size_t size)
 {
-    struct stat about;
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0)
-        return strerror(errno);
-    bool file = fstat(fd, &about) == 0 && S_ISREG(about.st_mode);
-    ssize_t n = file ? read(fd, out, size) : 0;
-    const char *error = !file ? "it is no regular file" : n < 0 ? strerror(errno) : NULL;
-    close(fd);
-    if (error != NULL)
-        return error;
-    size_t line = 0;
-    while (line < (size_t)n && out[line] != '\n' && out[line] != '\r' && out[line] != 0)
-        line++;
-    size_t end = line;
-    while (end < (size_t)n && (out[end] == '\n' || out[end] == '\r'))
-        end++;
-    if (end < (size_t)n || line == size)
-        return "it has more than one line, or a long one";
-    out[line] = 0;
-    return NULL;
+    struct secret_file file;
+    const char *why = secret_file_read(&file, path, size - 1, SECRET_FILE_REGULAR);
+    const size_t line = why == NULL ? strcspn(file.text, "\r\n") : 0;
+    if (file.error == EFBIG || (why == NULL && line + strspn(file.text + line, "\r\n") < file.size))
+        why = "it has more than one line, or a long one";
+    if (why == NULL)
+        snprintf(out, size, "%.*s", (int)line, file.text);
+    secret_file_close(&file);
+    return why;
 }
 
 bool conn_password(const struct conn_target *target, char *out, size_t size, char error[CONN_ERROR_BYTES_MAX])

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "assent/limits.h"
+#include "common/secret_file.h"
 
 struct key {
     char *prefix;
@@ -37,24 +38,17 @@ bool url_below(struct assent_bytes url, const char *prefix)
 
 static bool read_key(const char *path, struct key *key, char *err, size_t err_size)
 {
-    uint8_t bytes[SIGNATURE_KEY_MAX + 2];
-    FILE *in = fopen(path, "re");
-    if (in == NULL) {
-        snprintf(err, err_size, "--branch-secret: %.200s: %s", path, strerror(errno));
-        return false;
-    }
-    size_t n = fread(bytes, 1, sizeof(bytes), in);
-    bool failed = ferror(in) != 0;
-    fclose(in);
-    if (n > 0 && bytes[n - 1] == '\n')
-        n--;
-    bool ok = !failed && n >= SIGNATURE_KEY_MIN && n <= SIGNATURE_KEY_MAX;
+    struct secret_file file;
+    const char *why = secret_file_read(&file, path, SIGNATURE_KEY_MAX, SECRET_FILE_ANY);
+    const bool ok = why == NULL && file.size >= SIGNATURE_KEY_MIN;
     if (ok)
-        hmac_sha256_set_key(&key->ctx, n, bytes);
+        hmac_sha256_set_key(&key->ctx, file.size, (const uint8_t *)file.text);
+    else if (why != NULL && file.error != EFBIG)
+        snprintf(err, err_size, "--branch-secret: %.200s: %s", path, why);
     else
         snprintf(err, err_size, "--branch-secret: %.200s: a key has %d to %d bytes", path, SIGNATURE_KEY_MIN,
                  SIGNATURE_KEY_MAX);
-    explicit_bzero(bytes, sizeof(bytes));
+    secret_file_close(&file);
     return ok;
 }
 

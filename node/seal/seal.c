@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/secret_file.h"
+
 #define MARK_SIZE (sizeof(SEAL_MARK) - 1)
 #define HEAD_MAX  (MARK_SIZE + sizeof("4294967295:")) /* all before the base64 */
 #define OVERHEAD  (SEAL_PLACE_BYTES + SIV_DIGEST_SIZE)
@@ -98,23 +100,13 @@ static const char *lines_read(struct keys *keys, char *text)
 
 static struct keys *keys_read(const char *path, char *err, size_t err_size)
 {
-    char text[SEAL_FILE_MAX + 1];
-    FILE *in = fopen(path, "re");
-    if (in == NULL) {
-        snprintf(err, err_size, "--seal-key-file %.200s: %s", path, strerror(errno));
-        return NULL;
-    }
-    setvbuf(in, NULL, _IONBF, 0); /* no copy stays in memory */
-    size_t n = fread(text, 1, sizeof(text) - 1, in);
-    bool failed = ferror(in) != 0;
-    fclose(in);
-    text[n] = 0;
+    struct secret_file file;
     struct keys *keys = calloc(1, sizeof(*keys));
     assert(keys != NULL);
-    const char *why = failed                  ? "it cannot be read"
-                      : n == sizeof(text) - 1 ? "it is larger than 64 KiB"
-                                              : lines_read(keys, text);
-    explicit_bzero(text, sizeof(text));
+    const char *why = secret_file_read(&file, path, SEAL_FILE_MAX, SECRET_FILE_ANY);
+    if (why == NULL)
+        why = lines_read(keys, file.text);
+    secret_file_close(&file);
     if (why != NULL) {
         snprintf(err, err_size, "--seal-key-file %.200s: %s", path, why);
         keys_free(keys);

@@ -1,6 +1,7 @@
 assent_test(test_tls_channel tls/test_tls_channel.c LIBS certs)
 assent_test(test_tls_identity tls/test_tls_identity.c LIBS certs)
 assent_test(test_clock test_clock.c LIBS assent_pure)
+assent_test(test_secret_file test_secret_file.c LIBS assent_pure)
 assent_test(test_chain codec/test_chain.c LIBS sm_harness)
 assent_test(test_codec codec/test_codec.c LIBS assent_codec)
 assent_test(test_command codec/test_command.c LIBS sm_harness)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client/ctl/local/local.h"
+#include "common/secret_file.h"
 
 #define CERT_DAYS 365
 
@@ -36,14 +37,8 @@ enum exit_code local_use_token(struct local *l)
         if (!good)
             (void)unlink(l->token_file);
     }
-    fd = open(l->token_file, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, l->token, sizeof l->token - 1) : -1;
-    if (fd >= 0)
-        (void)close(fd);
-    if (n <= 0)
+    if (secret_file_read_token(l->token_file, l->token, sizeof l->token) != NULL)
         return local_fail("cannot read", l->token_file);
-    l->token[n] = '\0';
-    l->token[strcspn(l->token, "\r\n")] = '\0';
     l->own.token = l->token;
     return EXIT_DONE;
 }

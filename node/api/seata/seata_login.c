@@ -1,7 +1,6 @@
 /* Logins of Seata's clients: the HMAC that they send, as their version 4 makes it. */
 #include "node/api/seata/seata_login.h"
 
-#include <errno.h>
 #include <nettle/base64.h>
 #include <nettle/hmac.h>
 #include <nettle/memops.h>
@@ -12,6 +11,7 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "common/secret_file.h"
 
 #define LOGINS_MAX     1024
 #define LINE_BYTES     1024
@@ -50,27 +50,23 @@ static bool add(struct seata_logins *l, char *line)
 
 int seata_logins_open(struct seata_logins **out, const char *path, char *err, size_t err_size)
 {
-    char line[LINE_BYTES];
+    struct secret_file file;
     struct seata_logins *l = calloc(1, sizeof *l);
     if (l == NULL)
         abort();
     *out = l;
     if (path == NULL)
         return ASSENT_OK;
-    FILE *in = fopen(path, "re");
-    if (in == NULL) {
-        snprintf(err, err_size, "--seata-login-file: %.200s: %s", path, strerror(errno));
+    const char *why = secret_file_read(&file, path, (size_t)LOGINS_MAX * LINE_BYTES, SECRET_FILE_ANY);
+    if (why != NULL) {
+        snprintf(err, err_size, "--seata-login-file: %.200s: %s", path, why);
     } else {
         bool good = true;
         unsigned number = 0;
-        while (good && fgets(line, sizeof line, in) != NULL) {
-            number++;
-            good = strlen(line) < sizeof line - 1 && add(l, line);
-        }
-        const bool failed = ferror(in) != 0;
-        fclose(in);
-        explicit_bzero(line, sizeof line);
-        if (good && !failed)
+        for (char *rest = file.text, *line; good && (line = strsep(&rest, "\n")) != NULL; number++)
+            good = strlen(line) < LINE_BYTES - 1 && add(l, line);
+        secret_file_close(&file);
+        if (good)
             return ASSENT_OK;
         snprintf(err, err_size, "--seata-login-file: %.200s: line %u is not ACCESS-KEY TOKEN", path, number);
     }

@@ -32,7 +32,7 @@ static void what_cannot_be_used_is_named(void **state)
         {certs_cert(&certs, "over"), certs_key(&certs, "over"), NULL, "the certificate expired at"},
         {empty, certs_key(&certs, "node"), NULL, "the file is empty"},
         {NULL, NULL, certs_key(&certs, "node"), "authorities /"},
-        {certs.dir, certs_key(&certs, "node"), NULL, "this is no file"},
+        {certs.dir, certs_key(&certs, "node"), NULL, "no regular file"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char err[512] = "";
