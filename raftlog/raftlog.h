@@ -129,6 +129,9 @@ struct raftlog_config {
      * and spoken to a node that does not answer to TLS. */
     struct tls_identity *tls;
     bool tls_only;
+    /* Hosts that identify a node's certificate besides those of the members; borrowed until closed. */
+    char *const *tls_names;
+    uint32_t tls_names_n;
     struct assent_bytes advert; /* what peers are told about this node (<= 1 KiB), see raftlog_peer() */
     /* Feature levels this program can work at, and the one its state holds now; default 1.  See
      * raftlog_set_level(). */
@@ -281,7 +284,7 @@ int raftlog_restore(const struct raftlog_restore *restore, char *err, size_t err
  * A format that nodes of an older version cannot read is written only while raftlog_level() is
  * at least the level that brought it. */
 void raftlog_set_level(struct raftlog *log, uint32_t level);
-/* Another certificate: connections that begin use it, those that are open go on. */
+/* Another certificate for connections that begin.  Open ones go on unless their CA was removed. */
 void raftlog_set_tls(struct raftlog *log, struct tls_identity *tls);
 uint32_t raftlog_level(const struct raftlog *log);
 

@@ -40,8 +40,9 @@ struct config {
     struct config_list branch_secret, simulate;
     struct config_list call_allow, call_deny;
     char *tls_ca_file, *tls_call_cert_file, *tls_call_key_file;
-    char *tls_cert_file, *tls_key_file, *tls_client_ca_file;
+    char *tls_cert_file, *tls_key_file, *tls_client_ca_file, *tls_priority;
     char *peer_tls, *peer_ca_file, *rpc_tls; /* the modes: off, both, required */
+    struct config_list peer_name;
     char *admin_token_file;
     struct config_list jwt_key_file, jwt_secret_file, jwt_audience;
     char *jwt_issuer, *jwt_roles_claim;
