@@ -44,13 +44,14 @@ say = @printf '\n== %s\n' $(1)
 preset = cmake --preset $(1) -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
 progress = NINJA_STATUS='[%f/%t %es] ' ninja -C build/$(1) -j $(JOBS)
 
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
+help: ## show this list
+	@sed -n 's/^\([a-z-]*\):.*## /\1 /p' Makefile | while read -r target text; do \
+	  printf '  make %-14s ' "$$target"; fold -s -w 58 <<<"$$text" | sed '2,$$s/^/                      /; s/ *$$//'; done
 
-setup: ## install the packages of deploy/packages.txt that are missing (uses sudo)
+setup: ## install missing packages from deploy/packages.txt (uses sudo)
 	@deploy/setup.sh
 
-build: setup ## build everything, optimised, into build/release
+build: setup ## build everything, optimised, in build/release
 	$(call say,"building build/release")
 	@$(call preset,release)
 	@$(call progress,release)
@@ -62,7 +63,7 @@ programs:
 	@$(call preset,release)
 	@$(call progress,release) assentd assentctl assent-demo assent-example-transfer
 
-up: programs ## build, start three nodes, show a transfer that survives the death of the leader (PORT=9080: other ports; SECURE=1: with TLS and logins)
+up: programs ## build, start three nodes and run a transfer that survives a leader failure (PORT=9080: other ports; SECURE=1: TLS and authentication)
 	$(call say,"starting three nodes on 127.0.0.1 (state in $(LOCAL)/)")
 	@$(UP)
 	$(call say,"a transfer between two banks; the leader is killed in the middle")
@@ -72,7 +73,7 @@ up: programs ## build, start three nodes, show a transfer that survives the deat
 	@all=$$($(CTL) local endpoints --dir $(LOCAL)); one=$${all%%,*}; two=$${all#*,}; two=$${two%%,*}; \
 	case $$all in https:*) ca=$(abspath $(LOCAL))/certs/ca.pem; curl="curl -s --cacert $$ca$(if $(SECURE), --oauth2-bearer \$$ASSENT_TOKEN)";; \
 	*) ca=; curl='curl -s'; one=http://$$one; two=http://$$two;; esac; \
-	printf '%s\n' '' "Look around: $$one/ in a browser, or" \
+	printf '%s\n' '' "Next: open $$one/ in a browser, or" \
 	  "$${ca:+  export ASSENT_CA_FILE=$$ca}" \
 	  "$(if $(SECURE),  export ASSENT_TOKEN=\$$(cat $(abspath $(LOCAL))/admin-token))" \
 	  "  $$curl $$one/api/v1/cluster" \
@@ -83,11 +84,11 @@ up: programs ## build, start three nodes, show a transfer that survives the deat
 	  '  tail $(LOCAL)/node-1.log' \
 	  'Stop it: make down' | sed '/^$$/{1!d}'
 
-demo: programs ## NAME=order: a demonstration on the cluster of `make up`, the leader is killed (KILL= : it is not)
+demo: programs ## run a demonstration (NAME=order) on the local cluster and kill the leader (KILL= keeps it)
 	@$(UP) >/dev/null
 	@$(DEMO) run $(NAME) $(if $(KILL),--kill-leader) $(OPTIONS) $(ON)
 
-down: ## stop the nodes of `make up`; their data stays
+down: ## stop the local cluster and keep its data
 	@if [ -x $(CTL) ]; then $(CTL) local down --dir $(LOCAL); else echo "nothing was built, so nothing runs"; fi
 
 # Each run of ctest ends with its own closing lines; the summary then names what failed or was skipped in any of them.
@@ -106,11 +107,11 @@ build-thread:
 	@$(call preset,thread)
 	@$(call progress,thread) threads_tests
 
-check: build-dev ## the unit and state machine tests: under two minutes once they are built
+check: build-dev ## run the unit and state machine tests (under two minutes once built)
 	$(call say,"running the unit tests")
 	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
 
-test: build-dev ## all tests, with address and undefined behaviour sanitizers; then the threaded ones with the thread sanitizer
+test: build-dev ## run all tests with ASan and UBSan, then the threaded ones with TSan
 	@$(MAKE) --no-print-directory build-thread
 	$(call say,"running the tests")
 	@status=0; $(call run_tests,dev) || status=1; \
@@ -118,19 +119,19 @@ test: build-dev ## all tests, with address and undefined behaviour sanitizers; t
 	  $(call run_tests,thread) -L threads || status=1; \
 	  $(call summarize,dev thread); exit $$status
 
-test-thread: build-thread ## the tests labelled `threads`, with the thread sanitizer
+test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
-bench: build ## the figures of docs/reference/performance.md (takes minutes; leave the machine alone)
+bench: build ## measure the figures of docs/reference/performance.md (minutes, on an idle machine)
 	@$(RELEASE)/tests/bench/assent-bench all
 
-bench-peers: build ## the same load on assent, etcd (if it is installed) and DTM (DTM=127.0.0.1:36789,PID,...: a server that you have started, and its processes)
+bench-peers: build ## run the same load on assent, etcd (if installed) and a DTM server that you started (DTM=127.0.0.1:36789,PID,...)
 	@$(RELEASE)/tests/bench/assent-bench peers $(addprefix --dtm ,$(DTM))
 
-bench-compare: build ## processor time of a saga beside that of another build (THAN=/path/to/assentd)
+bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)
 
-break: setup ## WORKLOAD=bank FAULTS=kill: break three nodes for half a minute; a verdict, and where to see the picture (SECURE=1: closed ones)
+break: setup ## inject faults into three nodes for 30 s and check the history (WORKLOAD=bank FAULTS=kill; SECURE=1)
 	@$(call preset,release)
 	@$(call progress,release) assentd assent-jepsen $(if $(SECURE),assentctl)
 	@$(if $(SECURE),jepsen/tools/secure.sh $(RELEASE) $(JEPSEN_OUT)/secure)
@@ -138,43 +139,43 @@ break: setup ## WORKLOAD=bank FAULTS=kill: break three nodes for half a minute; 
 	  --fault-ms 2000 --assentd $(ASSENTD) --out $(JEPSEN_OUT) $(if $(SECURE),--secure $(JEPSEN_OUT)/secure) \
 	  $(if $(filter 0,$(shell id -u)),,--loopback)
 
-jepsen: build ## the outside judge: every workload under every class of faults, about half an hour (as root; verdicts in jepsen-runs/; SECURE=1: with TLS, logins and sealing)
+jepsen: build ## run every Jepsen-style workload under every fault class (half an hour, as root; results in jepsen-runs/; SECURE=1)
 	@SECURE=$(SECURE) JOBS=$(JEPSEN_JOBS) jepsen/matrix.sh $(RELEASE) $(JEPSEN_OUT) $(JEPSEN_SECONDS) $(JEPSEN_FAULTS)
 
-money: ## TRANSFERS (100000) transfers with poolers, failover, restores and tenants; each status is compared with the rows
+money: ## run TRANSFERS (100000) transfers with poolers, failovers, restores and tenants, and compare each status with the rows
 	@deploy/setup.sh build guard test
 	@$(call preset,release)
 	@$(call progress,release) assentd assent-jepsen
 	@jepsen/money.py $(RELEASE) --transfers $(TRANSFERS) --out $(JEPSEN_OUT)
 
-soak: build ## make jepsen for SOAK_SECONDS (600) a run, with all faults by turns (hours)
+soak: build ## like jepsen, with all faults and SOAK_SECONDS (600) per run (hours)
 	@SECURE=$(SECURE) JOBS=$(JEPSEN_JOBS) jepsen/matrix.sh $(RELEASE) $(JEPSEN_OUT) $(SOAK_SECONDS) \
 	  all
 
-seata: build ## Seata's own Java clients, then nodes that are killed under them for SEATA_SECONDS (120) (needs Java, Maven and MariaDB)
+seata: build ## test Seata's Java clients, then kill nodes under load for SEATA_SECONDS (120); needs Java, Maven and MariaDB
 	@for client in io.seata:1.4.2 io.seata:1.8.0 org.apache.seata:2.6.0; do \
 	  tests/seata/seata.py $(RELEASE) build/seata --client $$client; done
 	@tests/seata/seata.py $(RELEASE) build/seata --load $(SEATA_SECONDS)
 
-museum: build ## nodes with one bug planted: the outside judge must find each of them (minutes, as root)
+museum: build ## mutation tests: the Jepsen-style harness must find each planted bug (minutes, as root)
 	@JOBS=$(JEPSEN_JOBS) jepsen/museum.sh $(RELEASE) $(JEPSEN_OUT)
 
-sim: build ## the simulator with SIM_SEEDS (20000) seeds
+sim: build ## run the simulator with SIM_SEEDS (20000) seeds
 	@$(RELEASE)/tests/sim/assent-sim --seeds $(SIM_SEEDS)
 
-sim-shrink: build ## a smaller run than seed SEED with the same kind of finding (SEED=7; within SHRINK_SECONDS, 60)
+sim-shrink: build ## minimize a failing simulation (SEED=7) within SHRINK_SECONDS (60)
 	@$(RELEASE)/tests/sim/assent-sim --shrink $(SEED) --within $(SHRINK_SECONDS)
 
-sim-marks: build ## which marked branches of the product SIM_SEEDS seeds take; each must be taken
+sim-marks: build ## check that SIM_SEEDS seeds reach every marked branch
 	@$(RELEASE)/tests/sim/assent-sim --seeds $(SIM_SEEDS) --marks
 
-sim-asserts: setup ## simulator, chaos, museum and guards with a libraft built with assertions and sanitizers, ASSERT_SEEDS (1000)
+sim-asserts: setup ## run the simulator and Raft tests on a libraft with assertions and sanitizers, with ASSERT_SEEDS (1000) seeds
 	@JOBS=$(JOBS) tests/sim/asserts.sh build/asserts $(ASSERT_SEEDS)
 
-lint: setup ## widths, shellcheck, flake8, mypy, clang-tidy and cppcheck over all sources (minutes)
+lint: setup ## run all linters on all sources (minutes)
 	@tests/lint/run.sh build/lint $(JOBS)
 
-lint-new: ## what CI lints: the files that were added after commit 51ad4fd
+lint-new: ## lint the files added after commit 51ad4fd, as CI does
 	@deploy/setup.sh build guard test check
 	@$(call preset,dev)
 	@tests/lint/run.sh --new build/dev $(JOBS)
@@ -188,7 +189,7 @@ GCOVR := gcovr --root . --exclude '.*/example/.*' \
 COVERED_PRODUCT := (include|common|raftlog|statemachine|node|client)/
 COVERED_JUDGE := jepsen/(history|checkers|tools|harness/(judge|report))
 
-coverage: setup ## lines and branches that the tests execute: of the product, and of the judge's checkers
+coverage: setup ## measure line and branch coverage of the product and the history checkers
 	$(call say,"building build/coverage")
 	@$(call preset,coverage)
 	@$(call progress,coverage)
@@ -197,11 +198,11 @@ coverage: setup ## lines and branches that the tests execute: of the product, an
 	@$(GCOVR) --filter '$(COVERED_PRODUCT)' --filter '$(COVERED_JUDGE)' --json build/coverage/all.json build/coverage
 	$(call say,"the product")
 	@gcovr --root . -a build/coverage/all.json --filter '$(COVERED_PRODUCT)' --txt build/coverage/lines.txt --print-summary
-	$(call say,"the judge")
+	$(call say,"the history checkers")
 	@gcovr --root . -a build/coverage/all.json --filter '$(COVERED_JUDGE)' --txt build/coverage/judge.txt --print-summary
 	@echo "file by file: build/coverage/lines.txt, build/coverage/judge.txt"
 
-fuzz: setup ## every fuzzer with libFuzzer for FUZZ_SECONDS (60) each
+fuzz: setup ## run each fuzzer for FUZZ_SECONDS (60)
 	@$(call preset,fuzz)
 	@$(call progress,fuzz)
 	@failed=; for fuzzer in $$(find build/fuzz/tests/fuzz -maxdepth 1 -type f -executable -name 'fuzz_*' | sort); do \
@@ -215,30 +216,34 @@ fuzz: setup ## every fuzzer with libFuzzer for FUZZ_SECONDS (60) each
 	    { tail -n 60 build/fuzz/found/$$name.log; failed="$$failed $$name"; }; \
 	done; [ -z "$$failed" ] || { echo "found something:$$failed (inputs and logs in build/fuzz/found)"; exit 1; }
 
-format-check: ## refuse what clang-format would change
+.PHONY: reference
+reference: programs ## regenerate the reference pages of options, commands, routes, errors and metrics
+	@tests/docs/reference.py --write . $(RELEASE)
+
+format-check: ## check the formatting of C files
 	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format --dry-run -Werror
 	@echo "every file is formatted"
 
-format: ## let clang-format change it
+format: ## format C files with clang-format
 	@find include common raftlog statemachine node client jepsen tests -name '*.[ch]' | xargs -r clang-format -i
 
-install: ## build and install programs, libraries, headers, manuals (DESTDIR, and PREFIX of the build)
+install: ## build and install programs, libraries, headers and manual pages (DESTDIR)
 	@deploy/setup.sh build guard
 	$(call say,"building what is installed in $(RELEASE)")
 	@$(call preset,release)
 	@$(call progress,release) product
 	@cmake --install $(RELEASE)
 
-package: ## Debian packages of everything, in build/packages
+package: ## build Debian packages in build/packages
 	@deploy/setup.sh build guard package
 	$(call say,"building and packing in build/package")
 	@deploy/debian/build.sh build/package build/packages $(JOBS)
 
-image: ## the container image, tagged IMAGE (assent) with the version, and as latest
+image: ## build the container image IMAGE (assent), tagged with the version and latest
 	@docker build -f deploy/Dockerfile --build-arg ASSENT_COMMIT=$$(git rev-parse HEAD 2>/dev/null) \
 	  -t $(IMAGE):$(VERSION) -t $(IMAGE):latest .
 
-test-packages: package ## install, upgrade, remove and purge them in a clean Debian root (as root, minutes)
+test-packages: package ## install, upgrade, remove and purge the packages in a clean Debian root (as root, minutes)
 	@tests/packages/root.sh build/packages build/package/root
 	@tests/packages/boot.sh build/packages build/package/root
 
@@ -246,5 +251,5 @@ test-distros: ## `make up`, a database transfer and `make test` in bare Debian 1
 	@deploy/setup.sh package
 	@tests/packages/distros.sh build/distros
 
-clean: down ## remove what was built, and the local cluster's data
+clean: down ## delete the builds and the local cluster's data
 	@rm -rf build $(LOCAL)

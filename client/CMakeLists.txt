@@ -47,7 +47,6 @@ string(REPLACE "\\" "\\e" EXAMPLE "${EXAMPLE}")
 configure_file(man/libassent.3 libassent.3 @ONLY)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS example/saga.c)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/libassent.3 DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT library)
-install(FILES man/assentctl.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 
 foreach(part ctl guard xa tx servers demo example)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)

@@ -36,14 +36,14 @@ static void print_version(void)
 
 static void recover_help(FILE *out)
 {
-    fprintf(out, "assentd recover: after the majority of a cluster was lost FOR GOOD, make one surviving "
-                 "node its only "
-                 "voter\n\n"
-                 "  assentd recover --id ID --data DIR --raft-address HOST:PORT --accept-lost-entries\n\n"
-                 "The node must be stopped.  What the lost majority had committed and this node does not "
-                 "hold is gone;\n"
-                 "the old nodes are refused from then on and must be wiped and added again under new ids.\n"
-                 "Choose the survivor with the highest log index (assentd prints it at start).\n");
+    fputs("assentd recover: make a surviving node the only voter of its cluster, after the\n"
+          "majority was lost PERMANENTLY\n\n"
+          "  assentd recover --id ID --data DIR --raft-address HOST:PORT\n"
+          "                  --accept-lost-entries\n\n"
+          "Stop the node first. Committed entries that it does not have are lost, so choose\n"
+          "the survivor with the highest log index (assentd logs it at startup). The other\n"
+          "nodes are rejected from then on: wipe them and add them again under new ids.\n",
+          out);
 }
 
 static int recover(int argc, char **argv)

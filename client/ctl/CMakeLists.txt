@@ -22,3 +22,11 @@ else()
     message(FATAL_ERROR "ASSENT_BROKER=ON needs librabbitmq: apt-get install librabbitmq-dev")
 endif()
 install(TARGETS assentctl RUNTIME)
+
+# Its manual page takes the commands from the program.
+set(man ${CMAKE_SOURCE_DIR}/client/man)
+set_property(TARGET assentctl APPEND PROPERTY LINK_DEPENDS ${man}/assentctl.1 ${man}/assentctl.cmake)
+add_custom_command(TARGET assentctl POST_BUILD VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DASSENTCTL=$<TARGET_FILE:assentctl> -DPAGE=${man}/assentctl.1
+            -DOUT=${CMAKE_CURRENT_BINARY_DIR}/assentctl.1 -P ${man}/assentctl.cmake)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/assentctl.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)

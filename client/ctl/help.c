@@ -7,107 +7,104 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
+#include "common/wrap.h"
 
 #define COMMANDS_MAX 160
 #define WORD_MAX     64
-#define LEFT         44 /* columns of the command in a list */
+#define LEFT         32 /* column of the descriptions in a list */
 
 #define FILTERS                                                                                              \
     "status outcome mode businessType businessKey errorText failing fromUs toUs olderThanMs order limit "    \
     "after"
-#define RECORD "--by WHO and --reason WHY are required: the act goes on record."
+#define RECORD "--by WHO and --reason WHY are required for the audit log."
 #define ON_ALL                                                                                               \
-    RECORD "\n\n--all FIELD=VALUE... in place of XID: every unfinished transaction that the filters find, "  \
-           "page by page.\n"                                                                                 \
-           "One that refuses is counted and passed over."
+    RECORD " With --all FIELD=VALUE... instead of XID it applies to every unfinished transaction that "      \
+           "matches; those that refuse are counted and skipped."
 
 /* What a row leaves out is absent. */
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 /* Commands that are more than one call. */
 static const struct help others[] = {
-    {"status", "", "", "the nodes: roles, states, and how far each lags behind the leader", NULL, NULL},
-    {"ready", "", "", "succeed when each node of --endpoints serves, or say why one does not", NULL,
-     "For service managers and health checks: one look at each node, without a login."},
-    {"events", "", "[--xid XID] [--type TYPE,...] [--after ID] [--amqp URL]",
-     "follow what happens to transactions", "businessType mode",
-     "Prints a line for each event until Ctrl-C; with --json an object in each line.\n"
-     "Types: transaction, branch, call (one that did not succeed), act (of an operator).\n"
-     "When a connection breaks or a node ends, another node continues after the last event.\n"
-     "--after ID begins after that event; without it, with what happens from now on.\n"
-     "--amqp URL publishes the events to a broker instead, as amqp://USER:PASSWORD@HOST:5672/VHOST or "
-     "amqps://;\n"
-     "--amqp-file FILE reads the URL there. --exchange NAME (assent) is the topic exchange, --broker-ca-file "
-     "FILE\n"
-     "has the authorities of amqps. --position FILE keeps the last event that the broker has confirmed, from "
-     "which\n"
-     "the next start goes on."},
-    {"txn", "retry", "XID", "make the waiting calls now; continue it when it is suspended", FILTERS, ON_ALL},
-    {"txn", "skip", "XID --branch NAME", "count a branch as done although its call has not succeeded", NULL,
-     RECORD},
+    {"status", "", "", "show the nodes: role, state and replication lag", NULL, NULL},
+    {"ready", "", "", "succeed if every node of --endpoints is ready", NULL,
+     "For service managers and health checks. Probes each node once and needs no credentials. Otherwise "
+     "prints the reason and exits with status 3."},
+    {"events", "", "[--xid XID] [--type TYPE,...] [--after ID] [--amqp URL]", "stream transaction events",
+     "businessType mode",
+     "Prints one line per event until Ctrl-C; with --json, one object per line. Types: transaction, branch, "
+     "call (a failed call), act (an operator action); gap reports lost events. If a connection or node "
+     "fails, the stream resumes on another node. --after ID starts after that event instead of now.\n\n"
+     "--amqp URL publishes the events to a broker instead: amqp://USER:PASSWORD@HOST:5672/VHOST or amqps://. "
+     "--amqp-file FILE reads the URL from a file. --exchange NAME is the topic exchange (default assent). "
+     "--broker-ca-file FILE has the CAs for amqps. --position FILE stores the last event that the broker has "
+     "confirmed; the next run resumes there."},
+    {"txn", "retry", "XID", "retry pending calls now; resume if suspended", FILTERS, ON_ALL},
+    {"txn", "skip", "XID --branch NAME", "mark a failing branch as done", NULL, RECORD},
     {"txn", "correct", "XID --branch NAME [--url URL] [--payload JSON]",
-     "call a branch whose call has not succeeded with another URL or payload", NULL, RECORD},
-    {"txn", "pause", "XID", "suspend it: nothing is called, its time limit rests", FILTERS, ON_ALL},
-    {"txn", "resume", "XID", "continue a suspended one, with its retries counted anew", FILTERS, ON_ALL},
-    {"txn", "back", "XID", "turn back one that is not decided yet", FILTERS, ON_ALL},
-    {"txn", "force", "XID", "stop it for good: nothing more is called or taken back", FILTERS, ON_ALL},
-    {"txn", "settle", "XID --decision DECISION",
-     "commit, rollback or continue one in doubt; reviewed clears a heuristic one", FILTERS, ON_ALL},
-    {"member", "replace", "OLD NEW ADDRESS", "put a new node in the place of a dead one", NULL,
-     "NEW runs already, started with --join; ADDRESS is where the other nodes reach it.\n"
-     "After an interruption the same command continues where it stopped."},
-    {"member", "step-down", "",
-     "hand leadership over if the node of --endpoints has it, before it is stopped", NULL,
-     "Waits until another node leads. Status 0 also when it did not lead."},
-    {"snapshot", "save", "FILE", "back the cluster up: take a snapshot, download and verify it", NULL, NULL},
+     "change the URL or payload of a failing branch", NULL, RECORD},
+    {"txn", "pause", "XID", "suspend a transaction's calls and timeout", FILTERS, ON_ALL},
+    {"txn", "resume", "XID", "resume a suspended transaction and reset its retry counts", FILTERS, ON_ALL},
+    {"txn", "back", "XID", "roll back an undecided transaction", FILTERS, ON_ALL},
+    {"txn", "force", "XID", "stop a transaction permanently, without rollback", FILTERS, ON_ALL},
+    {"txn", "settle", "XID --decision DECISION", "resolve an in-doubt or heuristic transaction", FILTERS,
+     "For a transaction in doubt after a restore, DECISION is commit, rollback or continue (from the "
+     "restored state). The decision reviewed clears a heuristic or unverified outcome once you have checked "
+     "the data. Find them with 'txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED'.\n\n" ON_ALL},
+    {"member", "replace", "OLD NEW ADDRESS", "replace a failed node", NULL,
+     "Start NEW with --join first; ADDRESS is its peer address. It is added and promoted, then OLD is "
+     "removed. Tries for ten minutes, or for --timeout if that is longer. After an interruption, repeat the "
+     "command to resume."},
+    {"member", "step-down", "", "transfer leadership away from the node of --endpoints", NULL,
+     "Run it before stopping a node. Waits until another node leads. Also succeeds if the node was not the "
+     "leader."},
+    {"snapshot", "save", "FILE", "back up the cluster", NULL,
+     "Takes a snapshot on the leader, downloads it to FILE.tmp, verifies its size and checksum, and renames "
+     "it."},
     {"snapshot", "restore", "FILE --id N --data DIR --cluster LIST",
-     "build a member of a new cluster from a back-up (assentd restore)", NULL, NULL},
-    {"login", "", "", "prove who you are: the token is read from standard input and kept", NULL,
-     "The token is kept in ~/.config/assent/login, which only you can read, and is sent to these nodes by "
-     "HTTPS\n"
-     "only. ASSENT_TOKEN or --token-file count more."},
-    {"logout", "", "", "forget the token that login has kept", NULL, NULL},
+     "create a data directory of a new cluster from a backup", NULL,
+     "Runs 'assentd restore' offline, with the assentd of $ASSENTD or the one beside this program."},
+    {"login", "", "", "store an access token, read from standard input", NULL,
+     "The token is stored in ~/.config/assent/login, which only you can read. It is sent only to these "
+     "endpoints, and only over HTTPS. ASSENT_TOKEN and --token-file take precedence."},
+    {"logout", "", "", "delete the stored access token", NULL, NULL},
     {"identity", "add", "NAME --role ROLE[@NAMESPACE]... [--subject DN]",
-     "let somebody log in, and print their token", NULL,
-     "Roles: viewer reads, client is for applications, operator mends transactions, admin does everything.\n"
-     "Without @NAMESPACE the role is for all namespaces. --subject: a client certificate proves the "
-     "identity,\n"
-     "and no token is made. An identity that exists gets these roles, and one more token.\n"
-     "It goes on record: --by WHO (default: who is logged in) and --reason WHY."},
-    {"identity", "token", "NAME", "print one more token of an identity", NULL,
-     "Then remove the old one: identity remove NAME token=ID, with the ID that identity list shows."},
+     "create an identity and print its token", NULL,
+     "Roles: viewer reads, client runs transactions, operator repairs them, admin does everything. Without "
+     "@NAMESPACE a role applies to all namespaces. With --subject a client certificate authenticates the "
+     "identity, and no token is created. An existing identity gets these roles and another token.",
+     .audited = true},
+    {"identity", "token", "NAME", "create another token for an identity", NULL,
+     "To revoke the old token, run 'identity remove NAME token=ID' with the ID from 'identity list'."},
     {"cert", "init", "[--dir DIR] [--days N] [HOST[,HOST...]...]",
-     "make an authority and certificates for nodes and a client", NULL,
-     "One argument for each node: the names and addresses by which clients reach it, with commas.\n"
-     "Without any there are three nodes, reached as localhost.  DIR (default certs) gets ca, node-1 ... and\n"
-     "client, each as NAME.pem and NAME-key.pem.  What exists is kept; --days N (default 365) is for what is "
-     "made."},
-    {"key", "new", "FILE", "add a key for sealed payloads to the file of the keys", NULL,
-     "Makes the file when it is missing.  Give every node the same one (seal-key-file): they read it\n"
-     "again within seconds, and seal with the new key from then on.  Older keys open what they have sealed."},
-    {"key", "status", "[BACKUP]", "which keys are still needed, and by how many sealed texts", NULL,
-     "Looks through BACKUP, or through a back-up that it takes now and removes again.  A key that is\n"
-     "not named can leave the file, unless you want to restore an older back-up."},
+     "create a CA and certificates for the nodes and a client", NULL,
+     "Each argument lists the host names and addresses of one node; the default is three nodes on localhost. "
+     "DIR (default certs) receives ca, node-1 ... and client, each as NAME.pem and NAME-key.pem, readable "
+     "only by their owner. Existing files are kept. New certificates are valid for --days (default 365)."},
+    {"key", "new", "FILE", "add an encryption key to a key file", NULL,
+     "Creates the file if it is missing. Copy it to every node (seal-key-file). The nodes reload it within "
+     "seconds and encrypt with the new key; older keys still decrypt."},
+    {"key", "status", "[BACKUP]", "show which encryption keys are still in use", NULL,
+     "Scans BACKUP, or a temporary backup taken now. A key that is not listed may be removed from the key "
+     "file, unless you want to restore an older backup."},
     {"local", "up", "[--nodes N] [--port P] [--tls|--secure] [--dir DIR] [-- FLAG...]",
-     "start a cluster on this machine, or what is missing of it", NULL,
-     "--port P: HTTP on P and the ports that follow, the native protocol on P+10, the nodes among each "
-     "other\n"
-     "on P+20.  --http-port, --rpc-port and --raft-port choose one of them.\n"
-     "--grpc-port P: serve clients of DTM by gRPC too, on P and the ports that follow, where these are "
-     "free.  --seata-port P: the same for clients of Seata.\n"
-     "--tls: HTTPS, and TLS on all other links, with certificates in DIR/certs; all later starts keep to "
-     "it.\n"
-     "--secure: the same, who calls needs a token (DIR/admin-token may do everything), and payloads are "
-     "sealed.\n"
-     "What comes after -- is given to every node that is started."},
-    {"local", "down", "[--wipe] [--dir DIR]", "stop it; --wipe also removes its data", NULL, NULL},
-    {"local", "status", "[--dir DIR]", "its processes", NULL, NULL},
-    {"local", "endpoints", "[--dir DIR]", "its HTTP addresses, as ASSENT_ENDPOINTS takes them", NULL, NULL},
-    {"local", "kill", "[--leader|N] [--signal S] [--dir DIR]", "kill the leader or a node", NULL, NULL},
-    {"audit", "verify", "[--noted LINK:HASH]", "prove that no row of the record was changed or removed", NULL,
-     "Names the first broken row otherwise.  It prints the last link with its hash: note it elsewhere, and "
-     "give\n"
-     "it to --noted later, so that a chain that was made anew shows too."},
+     "start a local cluster, or its stopped nodes", NULL,
+     "Starts three nodes by default and waits for a leader. DIR (default .local) holds their data, logs and "
+     "nodes.json. Flags after -- go to every node that is started.\n\n"
+     "The nodes use consecutive ports from 8080 (HTTP), 7080 (native protocol) and 9081 (peers); with "
+     "--port, from P, P+10 and P+20. --http-port, --rpc-port and --raft-port set one of them; peer ports "
+     "cannot change later. --grpc-port P and --seata-port P also serve DTM's gRPC clients and Seata's "
+     "clients, where those ports are free.\n\n"
+     "--tls enables TLS on all connections, with certificates in DIR/certs; later starts keep it. --secure "
+     "also enables authentication (DIR/admin-token) and encryption at rest (DIR/seal.keys)."},
+    {"local", "down", "[--wipe] [--dir DIR]", "stop the local cluster; --wipe deletes its data", NULL, NULL},
+    {"local", "status", "[--dir DIR]", "list the processes of the local cluster", NULL, NULL},
+    {"local", "endpoints", "[--dir DIR]", "print its addresses for ASSENT_ENDPOINTS", NULL, NULL},
+    {"local", "kill", "[--leader|N] [--signal S] [--dir DIR]", "kill the leader or a node (default: SIGKILL)",
+     NULL, NULL},
+    {"audit", "verify", "[--noted LINK:HASH]", "verify the hash chain of the audit log", NULL,
+     "Names the first row that was changed or removed. Prints the last link and its hash: store them "
+     "elsewhere and pass them to --noted later, to detect a chain that was rebuilt."},
 };
 #pragma GCC diagnostic pop
 
@@ -142,12 +139,9 @@ static void put_rows(FILE *out, const struct all *all, const char *group)
         char left[256], name[WORD_MAX];
         if (strcmp(h->group, group) != 0)
             continue;
-        int size = snprintf(left, sizeof left, "%s%s%s", name_of(h, name), h->arguments[0] != '\0' ? " " : "",
-                            h->arguments);
-        if (size > LEFT)
-            (void)fprintf(out, "  %s\n  %*s  %s\n", left, LEFT, "", h->says);
-        else
-            (void)fprintf(out, "  %-*s  %s\n", LEFT, left, h->says);
+        (void)snprintf(left, sizeof left, "%s%s%s", name_of(h, name), h->arguments[0] != '\0' ? " " : "",
+                       h->arguments);
+        wrap_print_row(out, left, h->says, LEFT);
     }
 }
 
@@ -161,20 +155,19 @@ static bool first_of_group(const struct all *all, size_t i)
 
 static void put_all(const struct all *all)
 {
-    (void)printf(
-        "usage: assentctl [--endpoints HOST:PORT,...] [--namespace NAME] [--timeout SECONDS] [--json]\n"
-        "                 COMMAND ...\n\n"
-        "  --endpoints LIST   HTTP addresses of nodes (ASSENT_ENDPOINTS; default\n"
-        "                     %s)\n"
-        "  --ca-file FILE     authorities of nodes with HTTPS, in PEM (ASSENT_CA_FILE)\n"
-        "  --cert-file FILE   certificate to show them, and --key-file FILE its key (ASSENT_CERT_FILE,\n"
-        "                     ASSENT_KEY_FILE)\n"
-        "  --token-file FILE  token that says who calls (ASSENT_TOKEN, or what 'login' has kept)\n"
-        "  --namespace NAME   whose transactions, resources and topics (ASSENT_NAMESPACE)\n"
-        "  --timeout SECONDS  how long to try (default 10)\n"
-        "  --json             results as JSON\n\n"
-        "'assentctl COMMAND --help' says more about a command and names the fields it takes.\n\n",
-        ENDPOINTS_DEFAULT);
+    (void)printf("usage: assentctl [OPTION...] COMMAND [ARGUMENT...]\n\n"
+                 "  --endpoints LIST   HTTP addresses of nodes (ASSENT_ENDPOINTS; default\n"
+                 "                     %s)\n"
+                 "  --ca-file FILE     PEM file of the CAs for HTTPS (ASSENT_CA_FILE)\n"
+                 "  --cert-file FILE   client certificate for mutual TLS (ASSENT_CERT_FILE)\n"
+                 "  --key-file FILE    its private key (ASSENT_KEY_FILE)\n"
+                 "  --token-file FILE  access token (ASSENT_TOKEN, or the one stored by 'login')\n"
+                 "  --namespace NAME   namespace to work in (ASSENT_NAMESPACE)\n"
+                 "  --timeout SECONDS  how long to retry (default 10)\n"
+                 "  --json             print results as JSON\n\n"
+                 "'assentctl COMMAND --help' describes a command and its fields;\n"
+                 "'assentctl help --all' describes all of them.\n\n",
+                 ENDPOINTS_DEFAULT);
     for (size_t i = 0; i < all->n; i++)
         if (first_of_group(all, i))
             put_rows(stdout, all, all->list[i].group);
@@ -185,16 +178,18 @@ static void put_fields(const char *fields)
 {
     int column = 0;
     while (*fields != '\0') {
-        size_t size = strcspn(fields, " ");
-        if (column > 80) {
+        const size_t size = strcspn(fields, " ");
+        const char kind = fields[size - 1];
+        char field[2 * WORD_MAX];
+        const int length = snprintf(field, sizeof field, "  %.*s=%s", (int)(size - (kind == '#')), fields,
+                                    kind == ':'   ? "JSON"
+                                    : kind == '#' ? "NUMBER"
+                                                  : "VALUE");
+        if (column + length > WRAP_COLUMNS) {
             (void)printf("\n");
             column = 0;
         }
-        const char kind = fields[size - 1];
-        column += printf("  %.*s=%s", (int)(size - (kind == '#')), fields,
-                         kind == ':'   ? "JSON"
-                         : kind == '#' ? "NUMBER"
-                                       : "VALUE");
+        column += printf("%s", field);
         fields += size + (fields[size] == ' ');
     }
     (void)printf("\n");
@@ -202,17 +197,41 @@ static void put_fields(const char *fields)
 
 static void put_one(const struct help *h)
 {
-    char name[WORD_MAX];
-    (void)printf("usage: assentctl %s%s%s%s\n\n%s\n", name_of(h, name), h->arguments[0] != '\0' ? " " : "",
-                 h->arguments, h->fields != NULL ? " [FIELD=VALUE...]" : "", h->says);
-    if (h->more != NULL)
-        (void)printf("\n%s\n", h->more);
+    char name[WORD_MAX], usage[512];
+    (void)snprintf(usage, sizeof usage, "%s%s%s%s", name_of(h, name), h->arguments[0] != '\0' ? " " : "",
+                   h->arguments, h->fields != NULL ? " [FIELD=VALUE...]" : "");
+    const int column = printf("usage: assentctl ");
+    wrap_print(stdout, usage, column, column);
+    (void)printf("\n");
+    wrap_print(stdout, h->says, 0, 0);
+    if (h->more != NULL) {
+        (void)printf("\n");
+        wrap_print(stdout, h->more, 0, 0);
+    }
+    if (h->audited)
+        (void)printf("\nRecorded in the audit log: --by WHO (default: your login name), --reason WHY.\n");
     if (h->fields != NULL) {
         (void)printf("\nfields:\n");
         put_fields(h->fields);
     }
     if (h->example != NULL)
         (void)printf("\nfor example:\n  assentctl %s %s\n", name, h->example);
+}
+
+/* The help of every command, in the order of the list: the source of the manual page and of
+ * docs/reference/assentctl.md. */
+static void put_every_page(const struct all *all)
+{
+    for (size_t first = 0; first < all->n; first++) {
+        if (!first_of_group(all, first))
+            continue;
+        for (size_t i = first; i < all->n; i++) {
+            if (strcmp(all->list[i].group, all->list[first].group) != 0)
+                continue;
+            put_one(&all->list[i]);
+            (void)printf("\n");
+        }
+    }
 }
 
 /* ---- words that are nearly right ---- */
@@ -296,6 +315,10 @@ enum exit_code help_main(int argc, char **argv)
     const char *group = argc > 0 && argv[0][0] != '-' ? argv[0] : NULL;
     const char *verb = group != NULL && argc > 1 && argv[1][0] != '-' ? argv[1] : NULL;
     bool known = false;
+    if (argc == 1 && strcmp(argv[0], "--all") == 0) {
+        put_every_page(&all);
+        return EXIT_DONE;
+    }
     if (group == NULL) {
         put_all(&all);
         return EXIT_DONE;

@@ -11,8 +11,9 @@ struct help {
     const char *arguments;    /* "XID [REASON]" */
     const char *says;         /* a line */
     const char *fields;       /* names that field=text takes, with a ':' those of field:=json; may be NULL */
-    const char *more;         /* further lines; may be NULL */
+    const char *more;         /* paragraphs, wrapped when printed; may be NULL */
     const char *example;      /* what may follow the command; may be NULL */
+    bool audited;             /* takes --by and --reason for the audit log */
 };
 
 /* commands.c: the i-th command that is one call of the HTTP interface; `arguments` is written

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/wrap.h"
 #include "node/config/config_private.h"
 
 #define FIELD(name)      offsetof(struct config, name)
@@ -15,225 +16,207 @@
 const struct option_def config_options[] = {
     {"config", TEXT(config), NULL, 0, 0, "file", "YAML file that sets any of these options by name."},
     {"id", UINT(id), NULL, 1, UINT64_MAX >> 16, NULL,
-     "Number of this node, 1 or more. Never use it again for another data directory."},
-    {"name", TEXT(name), NULL, 0, 0, NULL, "Name of this node for people; default node-<id>."},
-    {"data", TEXT(data), NULL, 0, 0, "directory", "Directory of the log, the snapshots and the state."},
+     "Node id, 1 or more. Never reuse it for another data directory."},
+    {"name", TEXT(name), NULL, 0, 0, NULL, "Display name of this node. Default: node-<id>."},
+    {"data", TEXT(data), NULL, 0, 0, "directory",
+     "Data directory: holds the Raft log, the snapshots and the state."},
     {"cluster", TEXT(cluster), NULL, 0, 0, "id=host:port,...",
-     "The first voters of the cluster and where they reach each other; the same list on every node."},
+     "Ids and peer addresses of the initial voters. Must be the same on every node."},
     {"cluster-name", TEXT(cluster_name), "assent", 0, 0, NULL,
-     "Name of the cluster. Nodes of clusters with different names refuse each other."},
-    {"join", FLAG(join), NULL, 0, 0, NULL,
-     "Do not form a cluster: wait until the leader of a running one adds this node."},
+     "Name of the cluster. Nodes with different cluster names reject each other."},
+    {"join", FLAG(join), NULL, 0, 0, NULL, "Join an existing cluster: wait until its leader adds this node."},
     {"raft-listen", TEXT(raft_listen), NULL, 0, 0, "host:port",
-     "Address to listen on for the other nodes; default this node's address in --cluster."},
+     "Listen address for peer connections. Default: this node's address in --cluster."},
     {"raft-advertise", TEXT(raft_advertise), NULL, 0, 0, "host:port",
-     "Where the other nodes reach this one, when that is no longer its address in --cluster."},
+     "Peer address to advertise, if it differs from this node's address in --cluster."},
     {"http", LISTENERS(http), "127.0.0.1:8080", 0, 0, "host:port",
-     "Address to serve HTTP on; may be given several times. With =public,operator,metrics,dtm behind it, or "
-     "some of these, it serves that alone."},
+     "HTTP listen address; repeatable. A suffix of =public,operator,metrics,dtm, or a subset, restricts the "
+     "routes that it serves."},
     {"rpc", LISTENERS(rpc), "127.0.0.1:7080", 0, 0, "host:port",
-     "Address to serve the native protocol on; may be given several times. With =public behind it, it takes "
-     "no commands of operators."},
+     "Listen address for the native protocol; repeatable. With the suffix =public it rejects operator "
+     "commands."},
     {"host", TEXT(host), NULL, 0, 0, "host",
-     "Host by which clients and nodes reach this node when it listens on all addresses."},
+     "Host to advertise to clients and peers when the node listens on all addresses."},
     {"http-advertise", TEXT(http_advertise), NULL, 0, 0, "host:port",
-     "HTTP address that others are told; default --host with the port of --http, or the first --http."},
+     "HTTP address to advertise. Default: --host with the port of --http, or the first --http."},
     {"rpc-advertise", TEXT(rpc_advertise), NULL, 0, 0, "host:port",
-     "Native address that others are told; default --host with the port of --rpc, or the first --rpc."},
+     "Native protocol address to advertise. Default: --host with the port of --rpc, or the first --rpc."},
     {"http-origin", LIST(http_origin), NULL, 0, 0, "origin",
-     "Let web pages of this origin change things, as https://ops.example.com; also the Host that a proxy on "
-     "this machine sends. May be given several times."},
+     "Web origin that may send writes, such as https://ops.example.com, or the Host header that a proxy on "
+     "this machine sends; repeatable."},
     {"tls-cert-file", TEXT(tls_cert_file), NULL, 0, 0, "file",
-     "Serve HTTPS in place of HTTP, with the certificate in this PEM file; those of its authorities follow "
-     "it. New files count within seconds."},
+     "Serve HTTPS instead of HTTP with this PEM certificate chain. Changes are reloaded within seconds."},
     {"tls-key-file", TEXT(tls_key_file), NULL, 0, 0, "file",
-     "PEM file of the certificate's private key, without a password."},
+     "Unencrypted PEM private key of --tls-cert-file."},
     {"tls-client-ca-file", TEXT(tls_client_ca_file), NULL, 0, 0, "file",
-     "Serve HTTPS only to clients with a certificate that an authority in this PEM file has signed."},
+     "Enable mutual TLS: HTTPS clients need a certificate signed by a CA in this PEM file."},
     {"peer-tls", TEXT(peer_tls), NULL, 0, 0, "off|both|required",
-     "TLS between the nodes. With both, a node also talks to nodes without it. Default off with --insecure, "
-     "else required."},
+     "TLS between nodes; both also accepts plaintext peers. Default: required, or off with --insecure."},
     {"peer-ca-file", TEXT(peer_ca_file), NULL, 0, 0, "file",
-     "PEM file of the authorities that sign the certificates of the nodes; default --tls-client-ca-file."},
+     "PEM file of the CAs that sign node certificates. Default: --tls-client-ca-file."},
     {"rpc-tls", TEXT(rpc_tls), NULL, 0, 0, "off|both|required",
-     "TLS of the native protocol. With both, clients choose. Default required, but with --insecure both when "
-     "there is a certificate."},
+     "TLS for the native protocol; both lets clients choose. Default: required, or both with --insecure and "
+     "a certificate."},
     {"admin-token-file", TEXT(admin_token_file), NULL, 0, 0, "file",
-     "File with a token of 20 bytes or more: who sends it has the role admin for all namespaces. It makes "
-     "the first identities."},
+     "File with a bootstrap token of at least 20 bytes. It grants the admin role in all namespaces, to "
+     "create the first identities."},
     {"jwt-key-file", LIST(jwt_key_file), NULL, 0, 0, "file",
-     "Let in who has a JSON Web Token signed by a key in this file: public keys as PEM or JWKS, for RS256 "
-     "and ES256. May be given several times."},
+     "Accept JSON Web Tokens (RS256, ES256) signed by a public key in this PEM or JWKS file; repeatable."},
     {"jwt-secret-file", LIST(jwt_secret_file), NULL, 0, 0, "file",
-     "The same for HS256: a secret of 32 bytes or more."},
-    {"jwt-issuer", TEXT(jwt_issuer), NULL, 0, 0, NULL,
-     "Whose tokens count (iss); default anybody's who has a key."},
+     "Accept HS256 JSON Web Tokens signed with the secret in this file (at least 32 bytes); repeatable."},
+    {"jwt-issuer", TEXT(jwt_issuer), NULL, 0, 0, NULL, "Required iss claim of JWTs. Default: any issuer."},
     {"jwt-audience", LIST(jwt_audience), NULL, 0, 0, NULL,
-     "Whom tokens must be meant for (aud). Without it tokens that name somebody are refused."},
+     "Accepted aud claim of JWTs; repeatable. If unset, tokens with an aud claim are rejected."},
     {"jwt-roles-claim", TEXT(jwt_roles_claim), "assent", 0, 0, NULL,
-     "Claim with the roles: a list of ROLE, or ROLE@NAMESPACE. A dot leads into an object."},
+     "JWT claim that lists the roles, as ROLE or ROLE@NAMESPACE. Dots select nested claims."},
     {"insecure", FLAG(insecure), NULL, 0, 0, NULL,
-     "Let everybody who reaches this node do everything, and serve without TLS where none is set up: for "
-     "development, and for private networks."},
+     "Allow unauthenticated access to everything, and plaintext where TLS is not configured. For development "
+     "and private networks."},
     {"seal-key-file", TEXT(seal_key_file), NULL, 0, 0, "file",
-     "Seal payloads, headers and custom data with the newest key in this file, so that log, state and "
-     "back-ups hold no clear text. The same file on every node; changes count within seconds."},
-    {"heartbeat-ms", UINT(heartbeat_ms), "30", 20, 1000, "ms",
-     "How often the leader tells the other nodes that it is alive."},
+     "Encryption at rest: encrypt payloads, headers and custom data in the log, state and backups with the "
+     "newest key in this file. Must be the same on every node. Changes are reloaded within seconds."},
+    {"heartbeat-ms", UINT(heartbeat_ms), "30", 20, 1000, "ms", "Interval between the leader's heartbeats."},
     {"election-ms", UINT(election_ms), "300", 200, 60000, "ms",
-     "Start an election after hearing nothing from the leader for this long (randomised up to twice that); "
-     "at least 10 heartbeats."},
+     "Election timeout, randomised up to twice this value. At least 10 heartbeats."},
     {"inflight-entries", UINT(inflight_entries), "512", 16, 4096, NULL,
-     "Log entries that may be sent to one follower before it confirms them."},
+     "Maximum unacknowledged log entries per follower."},
     {"max-skew-ms", UINT(max_skew_ms), "500", 10, 3600000, "ms",
-     "Warn when the leader's clock is further ahead of this node's clock than this."},
+     "Warn when the leader's clock is ahead of this node's by more than this."},
     {"count-outages", FLAG(count_outages), NULL, 0, 0, NULL,
-     "Let time limits go on while all nodes are down. The wall clocks must be right when the nodes start."},
+     "Count the time during which all nodes were down towards timeouts. Requires correct wall clocks at "
+     "startup."},
     {"snapshot-log-mb", UINT(snapshot_log_mb), "256", 1, 1 << 20, "MiB",
      "Take a snapshot when the log has grown by this much."},
     {"snapshot-log-entries", UINT(snapshot_log_entries), "500000", 100, UINT32_MAX, NULL,
      "Take a snapshot when the log has grown by this many entries."},
     {"snapshot-trailing", UINT(snapshot_trailing), "20000", 0, UINT32_MAX, NULL,
-     "Log entries kept when a snapshot is taken, so that slow followers need not load it."},
+     "Log entries to keep after a snapshot, so that slow followers can catch up without it."},
     {"snapshot-chunk-kb", UINT(snapshot_chunk_kb), "1024", 16, 4096, "KiB",
-     "Size of the pieces in which a node loads a snapshot from another."},
+     "Chunk size of snapshot transfers."},
     {"log-map-gb", UINT(log_map_gb), "16", 1, 1 << 14, "GiB",
-     "Largest size of the log. This reserves address space, not disk space."},
+     "Maximum size of the log. Reserves address space, not disk space."},
     {"log-presize-mb", UINT(log_presize_mb), "64", 0, 1 << 16, "MiB",
-     "Size of the log's file when it is created, so that commits need not make it grow."},
+     "Initial size of the log file, preallocated so that commits need not extend it."},
     {"state-map-gb", UINT(state_map_gb), "1024", 1, 1 << 14, "GiB",
-     "Largest size of the state. Beyond it nothing new begins (NO_SPACE). This reserves address space, not "
-     "disk space."},
+     "Maximum size of the state; beyond it, new transactions get NO_SPACE. Reserves address space, not disk "
+     "space."},
     {"queue-mb", UINT(queue_mb), "64", 1, 1 << 16, "MiB",
-     "Largest total size of commands that are not committed yet. Beyond it requests get BUSY."},
+     "Maximum total size of uncommitted commands; beyond it, requests get BUSY."},
     {"min-free-mb", UINT(min_free_mb), "64", 0, 1 << 20, "MiB",
-     "Refuse commands with NO_SPACE when the file system has less free space than this."},
+     "Reject commands with NO_SPACE when the file system has less free space than this."},
     {"hold-ms", UINT(hold_ms), "3000", 0, 60000, "ms",
      "How long an HTTP request waits for a leader before it gets 503."},
     {"request-timeout-ms", UINT(request_timeout_ms), "10000", 100, 600000, "ms",
-     "How long an HTTP request may take in all before it gets 504."},
+     "Overall timeout of an HTTP request, after which it gets 504."},
     {"stop-delay-ms", UINT(stop_delay_ms), "0", 0, 600000, "ms",
-     "How long a node that is asked to stop goes on serving, while /readyz says 503, so that load balancers "
-     "turn to others."},
+     "How long a stopping node keeps serving while /readyz returns 503, so that load balancers can remove "
+     "it."},
     {"drain-ms", UINT(drain_ms), "5000", 0, 600000, "ms",
-     "How long a graceful stop waits for calls to participants, and for requests, in progress."},
+     "How long a graceful shutdown waits for requests and participant calls in progress."},
     {"events-kept", UINT(events_kept), "65536", 16, 1 << 24, NULL,
-     "Events of transactions kept in memory for readers that reconnect; never more than 64 MiB."},
+     "Transaction events buffered in memory for clients that reconnect; at most 64 MiB."},
     {"branch-report-lazy-ms", UINT(branch_report_lazy_ms), "5", 0, 1000, "ms",
-     "How long the result of a call may wait to be logged together with others, when no client waits for it. "
-     "While many calls are in progress, the others wait up to a fifth of it, and those of databases all of "
-     "it. 0: "
-     "not at all."},
-    {"branch-calls", UINT(branch_calls), "256", 1, 4096, NULL,
-     "Calls to branches in progress at once, in all."},
+     "Maximum delay for batching call results that no client waits for. Under load, awaited results are "
+     "delayed by up to a fifth of this, and those of databases by all of it. 0 disables batching."},
+    {"branch-calls", UINT(branch_calls), "256", 1, 4096, NULL, "Maximum concurrent participant calls."},
     {"branch-calls-per-host", UINT(branch_calls_per_host), "32", 1, 1024, NULL,
-     "Calls to branches in progress at once to one host and port."},
+     "Maximum concurrent participant calls per host and port."},
     {"branch-timeout-ms", UINT(branch_timeout_ms), "10000", 1, 600000, "ms",
-     "Time limit of a call when its transaction sets none (3000 for clients of DTM)."},
+     "Default timeout of a participant call (for DTM clients: 3000)."},
     {"branch-breaker-failures", UINT(branch_breaker_failures), "5", 0, 1000000, NULL,
-     "Stop calling a host for a while after this many calls in a row without an answer; 0: never."},
+     "Open a host's circuit breaker after this many consecutive calls without a response. 0 disables it."},
     {"branch-breaker-open-ms", UINT(branch_breaker_open_ms), "5000", 1, 3600000, "ms",
-     "How long such a host is not called. Then a single call tries it again."},
+     "How long a circuit breaker stays open before one call probes the host."},
     {"orphan-after-ms", UINT(orphan_after_ms), "60000", 100, 86400000, "ms",
-     "Roll back a branch that is prepared in a registered database after this long, when no transaction of "
-     "its name is known."},
+     "Age at which a prepared branch in a registered database is rolled back if its transaction is unknown."},
     {"tls-ca-file", TEXT(tls_ca_file), NULL, 0, 0, "file",
-     "PEM file of the authorities that certificates of https branches must be signed by, in place of the "
-     "system's."},
+     "PEM file of the CAs that verify HTTPS participants, instead of the system's CAs."},
     {"tls-call-cert-file", TEXT(tls_call_cert_file), NULL, 0, 0, "file",
-     "Show the certificate in this PEM file to https branches and alert receivers that ask for one; those of "
-     "its authorities follow it."},
+     "PEM client certificate chain for participants and alert receivers that require mutual TLS."},
     {"tls-call-key-file", TEXT(tls_call_key_file), NULL, 0, 0, "file",
-     "PEM file of that certificate's private key, without a password."},
+     "Unencrypted PEM private key of --tls-call-cert-file."},
     {"call-allow", LIST(call_allow), NULL, 0, 0, "network",
-     "Let calls to branches, receivers and the alert URL go to this network, as 10.0.0.0/8, an address or "
-     "all. May be given several times; of call-allow and call-deny the narrowest network decides."},
+     "Allow calls to participants and the alert URL in this network: 10.0.0.0/8, an address, or all; "
+     "repeatable. The most specific call-allow or call-deny rule wins."},
     {"call-deny", LIST(call_deny), NULL, 0, 0, "network",
-     "Refuse such calls to this network. Link-local ones (169.254.0.0/16 and fe80::/10) are refused unless "
-     "call-allow names them."},
+     "Deny such calls to this network; repeatable. Link-local networks (169.254.0.0/16 and fe80::/10) are "
+     "denied unless call-allow names them."},
     {"branch-insecure", FLAG(branch_insecure), NULL, 0, 0, NULL,
-     "Accept any certificate of https branches. Needs --insecure."},
+     "Do not verify the certificates of HTTPS participants. Requires --insecure."},
     {"branch-secret", LIST(branch_secret), NULL, 0, 0, "url-prefix=file",
-     "Sign calls to URLs that begin like this, with the key in the file; may be given several times."},
+     "Sign calls to URLs with this prefix, using the key in the file; repeatable."},
     {"simulate", RULES(simulate), NULL, 0, 0, "rule",
-     "Inject faults into calls to branches, for tests; may be given several times."},
-    {"simulate-seed", UINT(simulate_seed), "1", 0, UINT64_MAX, NULL,
-     "Seed of the random choices of --simulate."},
+     "Inject faults into participant calls, for tests; repeatable."},
+    {"simulate-seed", UINT(simulate_seed), "1", 0, UINT64_MAX, NULL, "Random seed of --simulate."},
     {"allow-simulated-faults", FLAG(allow_simulated_faults), NULL, 0, 0, NULL,
-     "Allow --simulate. It needs --insecure too."},
+     "Allow --simulate. Requires --insecure."},
     {"event-streams", UINT(event_streams), "256", 0, 100000, NULL,
-     "Streams of events (GET /api/v1/events) open at once. Beyond it requests get 503."},
+     "Maximum open event streams (GET /api/v1/events); beyond it, requests get 503."},
     {"event-heartbeat-ms", UINT(event_heartbeat_ms), "15000", 40, 600000, "ms",
-     "Send a comment on a stream of events after this long without an event."},
+     "Send a keep-alive comment on an event stream that has been idle this long."},
     {"alert-url", TEXT(alert_url), NULL, 0, 0, "URL",
-     "URL to which the leader posts alerts about transactions that fail repeatedly or for good."},
+     "Webhook to which the leader posts alerts about transactions that fail repeatedly or permanently."},
     {"alert-after", UINT(alert_after), "3", 1, 1000000, NULL,
-     "Send an alert when this many calls of a transaction have failed in a row, and for each further one."},
+     "Send an alert after this many consecutive failed calls of a transaction, and for each further "
+     "failure."},
     {"spans-url", TEXT(spans_url), NULL, 0, 0, "URL",
-     "URL to which the leader posts spans of transactions and calls, as OTLP in JSON: "
-     "http://collector:4318/v1/traces."},
+     "OTLP/JSON endpoint to which the leader posts trace spans, such as http://collector:4318/v1/traces."},
     {"spans-sample", UINT(spans_sample), "100", 0, 100, "%",
-     "How many of the transactions are traced that came without a traceparent. One that came with it says so "
-     "itself."},
-    {"http-connections", UINT(http_connections), "4096", 1, 100000, NULL, "HTTP connections open at once."},
+     "Sampling rate of transactions without a traceparent. Others follow their traceparent's sampled flag."},
+    {"http-connections", UINT(http_connections), "4096", 1, 100000, NULL, "Maximum open HTTP connections."},
     {"http-idle-s", UINT(http_idle_s), "75", 1, 86400, "s",
-     "Close an HTTP connection after this long without a request."},
+     "Close an HTTP connection that has been idle this long."},
     {"http-read-s", UINT(http_read_s), "20", 1, 3600, "s",
-     "Longest time an HTTP request, or a frame of the native protocol, may take to arrive."},
+     "Timeout for receiving an HTTP request or a frame of the native protocol."},
     {"http-body-mb", UINT(http_body_mb), "256", 8, 1 << 20, "MiB",
-     "Largest total size of the bodies of HTTP requests and of what GETs answer in memory, and likewise of "
-     "native requests. Beyond it large ones get 503, or their native connection is closed."},
-    {"rpc-connections", UINT(rpc_connections), "1024", 1, 100000, NULL, "Native connections open at once."},
+     "Memory limit for HTTP request bodies and GET responses, and separately for native requests. Beyond it, "
+     "large HTTP requests get 503 and large native ones lose their connection."},
+    {"rpc-connections", UINT(rpc_connections), "1024", 1, 100000, NULL,
+     "Maximum open connections of the native protocol."},
     {"rpc-inflight", UINT(rpc_inflight), "16384", 1, 1 << 20, NULL,
-     "Native requests in progress on one connection. Beyond it the node stops reading from the connection."},
+     "Maximum concurrent native requests per connection; at the limit, the node stops reading from it."},
     {"client-requests-per-s", UINT(client_requests_per_s), "0", 0, 1000000, NULL,
-     "Requests a second that one client address may make, HTTP and native together. Beyond it requests get "
-     "429. 0: no limit."},
+     "Rate limit per client address, HTTP and native combined; beyond it, requests get 429. 0: no limit."},
     {"client-connections", UINT(client_connections), "0", 0, 100000, NULL,
-     "Connections that one client address may have open, HTTP and native together. 0: no limit."},
+     "Maximum connections per client address, HTTP and native combined. 0: no limit."},
     {"client-body-mb", UINT(client_body_mb), "0", 0, 1 << 20, "MiB",
-     "Largest total size of the request bodies of one client address in memory. Beyond it large requests get "
-     "429. 0: no limit but http-body-mb."},
+     "Memory limit for request bodies per client address; beyond it, large requests get 429. 0: only "
+     "http-body-mb applies."},
     {"client-exempt", LIST(client_exempt), NULL, 0, 0, "address",
-     "An address, or a range like 10.0.0.0/8, that the limits for clients do not count: a proxy's. May be "
-     "given several times; default 127.0.0.0/8 and ::1."},
+     "Address or network, such as a proxy's, that is exempt from the per-client limits; repeatable. Default: "
+     "127.0.0.0/8 and ::1."},
     {"identity-requests-per-s", UINT(identity_requests_per_s), "0", 0, 1000000, NULL,
-     "Requests a second that one identity may make on this node, whatever its addresses. Beyond it requests "
-     "get 429. 0: no limit."},
+     "Rate limit per identity on this node; beyond it, requests get 429. 0: no limit."},
     {"identity-inflight", UINT(identity_inflight), "0", 0, 100000, NULL,
-     "HTTP requests of one identity in progress at once, event streams among them. Beyond it requests get "
-     "429. 0: no limit."},
+     "Maximum concurrent HTTP requests and event streams per identity; beyond it, requests get 429. 0: no "
+     "limit."},
     {"identity-body-mb", UINT(identity_body_mb), "0", 0, 1 << 20, "MiB",
-     "Largest total size of the HTTP request bodies of one identity in memory. Beyond it large requests get "
-     "429. 0: no limit but http-body-mb."},
+     "Memory limit for HTTP request bodies per identity; beyond it, large requests get 429. 0: only "
+     "http-body-mb applies."},
     {"dtm-http", LISTENERS(dtm_http), NULL, 0, 0, "host:port",
-     "Further address to serve HTTP on, for clients of DTM (they expect port 36789); may be given several "
-     "times."},
+     "Additional HTTP listen address for DTM clients, which expect port 36789; repeatable."},
     {"dtm-grpc", LISTENERS(dtm_grpc), NULL, 0, 0, "host:port",
-     "Address to serve gRPC on, for clients of DTM (they expect port 36790); may be given several times."},
+     "gRPC listen address for DTM clients, which expect port 36790; repeatable."},
     {"dtm-namespace", TEXT(dtm_namespace), NULL, 0, 0, NULL,
-     "Namespace of transactions that clients of DTM begin, because they cannot name one; default none."},
+     "Namespace of the transactions of DTM clients, which cannot specify one. Default: the default "
+     "namespace."},
     {"dtm-retry-interval-s", UINT(dtm_retry_interval_s), "10", 1, 86400, "s",
-     "Clients of DTM: wait before a failed call is first repeated, when they set none."},
+     "DTM clients: default delay before the first retry of a failed call."},
     {"dtm-retry-cap-s", UINT(dtm_retry_cap_s), "300", 1, 86400, "s",
-     "Clients of DTM: longest wait between repeated calls, unless the first wait is longer."},
+     "DTM clients: maximum delay between retries, unless the first delay is longer."},
     {"dtm-timeout-to-fail-s", UINT(dtm_timeout_to_fail_s), "35", 1, 2592000, "s",
-     "Clients of DTM: time after which a tcc or xa is rolled back and the sender of a msg is asked, when "
-     "they set none."},
+     "DTM clients: default time after which a tcc or xa is rolled back and the sender of a msg is queried."},
     {"dtm-request-timeout-s", UINT(dtm_request_timeout_s), "3", 1, 600, "s",
-     "Clients of DTM: time limit of a call, when they set none."},
+     "DTM clients: default timeout of a participant call."},
     {"seata", LISTENERS(seata), NULL, 0, 0, "host:port",
-     "Address to serve clients of Seata on (they expect port 8091); may be given several times."},
+     "Listen address for Seata clients, which expect port 8091; repeatable."},
     {"seata-advertise", TEXT(seata_advertise), NULL, 0, 0, "host:port",
-     "Address of this node as clients of Seata know it, which stands in the xids they get; default the one "
-     "they reached."},
+     "Address of this node in the xids of Seata clients. Default: the address they connected to."},
     {"seata-login-file", TEXT(seata_login_file), NULL, 0, 0, "file",
-     "File with a line 'ACCESS-KEY TOKEN' for each access key that clients of Seata log in with; the token "
-     "is their secret key."},
+     "Credentials of Seata clients: one line 'ACCESS-KEY TOKEN' per access key. The token is the client's "
+     "secret key."},
     {"dtm-environment", FLAG(dtm_environment), NULL, 0, 0, NULL,
-     "Take options that are set nowhere else from the environment under DTM's names "
-     "(docs/how-to/migrate-from-dtm.md lists "
-     "them)."},
+     "Read unset options from DTM's environment variables (see docs/how-to/migrate-from-dtm.md)."},
     {"log-format", TEXT(log_format), "json", 0, 0, "json|text", "Format of the log on standard error."},
     {"log-level", TEXT(log_level), "info", 0, 0, "debug|info|warning|error", "Lowest level that is logged."},
 };
@@ -258,27 +241,27 @@ static const char *kind_hint(const struct option_def *o)
 
 void config_help(FILE *out)
 {
-    fprintf(
-        out,
-        "assentd: one node of a replicated transaction coordinator and clock service\n\n"
-        "  assentd --id 1 --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT --insecure [option...]\n"
-        "  assentd recover --help      make a node the only voter after the majority was lost for good\n"
-        "  assentd restore --help      build a new cluster's data directory from a back-up\n"
-        "  assentd manual              this table as the manual holds it\n\n"
-        "Each option may also stand in the environment (ASSENT_HTTP_IDLE_S for --http-idle-s) or in the\n"
-        "YAML file of --config (http-idle-s: 30).  A flag wins over the environment, that over the "
-        "file.\n\n");
+    enum { INDENT = 30 };
+    fputs("assentd: a node of the assent transaction coordinator and clock service\n\n"
+          "  assentd --id 1 --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,... [OPTION...]\n"
+          "  assentd recover --help      recover from the permanent loss of a majority\n"
+          "  assentd restore --help      create a data directory from a backup\n"
+          "  assentd manual              print the options as a Markdown table\n\n"
+          "Each option can also be set in the environment (ASSENT_HTTP_IDLE_S for\n"
+          "--http-idle-s) or in the YAML file of --config (http-idle-s: 30). Flags override\n"
+          "the environment, which overrides the file. Defaults are in brackets.\n\n",
+          out);
     for (uint32_t i = 0; i < config_options_n; i++) {
         const struct option_def *o = &config_options[i];
-        char left[64];
+        char left[96], text[1024];
         snprintf(left, sizeof left, "--%s%s%s", o->name, o->kind == OPTION_BOOL ? "" : " ",
                  o->kind == OPTION_BOOL ? "" : kind_hint(o));
-        fprintf(out, "  %-38s %s", left, o->sentence);
         if (o->absent != NULL)
-            fprintf(out, " [%s]", o->absent);
-        fputc('\n', out);
+            snprintf(text, sizeof text, "%s [%s]", o->sentence, o->absent);
+        wrap_print_row(out, left, o->absent != NULL ? text : o->sentence, INDENT);
     }
-    fprintf(out, "  %-38s %s\n  %-38s %s\n", "--help", "Print this.", "--version", "Print the version.");
+    wrap_print_row(out, "--help", "Print this help.", INDENT);
+    wrap_print_row(out, "--version", "Print the version.", INDENT);
 }
 
 void config_manual(FILE *out)

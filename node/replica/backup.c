@@ -65,14 +65,14 @@ bool backup_cover_decode(const uint8_t cover[BACKUP_COVER_BYTES], struct raftlog
 
 static void help(FILE *out)
 {
-    fprintf(out,
-            "assentd restore: build the data directory of one member of a NEW cluster from a back-up\n\n"
-            "  assentd restore FILE --id ID --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT\n"
-            "                  [--cluster-name NAME]\n\n"
-            "Run it once per member with the same FILE, --cluster and --cluster-name, each on an empty\n"
-            "directory; then start the nodes with these options.  FILE is what 'assentctl snapshot save'\n"
-            "wrote, or a file of a lost node's DATA/snapshots.  The cluster gets a number of its own: nodes\n"
-            "of the old one refuse it and are refused.\n");
+    fputs("assentd restore: create a data directory of a NEW cluster from a backup\n\n"
+          "  assentd restore FILE --id ID --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,...\n"
+          "                  [--cluster-name NAME]\n\n"
+          "Run it for each member, on an empty directory, with the same FILE, --cluster and\n"
+          "--cluster-name. Then start the nodes with these options. FILE comes from\n"
+          "'assentctl snapshot save' or from a lost node's DATA/snapshots. The cluster gets\n"
+          "a new id, so its nodes and those of the old cluster reject each other.\n",
+          out);
 }
 
 /* The term of a node's own snapshot file, which its name tells; 0: it has another name. */

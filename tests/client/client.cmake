@@ -21,4 +21,3 @@ foreach(test test_ctl test_ctl_audit test_ctl_local test_ctl_shown test_ctl_watc
     assent_test(${test} ${test}.c LIBS ctl_run PkgConfig::JANSSON)
     add_dependencies(${test} assentctl)
 endforeach()
-target_compile_definitions(test_ctl PRIVATE MANUAL="${CMAKE_SOURCE_DIR}/client/man/assentctl.1")

@@ -300,41 +300,6 @@ static void help_knows_every_command(void **state)
     }
 }
 
-/* Each command of the help has a heading of the manual, in the same order, and no other has one. */
-static void the_manual_and_the_help_list_the_same_commands(void **state)
-{
-    (void)state;
-    char line[1024], *at = NULL;
-    FILE *manual = fopen(MANUAL, "r");
-    assert_non_null(manual);
-    assert_int_equal(run(T("help")), 0);
-    char *help = strstr(output, "\n\n  status ");
-    assert_non_null(help);
-    help += 2;
-    while (fgets(line, sizeof line, manual) != NULL) {
-        char typed[1024] = "  ";
-        size_t size = 2;
-        if (strncmp(line, ".SH EXIT", 8) == 0)
-            break;
-        at = at != NULL || strcmp(line, ".SH COMMANDS\n") == 0 ? line : NULL;
-        if (at == NULL || strncmp(line, "\\fB", 3) != 0)
-            continue;
-        for (at = line; *at != '\0' && *at != '\n'; at++) /* without fonts and escapes */
-            if (at[0] == '\\' && at[1] == 'f')
-                at += 2;
-            else if (at[0] != '\\')
-                typed[size++] = *at;
-        if (strncmp(help, typed, size) != 0 || (help[size] != ' ' && help[size] != '\n'))
-            fail_msg("the manual has '%.*s' where the help has '%.60s'", (int)size, typed, help);
-        do
-            help = strchr(help, '\n') + 1;
-        while (strncmp(help, "   ", 3) == 0);
-    }
-    (void)fclose(manual);
-    if (help[0] != '\n')
-        fail_msg("the manual lacks '%.60s'", help);
-}
-
 static void bad_command_lines_send_nothing(void **state)
 {
     (void)state;
@@ -401,7 +366,6 @@ int main(void)
         cmocka_unit_test(an_operator_acts_on_a_transaction),
         cmocka_unit_test(an_operator_acts_on_all_page_by_page),
         cmocka_unit_test(help_knows_every_command),
-        cmocka_unit_test(the_manual_and_the_help_list_the_same_commands),
         cmocka_unit_test(bad_command_lines_send_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
