@@ -98,14 +98,14 @@ static void put_raft(struct node *node, struct text *out)
     static const char *const roles[] = {"follower", "candidate", "leader", "stopped"};
     struct raftlog_status s;
     raftlog_status(node->log, &s);
-    head(out, "raft_role", "gauge", "1 for the role this node has.");
+    head(out, "raft_role", "gauge", "1 for the current role of this node.");
     for (int i = RAFTLOG_FOLLOWER; i <= RAFTLOG_STOPPED; i++)
         text_printf(out, "assent_raft_role{role=\"%s\"} %d\n", roles[i], (int)s.role == i);
-    gauge(out, "feature_level", "Feature level at which the cluster works.", node->upgrade.holds);
+    gauge(out, "feature_level", "Feature level of the cluster.", node->upgrade.holds);
     gauge(out, "feature_level_newest", "Newest feature level this node supports.", LEVEL_NEWEST);
-    gauge(out, "raft_ready", "1 when this node leads and serves.", s.ready);
+    gauge(out, "raft_ready", "1 when this node is the leader and serves requests.", s.ready);
     gauge(out, "raft_term", "Current term.", s.term);
-    gauge(out, "raft_leader_id", "The leader this node knows, 0 when none.", s.leader);
+    gauge(out, "raft_leader_id", "Id of the known leader; 0 if there is none.", s.leader);
     gauge(out, "raft_first_index", "Oldest entry in the log.", s.first_index);
     gauge(out, "raft_last_index", "Newest entry in the log.", s.last_index);
     gauge(out, "raft_stored_index", "Newest durable entry.", s.stored_index);
@@ -113,28 +113,28 @@ static void put_raft(struct node *node, struct text *out)
     gauge(out, "raft_applied_index", "Newest applied entry.", s.applied_index);
     gauge(out, "raft_snapshot_index", "Last entry of the newest snapshot.", s.snapshot_index);
     gauge(out, "raft_snapshot_bytes", "Size of the newest snapshot.", s.snapshot_size);
-    gauge(out, "raft_snapshot_failures", "Snapshots that failed in a row; 0: the last one succeeded.",
-          s.snapshot_failures);
-    gauge(out, "raft_memory_bytes", "Log entries that are kept; a snapshot makes them go.", s.memory_bytes);
-    gauge(
-        out, "raft_memory_limit_bytes",
-        "Kept entries at which nothing more is taken while snapshots fail; at four times as much otherwise.",
-        s.memory_limit);
-    gauge(out, "raft_resident_bytes", "Of the kept entries, in memory; older ones are on the disk only.",
+    gauge(out, "raft_snapshot_failures", "Consecutive failed snapshots.", s.snapshot_failures);
+    gauge(out, "raft_memory_bytes", "Size of the retained log entries; snapshots reduce it.", s.memory_bytes);
+    gauge(out, "raft_memory_limit_bytes",
+          "Retained size at which new entries are refused while snapshots fail; otherwise the limit is four "
+          "times this.",
+          s.memory_limit);
+    gauge(out, "raft_resident_bytes", "Size of the retained log entries that are in memory.",
           s.resident_bytes);
-    gauge(out, "disk_free_bytes", "Free space where the data directory is.", s.free_bytes);
+    gauge(out, "disk_free_bytes", "Free space on the file system of the data directory.", s.free_bytes);
     gauge(out, "raft_no_space", "1 when the disk has less than min-free-mb.", s.no_space);
     gauge(out, "raft_installing", "1 while a snapshot is being installed.", s.installing);
-    gauge(out, "raft_queued_bytes", "Commands waiting or uncommitted.", s.queued_bytes);
-    head(out, "clock_leader_ahead_seconds", "gauge", "Newest accepted stamp minus this node's clock.");
+    gauge(out, "raft_queued_bytes", "Size of the queued and uncommitted commands.", s.queued_bytes);
+    head(out, "clock_leader_ahead_seconds", "gauge",
+         "Clock skew: the leader's latest timestamp minus this node's clock.");
     text_printf(out, "assent_clock_leader_ahead_seconds %.6f\n", (double)s.leader_ahead_us / 1e6);
-    head(out, "raft_peer_lag_entries", "gauge", "Entries a node is behind the leader; on the leader only.");
+    head(out, "raft_peer_lag_entries", "gauge", "Replication lag of a peer; reported by the leader only.");
     struct raftlog_peer p;
     for (uint32_t i = 0; s.role == RAFTLOG_LEADER && raftlog_member_at(node->log, i, &p); i++)
         text_printf(
             out, "assent_raft_peer_lag_entries{peer=\"%llu\"} %llu\n", (unsigned long long)p.id,
             (unsigned long long)(p.self || p.match_index > s.last_index ? 0 : s.last_index - p.match_index));
-    head(out, "raft_peer_connected", "gauge", "1 when there is a connection to the node.");
+    head(out, "raft_peer_connected", "gauge", "1 when the peer is connected.");
     for (uint32_t i = 0; raftlog_member_at(node->log, i, &p); i++)
         text_printf(out, "assent_raft_peer_connected{peer=\"%llu\"} %d\n", (unsigned long long)p.id,
                     p.self || p.connected);
@@ -143,36 +143,37 @@ static void put_raft(struct node *node, struct text *out)
 static void put_log(struct node *node, struct text *out)
 {
     const struct raftlog_metrics *m = raftlog_metrics(node->log);
-    histogram(out, "log_disk_commit_seconds", "Group commit: one transaction with its sync.",
+    histogram(out, "log_disk_commit_seconds", "Duration of a group commit, including its fsync.",
               &m->disk_commit);
-    histogram(out, "log_quorum_commit_seconds", "From proposal to applied, on the leader.",
+    histogram(out, "log_quorum_commit_seconds", "Time from proposal to apply, on the leader.",
               &m->quorum_commit);
-    histogram(out, "log_read_round_seconds", "Probe rounds of linearizable reads.", &m->read_round);
+    histogram(out, "log_read_round_seconds", "Duration of the leadership checks for linearizable reads.",
+              &m->read_round);
     counter(out, "log_entries_appended_total", "Entries written.", m->entries_appended);
-    counter(out, "log_entries_recalled_total", "Entries read again for nodes that were far behind.",
+    counter(out, "log_entries_recalled_total", "Entries read from disk for lagging followers.",
             m->entries_recalled);
     counter(out, "log_bytes_appended_total", "Bytes written.", m->bytes_appended);
-    counter(out, "log_disk_commits_total", "Disk transactions.", m->disk_commits);
+    counter(out, "log_disk_commits_total", "Group commits.", m->disk_commits);
     counter(out, "log_commands_proposed_total", "Commands proposed here.", m->commands_proposed);
     counter(out, "log_commands_applied_total", "Commands applied here.", m->commands_applied);
     counter(out, "log_reads_total", "Linearizable reads.", m->reads);
-    counter(out, "log_read_rounds_total", "Rounds they shared.", m->read_rounds);
+    counter(out, "log_read_rounds_total", "Leadership checks for linearizable reads.", m->read_rounds);
     counter(out, "raft_elections_started_total", "Elections this node started.", m->elections_started);
     counter(out, "raft_leader_changes_total", "Changes of the known leader.", m->leader_changes);
     counter(out, "raft_messages_sent_total", "Messages to peers.", m->messages_sent);
     counter(out, "raft_messages_received_total", "Messages from peers.", m->messages_received);
-    counter(out, "raft_messages_refused_total", "Messages refused: foreign, old or broken.",
+    counter(out, "raft_messages_refused_total", "Peer messages rejected as foreign, stale or malformed.",
             m->messages_refused);
     counter(out, "raft_bytes_sent_total", "Bytes to peers.", m->bytes_sent);
     counter(out, "raft_bytes_received_total", "Bytes from peers.", m->bytes_received);
     counter(out, "raft_snapshots_taken_total", "Snapshots taken.", m->snapshots_taken);
     counter(out, "raft_snapshots_failed_total", "Snapshots that could not be taken.", m->snapshots_failed);
     counter(out, "raft_snapshots_installed_total", "Snapshots installed.", m->snapshots_installed);
-    counter(out, "raft_snapshot_chunks_sent_total", "Pieces of snapshots sent.", m->snapshot_chunks_sent);
+    counter(out, "raft_snapshot_chunks_sent_total", "Snapshot chunks sent.", m->snapshot_chunks_sent);
     counter(out, "raft_entries_refused_skew_total",
-            "Entries of a leader whose clock is further ahead than max-skew-ms; none is refused.",
+            "Entries from a leader whose clock is ahead by more than max-skew-ms; they are still accepted.",
             m->entries_refused_skew);
-    head(out, "raft_guard_total", "counter", "Times a guard around the library acted.");
+    head(out, "raft_guard_total", "counter", "Times a workaround for libraft took effect.");
     for (size_t i = 1; i < sizeof m->guard / sizeof m->guard[0]; i++)
         text_printf(out, "assent_raft_guard_total{guard=\"G%zu\"} %llu\n", i,
                     (unsigned long long)m->guard[i]);
@@ -184,18 +185,18 @@ static void put_state(struct node *node, struct text *out)
         return; /* a snapshot is being restored */
     struct sm_metrics m;
     sm_metrics(node->sm, &m);
-    counter(out, "apply_commands_total", "Commands the state machine ran.", m.commands);
-    counter(out, "apply_refusals_total", "Commands it refused.", m.refusals);
+    counter(out, "apply_commands_total", "Commands applied by the state machine.", m.commands);
+    counter(out, "apply_refusals_total", "Commands refused by the state machine.", m.refusals);
     counter(out, "apply_replies_repeated_total", "Retries answered from the stored reply.",
             m.replies_repeated);
     counter(out, "apply_timers_fired_total", "Timers that fired.", m.timers_fired);
     gauge(out, "state_bytes", "Size of the state store.", m.store_bytes);
-    gauge(out, "state_used_bytes", "Bytes that the rows of the state take.", node->room.used);
-    gauge(out, "state_limit_bytes", "Bytes above which nothing new begins (state-map-gb).", node->room.limit);
+    gauge(out, "state_used_bytes", "Size of the rows in the state store.", node->room.used);
+    gauge(out, "state_limit_bytes", "State size at which new transactions are refused (state-map-gb).",
+          node->room.limit);
     counter(out, "state_full_refused_total", "Commands refused because the state was full.",
             node->room.refused);
-    gauge(out, "state_found_damaged",
-          "1 when the state kept by the last stop did not match its checksum and was built anew.",
+    gauge(out, "state_found_damaged", "1 when the stored state failed its checksum and was rebuilt.",
           node->state_damaged);
     gauge(out, "state_digest_low", "Low 32 bits of the running digest; equal on nodes at one applied index.",
           sm_digest(node->sm) & UINT32_MAX);
@@ -229,7 +230,7 @@ static void put_attention(const struct codec_node *data, struct text *out)
     int64_t age_us = oldest_us != 0 ? node_now_us() - oldest_us : 0;
     gauge(out, "transactions_suspended", "Transactions that wait for an operator.",
           in_status(counts, "SUSPENDED"));
-    gauge(out, "transactions_stopped", "Transactions an operator gave up, until they are removed.",
+    gauge(out, "transactions_stopped", "Retained transactions that an operator has stopped.",
           in_status(counts, "STOPPED"));
     head(out, "transactions_unresolved", "gauge",
          "Transactions that are in doubt, or whose heuristic or unverified outcome has not been reviewed.");
@@ -240,12 +241,12 @@ static void put_attention(const struct codec_node *data, struct text *out)
                     (const char *)name.base, (unsigned long long)codec_as_uint(codec_value_at(outcomes, i)));
     }
     head(out, "transaction_oldest_unfinished_seconds", "gauge",
-         "Age of the oldest transaction that has not ended; 0: all have.");
+         "Age of the oldest unfinished transaction; 0 if there is none.");
     text_printf(out, "assent_transaction_oldest_unfinished_seconds %.3f\n",
                 age_us > 0 ? (double)age_us / 1e6 : 0);
-    gauge(out, "freezes_held", "Frozen resources, once per transaction that holds one.",
+    gauge(out, "freezes_held", "Locks held, counted once per holder.",
           codec_as_uint(codec_get(data, "freezesHeld")));
-    gauge(out, "freezes_waiting", "Waits for frozen resources.",
+    gauge(out, "freezes_waiting", "Lock requests that are waiting.",
           codec_as_uint(codec_get(data, "freezesWaiting")));
 }
 
@@ -264,9 +265,9 @@ static void put_transactions(struct node *node, struct text *out)
         if (result_decode(&arena, sm_query(node->sm, codec_written(&w)), &result) &&
             result.code == ASSENT_OK) {
             const struct codec_node *counts = codec_get(result.data, "counts");
-            gauge(out, "branch_calls_pending", "Calls to branches that have been planned and not answered.",
+            gauge(out, "branch_calls_pending", "Participant calls that are planned and not yet completed.",
                   codec_as_uint(codec_get(result.data, "callsPending")));
-            head(out, "transactions", "gauge", "Transactions kept, by mode and status.");
+            head(out, "transactions", "gauge", "Retained transactions by mode and status.");
             for (uint32_t i = 0; i < codec_size(counts); i++) {
                 const struct codec_node *row = codec_at(counts, i);
                 text_cstr(out, "assent_transactions{mode=\"");
@@ -289,28 +290,27 @@ static void put_executor(struct node *node, struct text *out)
         return;
     struct executor_metrics m;
     executor_metrics(node->executor, &m);
-    counter(out, "executor_calls_total", "Calls to branches that ended.", m.calls);
-    counter(out, "executor_failures_total", "Of these, without success.", m.failures);
-    counter(out, "executor_refusals_total", "Of the failures: a participant said no.", m.refusals);
-    counter(out, "executor_reports_retried_total", "Reports that had to be proposed again.",
+    counter(out, "executor_calls_total", "Completed participant calls.", m.calls);
+    counter(out, "executor_failures_total", "Participant calls that did not succeed.", m.failures);
+    counter(out, "executor_refusals_total", "Participant calls that ended with FAILURE.", m.refusals);
+    counter(out, "executor_reports_retried_total", "Call results that had to be proposed again.",
             m.reports_retried);
-    counter(out, "executor_report_commands_total", "Commands that carried reports of calls.",
-            m.report_commands);
-    gauge(out, "executor_in_flight", "Calls under way.", m.in_flight);
+    counter(out, "executor_report_commands_total", "Commands that carried call results.", m.report_commands);
+    gauge(out, "executor_in_flight", "Participant calls in progress.", m.in_flight);
     gauge(out, "executor_queued", "Due calls that wait for a slot.", m.queued);
-    gauge(out, "executor_reporting", "Ended calls whose report is not applied yet.", m.reporting);
+    gauge(out, "executor_reporting", "Completed calls whose result is not applied yet.", m.reporting);
     head(out, "executor_hosts", "gauge",
-         "Hosts with due work in memory or failures to remember, by breaker.");
+         "Hosts with pending calls or recent failures, by circuit breaker state.");
     text_printf(out,
                 "assent_executor_hosts{breaker=\"closed\"} %u\nassent_executor_hosts{breaker=\"open\"} %u\n"
                 "assent_executor_hosts{breaker=\"half-open\"} %u\n",
                 m.hosts - m.hosts_open - m.hosts_half_open, m.hosts_open, m.hosts_half_open);
-    counter(out, "executor_breaker_opened_total", "Times a host was left alone.", m.breaker_opened);
-    head(out, "simulated_faults_total", "counter", "Faults that rules of --simulate injected.");
+    counter(out, "executor_breaker_opened_total", "Times a circuit breaker opened.", m.breaker_opened);
+    head(out, "simulated_faults_total", "counter", "Faults injected by --simulate.");
     for (int i = SIMULATE_NONE + 1; i < SIMULATE_FAULT_NR; i++)
         text_printf(out, "assent_simulated_faults_total{fault=\"%s\"} %llu\n",
                     simulate_fault_name((enum simulate_fault)i), (unsigned long long)m.simulated[i]);
-    head(out, "executor_call_seconds", "histogram", "Calls to branches.");
+    head(out, "executor_call_seconds", "histogram", "Duration of participant calls.");
     uint64_t below = 0;
     for (int i = 0; i < EXECUTOR_BUCKETS; i++) {
         below += m.latency[i];
@@ -329,34 +329,34 @@ static void put_http(struct node *node, struct text *out)
     struct http_metrics h;
     http_metrics(node->http, &h);
     gauge(out, "http_connections", "Open HTTP connections.", h.connections);
-    gauge(out, "http_in_flight", "HTTP requests under way.", h.exchanges);
+    gauge(out, "http_in_flight", "HTTP requests in progress.", h.exchanges);
     counter(out, "http_accepted_total", "HTTP connections accepted.", h.accepted);
     counter(out, "http_refused_total", "HTTP connections refused at the limit.", h.refused);
     counter(out, "http_slow_closed_total", "HTTP connections closed because they were too slow.",
             h.slow_closed);
-    counter(out, "http_crowded_out_total",
-            "HTTP requests refused because all connections or http-body-mb were taken.", h.crowded_out);
-    counter(out, "http_malformed_total", "HTTP requests refused because proxies may read them otherwise.",
+    counter(out, "http_crowded_out_total", "HTTP requests shed at the limit of connections or http-body-mb.",
+            h.crowded_out);
+    counter(out, "http_malformed_total", "HTTP requests rejected as ambiguous (request smuggling).",
             h.malformed);
-    gauge(out, "http_bodies_bytes", "Bodies of large HTTP requests in memory.", h.bodies_bytes);
+    gauge(out, "http_bodies_bytes", "Memory used by large HTTP request bodies.", h.bodies_bytes);
     if (h.certificate_expires_s != 0)
-        gauge(out, "http_certificate_expires_seconds",
-              "When the certificate of HTTPS expires, in seconds since 1970.",
+        gauge(out, "http_certificate_expires_seconds", "Expiry of the HTTPS certificate, as Unix time.",
               (uint64_t)h.certificate_expires_s);
     gauge(out, "http_held", "Requests that wait for a leader.", node->requests->held);
-    counter(out, "alerts_sent_total", "Alerts the receiver took.", node->alerts->sent);
-    counter(out, "alerts_failed_total", "Alerts given up after the last try.", node->alerts->failed);
-    counter(out, "alerts_dropped_total", "Alerts that found the queue full.", node->alerts->dropped);
-    gauge(out, "alerts_queued", "Alerts that wait or are under way.", node->alerts->queued);
-    counter(out, "spans_sent_total", "Spans the tracing system took.", node->spans->sent);
-    counter(out, "spans_failed_total", "Spans given up after the last try.", node->spans->failed);
-    counter(out, "spans_dropped_total", "Spans that found no room to wait.", node->spans->dropped);
-    gauge(out, "event_streams", "Open streams of events.", node->streams->open);
-    counter(out, "event_streams_refused_total", "Streams of events refused at the limit.",
+    counter(out, "alerts_sent_total", "Alerts delivered.", node->alerts->sent);
+    counter(out, "alerts_failed_total", "Alerts abandoned after the last retry.", node->alerts->failed);
+    counter(out, "alerts_dropped_total", "Alerts dropped because the queue was full.", node->alerts->dropped);
+    gauge(out, "alerts_queued", "Alerts queued or being sent.", node->alerts->queued);
+    counter(out, "spans_sent_total", "Trace spans delivered.", node->spans->sent);
+    counter(out, "spans_failed_total", "Trace spans abandoned after the last retry.", node->spans->failed);
+    counter(out, "spans_dropped_total", "Trace spans dropped because the queue was full.",
+            node->spans->dropped);
+    gauge(out, "event_streams", "Open event streams.", node->streams->open);
+    counter(out, "event_streams_refused_total", "Event streams refused at the limit.",
             node->streams->refused);
-    counter(out, "event_streams_slow_total", "Streams of events that were overtaken by the ring.",
+    counter(out, "event_streams_slow_total", "Event streams closed because the reader was too slow.",
             node->streams->overtaken);
-    counter(out, "event_gaps_total", "Times the state was replaced under the ring of events.",
+    counter(out, "event_gaps_total", "Gaps in the event buffer caused by installing a snapshot.",
             node->events.gaps);
     head(out, "http_requests_total", "counter", "HTTP requests by route and code.");
     for (uint32_t r = 0; r < METRICS_ROUTES_MAX; r++) {
@@ -370,7 +370,8 @@ static void put_http(struct node *node, struct text *out)
         }
     }
     static const char *const kinds[] = {"kind=\"command\"", "kind=\"query\"", "kind=\"other\""};
-    head(out, "http_request_seconds", "histogram", "From the complete request to the complete answer.");
+    head(out, "http_request_seconds", "histogram",
+         "Time from the complete request to the complete response.");
     for (int i = 0; i < 3; i++)
         metrics_histogram(out, "http_request_seconds", kinds[i], &node->metrics.http_latency[i]);
 }
@@ -379,16 +380,15 @@ static void put_grpc(struct node *node, struct text *out)
 {
     struct grpc_metrics m;
     grpc_metrics(node->grpc, &m);
-    gauge(out, "grpc_connections", "Open connections of gRPC.", m.connections);
-    gauge(out, "grpc_in_flight", "Calls by gRPC under way.", m.in_flight);
-    counter(out, "grpc_accepted_total", "Connections of gRPC accepted.", m.accepted);
-    counter(out, "grpc_refused_total", "Connections of gRPC refused at the limit.", m.refused);
-    counter(out, "grpc_malformed_total", "Connections of gRPC closed because of what they sent.",
-            m.malformed);
-    counter(out, "grpc_slow_closed_total", "Connections of gRPC closed because they were too slow.",
+    gauge(out, "grpc_connections", "Open gRPC connections.", m.connections);
+    gauge(out, "grpc_in_flight", "gRPC requests in progress.", m.in_flight);
+    counter(out, "grpc_accepted_total", "gRPC connections accepted.", m.accepted);
+    counter(out, "grpc_refused_total", "gRPC connections refused at the limit.", m.refused);
+    counter(out, "grpc_malformed_total", "gRPC connections closed for protocol errors.", m.malformed);
+    counter(out, "grpc_slow_closed_total", "gRPC connections closed because they were too slow.",
             m.slow_closed);
-    counter(out, "grpc_calls_total", "Calls by gRPC that ended.", m.calls);
-    counter(out, "grpc_failed_total", "Of these, not with the status OK.", m.failed);
+    counter(out, "grpc_calls_total", "Completed gRPC requests.", m.calls);
+    counter(out, "grpc_failed_total", "gRPC requests with a status other than OK.", m.failed);
 }
 
 static void put_rpc(struct node *node, struct text *out)
@@ -396,18 +396,18 @@ static void put_rpc(struct node *node, struct text *out)
     struct rpc_metrics m;
     rpc_metrics(node->rpc, &m);
     gauge(out, "rpc_connections", "Open native connections.", m.connections);
-    gauge(out, "rpc_in_flight", "Native requests under way.", m.in_flight);
+    gauge(out, "rpc_in_flight", "Native requests in progress.", m.in_flight);
     counter(out, "rpc_accepted_total", "Native connections accepted.", m.accepted);
     counter(out, "rpc_refused_total", "Native connections refused at the limit.", m.refused);
-    counter(out, "rpc_malformed_total", "Native connections closed because of what they sent.", m.malformed);
-    counter(out, "rpc_crowded_out_total", "Native connections closed because http-body-mb were taken.",
+    counter(out, "rpc_malformed_total", "Native connections closed for protocol errors.", m.malformed);
+    counter(out, "rpc_crowded_out_total", "Native connections closed at the limit of http-body-mb.",
             m.crowded_out);
     counter(out, "rpc_slow_closed_total", "Native connections closed because they were too slow.",
             m.slow_closed);
     counter(out, "rpc_commands_total", "Native commands.", m.commands);
     counter(out, "rpc_queries_total", "Native queries.", m.queries);
     counter(out, "rpc_tso_total", "Native requests for timestamps.", m.tso);
-    counter(out, "rpc_failed_total", "Native requests answered with an operating error.", m.failed);
+    counter(out, "rpc_failed_total", "Native requests that failed with an operating error.", m.failed);
     counter(out, "rpc_bytes_received_total", "Bytes from native clients.", m.bytes_in);
     counter(out, "rpc_bytes_sent_total", "Bytes to native clients.", m.bytes_out);
 }
@@ -416,37 +416,38 @@ static void put_seata(struct node *node, struct text *out)
 {
     struct seata_metrics m;
     seata_metrics(node->seata, &m);
-    gauge(out, "seata_connections", "Open connections of Seata's clients.", m.connections);
-    gauge(out, "seata_managers", "Of these, resource managers.", m.managers);
-    gauge(out, "seata_in_flight", "Their frames under way.", m.in_flight);
-    counter(out, "seata_accepted_total", "Their connections accepted.", m.accepted);
-    counter(out, "seata_refused_total", "Connections and registrations of theirs that were refused.",
-            m.refused);
-    counter(out, "seata_malformed_total", "Connections closed because of what they sent.", m.malformed);
-    counter(out, "seata_slow_closed_total", "Connections closed because nobody used them.", m.slow_closed);
-    counter(out, "seata_ignored_total", "Frames that nobody could use.", m.ignored);
-    counter(out, "seata_requests_total", "Requests of Seata's clients.", m.requests);
-    counter(out, "seata_failed_total", "Of these, answered with a failure.", m.failed);
-    counter(out, "seata_unanswered_total", "Frames without an answer, because nobody led for too long.",
+    gauge(out, "seata_connections", "Open Seata connections.", m.connections);
+    gauge(out, "seata_managers", "Open connections of Seata resource managers.", m.managers);
+    gauge(out, "seata_in_flight", "Seata frames in progress.", m.in_flight);
+    counter(out, "seata_accepted_total", "Seata connections accepted.", m.accepted);
+    counter(out, "seata_refused_total", "Seata connections and registrations refused.", m.refused);
+    counter(out, "seata_malformed_total", "Seata connections closed for protocol errors.", m.malformed);
+    counter(out, "seata_slow_closed_total", "Seata connections closed because they were idle.",
+            m.slow_closed);
+    counter(out, "seata_ignored_total", "Seata frames ignored.", m.ignored);
+    counter(out, "seata_requests_total", "Seata requests.", m.requests);
+    counter(out, "seata_failed_total", "Seata requests that failed.", m.failed);
+    counter(out, "seata_unanswered_total", "Seata frames left unanswered because there was no leader.",
             m.unanswered);
-    counter(out, "seata_asked_total", "Branches that resource managers were asked to end.", m.asked);
-    counter(out, "seata_asked_failed_total", "Of these, without an answer.", m.asked_failed);
+    counter(out, "seata_asked_total", "Branch commits and rollbacks sent to Seata resource managers.",
+            m.asked);
+    counter(out, "seata_asked_failed_total",
+            "Branch commits and rollbacks that a resource manager did not answer.", m.asked_failed);
 }
 
 static void put_clients(struct node *node, struct text *out)
 {
     struct clients_metrics m;
     clients_metrics(node->clients, &m);
-    gauge(out, "clients_known", "Client addresses and identities whose requests are counted.", m.known);
+    gauge(out, "clients_known", "Client addresses and identities tracked for rate limits.", m.known);
     counter(out, "client_connections_refused_total", "Connections above client-connections.",
             m.connections_refused);
     counter(out, "client_requests_refused_total", "Requests above client-requests-per-s.",
             m.requests_refused);
     counter(out, "client_bodies_refused_total", "Large requests above client-body-mb.", m.bodies_refused);
-    counter(out, "logins_refused_total", "Requests and connections with a token that proves nobody.",
+    counter(out, "logins_refused_total", "Requests and connections with invalid credentials.",
             access_refused(node->access));
-    counter(out, "requests_forbidden_total",
-            "Requests of somebody whose role or login does not allow them, or of foreign web pages.",
+    counter(out, "requests_forbidden_total", "Requests denied for their role, credentials or web origin.",
             access_forbidden_count(node->access));
     counter(out, "identity_requests_refused_total", "Requests above a limit of their identity.",
             m.names_refused);
@@ -464,20 +465,21 @@ static void put_process(struct node *node, struct text *out)
     const uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
     gauge(out, "process_resident_bytes", "Resident memory.", resident * page_bytes);
     gauge(out, "process_anonymous_bytes",
-          "Of it, what the node needs for itself; the rest are mapped files, which the system takes back.",
+          "Resident memory without mapped files, which the kernel can reclaim.",
           (resident - shared) * page_bytes);
     gauge(out, "process_uptime_seconds", "Time since start.", (uv_now(node->loop) - node->started_ms) / 1000);
-    head(out, "build_info", "gauge", "What runs here.");
+    head(out, "build_info", "gauge", "Version of this node.");
     text_printf(out, "assent_build_info{version=\"%s\"} 1\n", NODE_VERSION);
-    histogram(out, "loop_turn_seconds", "Turns of the loop: everything else waits for the one at hand.",
-              &node->turns.took);
-    gauge(out, "loop_turn_longest_microseconds", "The longest turn since start.", node->turns.longest_us);
-    counter(out, "log_lines_lost_total", "Lines of the node's own log that nobody took.", log_lost());
+    histogram(out, "loop_turn_seconds", "Duration of event loop iterations.", &node->turns.took);
+    gauge(out, "loop_turn_longest_microseconds", "Longest event loop iteration since startup.",
+          node->turns.longest_us);
+    counter(out, "log_lines_lost_total", "Log lines that could not be written.", log_lost());
     counter(out, "tso_granted_total", "Timestamps granted.", node->tso->granted);
     counter(out, "tso_batches_total", "Confirmed batches of timestamp requests.", node->tso->batches);
-    counter(out, "tso_windows_total", "Windows committed.", node->tso->windows);
+    counter(out, "tso_windows_total", "Timestamp windows committed.", node->tso->windows);
     counter(out, "forward_sent_total", "Requests forwarded to the leader.", node->forward->sent);
-    counter(out, "forward_served_total", "Requests of other nodes performed here.", node->forward->served);
+    counter(out, "forward_served_total", "Requests that other nodes forwarded to this one.",
+            node->forward->served);
     counter(out, "forward_malformed_total", "Malformed messages from other nodes.", node->forward->malformed);
 }
 
@@ -488,27 +490,27 @@ static void put_databases(struct node *node, struct text *out)
     if (node->databases == NULL)
         return;
     databases_metrics(node->databases, &m);
-    counter(out, "database_calls_total", "Calls to branches that are databases, ended.", m.calls);
-    counter(out, "database_failures_total", "Of these, without success.", m.failures);
-    counter(out, "database_heuristics_total",
-            "Branches that their database had ended in another way than decided, or without a trace.",
+    counter(out, "database_calls_total", "Completed calls to registered databases.", m.calls);
+    counter(out, "database_failures_total", "Calls to registered databases that did not succeed.",
+            m.failures);
+    counter(out, "database_heuristics_total", "Database branches with a heuristic or unverified outcome.",
             m.heuristics);
     gauge(out, "database_connections", "Open connections to databases.", m.connections);
-    gauge(out, "database_waiting", "Requests that wait for such a connection.", m.waiting);
+    gauge(out, "database_waiting", "Requests that wait for a database connection.", m.waiting);
     gauge(out, "database_prepared",
-          "Branches of this cluster that the leader last found prepared, or waiting in AT mode.",
-          o->prepared);
-    gauge(out, "database_orphans", "Of these, without a transaction.", o->orphans);
-    head(out, "database_prepared_oldest_seconds", "gauge", "Since when the oldest of them is prepared.");
+          "Prepared or pending AT branches of this cluster at the leader's last scan.", o->prepared);
+    gauge(out, "database_orphans", "Prepared branches without a transaction at the leader's last scan.",
+          o->orphans);
+    head(out, "database_prepared_oldest_seconds", "gauge", "Age of the oldest prepared branch.");
     text_printf(out, "assent_database_prepared_oldest_seconds %.3f\n", (double)o->oldest_ms / 1e3);
-    head(out, "database_orphans_finished_total", "counter", "Prepared branches that nobody came for.");
+    head(out, "database_orphans_finished_total", "counter",
+         "Orphaned branches that the leader committed or rolled back.");
     text_printf(out,
                 "assent_database_orphans_finished_total{decision=\"commit\"} %llu\n"
                 "assent_database_orphans_finished_total{decision=\"rollback\"} %llu\n",
                 (unsigned long long)o->committed, (unsigned long long)o->rolled_back);
     counter(out, "database_scan_failures_total",
-            "Databases that could not be looked into, and branches found there that could not be finished.",
-            o->failures);
+            "Failed database scans, and orphaned branches that could not be finished.", o->failures);
 }
 
 void metrics_page(struct node *node, struct text *out)

@@ -96,7 +96,7 @@ static void put_parameter(struct text *out, const struct route *route, const str
                 captured ? "path" : "query", captured || field_is_required(f) ? "true" : "false");
     if (json)
         text_cstr(out,
-                  "{\"type\":\"string\",\"description\":\"JSON text, as the body of the POST holds it\"}");
+                  "{\"type\":\"string\",\"description\":\"JSON text, as in the body of the POST\"}");
     else
         openapi_field(out, f, route->pattern);
     text_char(out, '}');
@@ -280,16 +280,16 @@ static void put_common_parameters(struct text *out)
     text_printf(
         out,
         "\"parameters\":{\"stale\":{\"name\":\"stale\",\"in\":\"query\",\"allowEmptyValue\":true,"
-        "\"description\":\"answer at once from what this node has\",\"schema\":{\"type\":\"boolean\"}},"
-        "\"waitMs\":{\"name\":\"waitMs\",\"in\":\"query\",\"description\":\"answer when the transaction has "
-        "ended or waits for an operator, or after so many milliseconds\",\"schema\":{\"type\":\"integer\","
+        "\"description\":\"read from this node's state, which may be stale\",\"schema\":{\"type\":\"boolean\"}},"
+        "\"waitMs\":{\"name\":\"waitMs\",\"in\":\"query\",\"description\":\"wait up to this many milliseconds "
+        "until the transaction has ended or needs an operator\",\"schema\":{\"type\":\"integer\","
         "\"format\":\"int64\",\"minimum\":0}},"
-        "\"Idempotency-Key\":{\"name\":\"Idempotency-Key\",\"in\":\"header\",\"description\":\"a repetition "
-        "with the same key gets the stored answer, another request with it "
+        "\"Idempotency-Key\":{\"name\":\"Idempotency-Key\",\"in\":\"header\",\"description\":\"a retry "
+        "with the same key gets the stored response; a different request gets "
         "422\",\"schema\":{\"type\":\"string\",\"minLength\":1,"
         "\"maxLength\":%d,\"pattern\":\"^[\\\\x21-\\\\x7e]+$\"}},"
-        "\"X-Assent-Namespace\":{\"name\":\"X-Assent-Namespace\",\"in\":\"header\",\"description\":\"whose "
-        "transactions, freezes, topics, business types and keys are meant\",\"schema\":{\"type\":\"string\","
+        "\"X-Assent-Namespace\":{\"name\":\"X-Assent-Namespace\",\"in\":\"header\",\"description\":\"the "
+        "namespace of transactions, locks, topics, business types and keys\",\"schema\":{\"type\":\"string\","
         "\"maxLength\":%d,\"pattern\":\"^[ -~]*$\"}}}",
         ASSENT_KEY_BYTES_MAX, NAMESPACE_BYTES_MAX);
 }
@@ -318,7 +318,7 @@ static void put_errors(struct text *out, const struct statuses *errors)
         if (errors->at[i] == 405)
             text_cstr(
                 out,
-                "\"headers\":{\"Allow\":{\"description\":\"the methods that the path takes\",\"schema\":{"
+                "\"headers\":{\"Allow\":{\"description\":\"the methods that the path allows\",\"schema\":{"
                 "\"type\":\"string\"}}},");
         text_cstr(out, "\"content\":{\"application/json\":{\"schema\":" REF("schemas", "Error") "}}}");
     }
@@ -333,7 +333,7 @@ static void put_errors(struct text *out, const struct statuses *errors)
     for (size_t k = 1; k < n; k++) /* all but OK */
         text_printf(out, "%s\"%s\"", k == 1 ? "" : ",", rows[k].name);
     text_cstr(out,
-              "]},\"message\":{\"type\":\"string\",\"description\":\"for people\"},\"retryable\":{\"type\":"
+              "]},\"message\":{\"type\":\"string\",\"description\":\"for display\"},\"retryable\":{\"type\":"
               "\"boolean\"}},\"required\":[\"code\",\"message\",\"retryable\"]},");
 }
 

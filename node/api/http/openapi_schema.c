@@ -173,7 +173,7 @@ static void put_text_field(struct text *out, const struct field *f, const char *
                 (unsigned long long)most_bytes(f, place));
     put_pattern(out, f, place);
     if (strcmp(f->name, "after") == 0)
-        text_cstr(out, ",\"description\":\"where the page begins: what `next` of the page before says\"");
+        text_cstr(out, ",\"description\":\"pagination cursor: the `next` of the previous page\"");
     text_char(out, '}');
 }
 
