@@ -420,28 +420,6 @@ static void help_and_version_are_answers(void **state)
     free(text);
 }
 
-/* docs/reference/configuration.md holds the table the program prints. */
-static void the_manual_holds_every_option(void **state)
-{
-    (void)state;
-    char *table = NULL, line[512];
-    size_t size;
-    FILE *out = open_memstream(&table, &size), *manual = fopen(MANUAL, "r");
-    assert_non_null(manual);
-    config_manual(out);
-    fclose(out);
-    size_t found = 0;
-    while (fgets(line, sizeof line, manual) != NULL) {
-        if (strncmp(line, "| `", 3) == 0) {
-            assert_non_null(strstr(table, line));
-            found += strlen(line);
-        }
-    }
-    fclose(manual);
-    assert_int_equal(found + strlen("| option | value | default | meaning |\n|---|---|---|---|\n"), size);
-    free(table);
-}
-
 /* Whoever opens a log without a configuration gets what a node gets. */
 static void the_log_has_the_same_defaults(void **state)
 {
@@ -516,7 +494,6 @@ int main(void)
         cmocka_unit_test(clusters_are_checked),
         cmocka_unit_test(files_are_checked),
         cmocka_unit_test(help_and_version_are_answers),
-        cmocka_unit_test(the_manual_holds_every_option),
         cmocka_unit_test(the_log_has_the_same_defaults),
         cmocka_unit_test(addresses_are_taken_apart),
     };

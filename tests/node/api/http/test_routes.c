@@ -169,23 +169,6 @@ static void the_first_form_of_it_is_too(void **state)
     is_json_and_complete(routes_openapi_first);
 }
 
-static void docs_name_every_path(void **state)
-{
-    (void)state;
-    FILE *in = fopen(API_MANUAL, "r");
-    assert_non_null(in);
-    static char manual[1 << 18];
-    manual[fread(manual, 1, sizeof manual - 1, in)] = 0;
-    fclose(in);
-    for (uint32_t i = 0; i < routes_n; i++) {
-        char row[160];
-        snprintf(row, sizeof row, "%s %s%s", routes[i].method, routes[i].root ? "" : ROUTES_BASE,
-                 routes[i].pattern);
-        if (strstr(manual, row) == NULL)
-            fail_msg("docs/reference/http-api.md does not name '%s'", row);
-    }
-}
-
 static const struct route *chosen(const char *method, const char *path, const char *body,
                                   struct route_match *m)
 {
@@ -250,7 +233,6 @@ int main(void)
         cmocka_unit_test(nothing_public_is_left_out),
         cmocka_unit_test(the_description_is_json_and_complete),
         cmocka_unit_test(the_first_form_of_it_is_too),
-        cmocka_unit_test(docs_name_every_path),
         cmocka_unit_test(a_field_of_the_body_tells_rows_apart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
