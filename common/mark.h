@@ -14,6 +14,7 @@
 #define MARK_MAP(X)                                                                                          \
     /* the log */                                                                                            \
     X(LEADER_DEPOSED, OFTEN, "a leader follows again")                                                       \
+    X(LEADER_RESIGNED, OFTEN, "a leader resigned because its disk hung")                                     \
     X(TAIL_REPLACED, OFTEN, "entries of our log gave way to those of a new leader")                          \
     X(INSTALL_OVER_WRITES, RARELY,                                                                           \
       "a snapshot replaced the log while appends were on their way to the disk")                             \

@@ -7,13 +7,16 @@ add_library(assent_raftlog STATIC
     raftlog_recall.c
     raftlog_room.c
     raftlog_snapshot.c
+    raftlog_stall.c
     raftlog_transfer.c
     raftlog_turn.c
+    snapshot_health.c
     stamp.c
     consensus/core.c
     consensus/core_apply.c
     consensus/core_receive.c
     consensus/core_update.c
+    consensus/disk_wait.c
     consensus/guard.c
     consensus/membership.c
     consensus/memlog.c

@@ -108,8 +108,6 @@ void log_histogram(struct raftlog_histogram *h, uint64_t us)
 
 /* ---- begin and end ---- */
 
-#define HOUSEKEEPING_MS 100
-
 static void on_prepare(uv_prepare_t *handle)
 {
     proposals_look(handle->data);
@@ -146,6 +144,7 @@ static void on_housekeeping(uv_timer_t *timer)
     reads_housekeeping(log, now_ms);
     snapshots_housekeeping(log, now_ms);
     watch_clock(log);
+    stall_housekeeping(log, now_ms);
     room_housekeeping(log, now_ms);
 }
 
@@ -296,7 +295,7 @@ void raftlog_close(struct raftlog *log, void (*closed)(void *data), void *data)
 void log_disk_format(struct raftlog *log)
 {
     if (log->level >= 2 && log->disk_open && !log->stopped)
-        (void)disk_set_format(log->disk, DISK_FORMAT); /* a failed write is told as every other */
+        disk_set_format(log->disk, DISK_FORMAT);
 }
 
 void raftlog_set_level(struct raftlog *log, uint32_t level)
@@ -351,6 +350,8 @@ void raftlog_status(const struct raftlog *log, struct raftlog_status *out)
     out->resident_bytes = core_resident_bytes(log->core);
     out->free_bytes = log->free_bytes;
     out->no_space = log->no_space;
+    out->disk_stalled_ms = log->stall.stalled ? log->stall.waited_ms : 0;
+    out->disk_hung = stall_is_hang(log);
     out->installing = s->pull != NULL || s->installing.present;
     if (s->pull != NULL) {
         out->install_bytes = snapshot_pull_bytes(s->pull);

@@ -10,7 +10,10 @@
 static int io_persist_vote(void *data, uint64_t term, uint64_t vote)
 {
     struct raftlog *log = data;
-    return disk_persist_vote(log->disk, term, vote);
+    if (!log->opened)
+        return disk_persist_vote(log->disk, term, vote);
+    disk_queue_vote(log->disk, term, vote);
+    return ASSENT_BUSY;
 }
 
 static void io_append(void *data, uint64_t first, struct entry *const *entries, uint32_t n)
@@ -195,6 +198,13 @@ struct core_io log_core_io(struct raftlog *log)
 
 /* ---- what the disk tells ---- */
 
+static void on_voted(void *data, uint64_t term, uint64_t vote)
+{
+    struct raftlog *log = data;
+    if (!log->stopped)
+        log_check(log, core_voted(log->core, log_now_ms(), term, vote));
+}
+
 static void on_appended(void *data, uint64_t index, uint64_t term)
 {
     struct raftlog *log = data;
@@ -236,6 +246,7 @@ static void on_commit_us(void *data, uint64_t us, uint32_t entries, uint64_t byt
 void log_disk_callbacks(struct raftlog *log, struct disk_callbacks *out)
 {
     *out = (struct disk_callbacks){.data = log,
+                                   .voted = on_voted,
                                    .appended = on_appended,
                                    .installed = on_installed,
                                    .recorded = on_recorded,

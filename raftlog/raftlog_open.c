@@ -505,6 +505,7 @@ int raftlog_open(struct raftlog **out, uv_loop_t *loop, const struct raftlog_con
         raftlog_close(log, on_failed_open_closed, NULL); /* the rest ends with the loop's next turns */
         return rv;
     }
+    log->opened = true;
     log_disk_format(log);
     *out = log;
     return 0;

@@ -9,6 +9,7 @@
  *   raftlog_read.c      linearizable reads
  *   raftlog_snapshot.c  take, install, clean up
  *   raftlog_transfer.c  serve and pull snapshots
+ *   raftlog_stall.c     notice a disk that completes no write
  *   raftlog_room.c      room on disk and in memory; a leader without any hands over
  *
  * One rule keeps this simple: the application is never called from inside the core.  What the
@@ -19,10 +20,13 @@
 
 #include "raftlog/consensus/core.h"
 #include "raftlog/raftlog.h"
+#include "raftlog/snapshot_health.h"
 #include "raftlog/stamp.h"
 #include "raftlog/storage/disk.h"
 #include "raftlog/storage/snapshot.h"
 #include "raftlog/transport/transport.h"
+
+#define HOUSEKEEPING_MS 100
 
 /* ---- effects ---- */
 
@@ -142,8 +146,7 @@ struct snapshots {
     /* serving */
     uint32_t serves_n;
     uint64_t pinned_index, pinned_until_ms;
-    uint64_t served_index;  /* of the snapshot whose last chunk was served last */
-    uint64_t damaged_index; /* of a snapshot whose file does not match its manifest; 0: none */
+    struct snapshot_health health;
     bool verifying;
     bool cleaning, clean_again; /* files are being removed; and must be looked at again after that */
     bool hurry;                 /* the log closes: the threads that read it end soon; atomic */
@@ -158,6 +161,13 @@ struct handover {
     bool pending;
     uint64_t asked; /* the last voter; 0: none yet */
     uint64_t next_ms;
+};
+
+/* The commit that the disk is working on. */
+struct stall {
+    uint64_t commit; /* see disk_current_commit() */
+    uint64_t waited_ms, checked_ms;
+    bool stalled;
 };
 
 /* ---- the whole ---- */
@@ -213,6 +223,7 @@ struct raftlog {
     bool no_space, memory_full; /* raftlog_room.c */
     uint64_t free_bytes;        /* on the disk */
     struct handover handover;
+    struct stall stall;
     struct stamp stamp;
     bool stamp_own;        /* it began at our wall clock, and no entry of the cluster is applied yet */
     int64_t wall_apart_us; /* wall clock minus monotonic clock, when it was last looked at */
@@ -273,8 +284,13 @@ bool log_recall(struct raftlog *log, uint64_t first);
 int log_room(const struct raftlog *log);
 uint64_t log_memory_limit(const struct raftlog *log);
 void room_housekeeping(struct raftlog *log, uint64_t now_ms);
-/* A leader asks this node to lead, and it has no room itself: the message is to be ignored. */
+/* A leader asks this node to lead, and it has no room or a stalled disk: ignore the message. */
 bool room_declines(struct raftlog *log, const struct message *m);
+
+/* raftlog_stall.c */
+void stall_housekeeping(struct raftlog *log, uint64_t now_ms);
+/* The stall has lasted too long for a disk that is merely busy. */
+bool stall_is_hang(const struct raftlog *log);
 
 /* raftlog_propose.c */
 int proposals_init(struct proposals *p);

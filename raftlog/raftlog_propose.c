@@ -467,8 +467,7 @@ static uint32_t unpack(struct raftlog *log, const struct entry *e, const struct 
                                                     .awaited = awaited};
         at += size;
     }
-    /* Barriers and membership changes carry no time. */
-    if (b->n > 0 && (log->role != RAFTLOG_LEADER || log->term != e->term))
+    if (log->role != RAFTLOG_LEADER || log->term != e->term)
         raftlog_time_from(log, b->time_us);
     log->stamp_own = false;
     return n;

@@ -123,8 +123,10 @@ void room_housekeeping(struct raftlog *log, uint64_t now_ms)
 
 bool room_declines(struct raftlog *log, const struct message *m)
 {
-    if (m->type != MESSAGE_RAFT || m->raft.raft.type != RAFT_TIMEOUT_NOW || log_room(log) != ASSENT_NO_SPACE)
+    if (m->type != MESSAGE_RAFT || m->raft.raft.type != RAFT_TIMEOUT_NOW ||
+        (log_room(log) != ASSENT_NO_SPACE && !log->stall.stalled))
         return false;
-    log_event(log, 2, "office_declined", "detail=\"this node has no room for entries\"");
+    log_event(log, 2, "office_declined", "detail=\"%s\"",
+              log->stall.stalled ? "the disk of this node is stalled" : "this node has no room for entries");
     return true;
 }

@@ -112,6 +112,8 @@ static void pull_go_on(struct raftlog *log)
 void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_manifest *m)
 {
     struct snapshots *s = &log->snapshots;
+    if (log->stall.stalled)
+        return; /* creating the file would block the loop; the leader repeats its offer */
     if (s->pull != NULL) {
         const struct snapshot_manifest *current = snapshot_pull_manifest(s->pull);
         if (current->index == m->index && current->term == m->term && current->crc == m->crc) {
@@ -139,7 +141,7 @@ void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_m
 void snapshots_chunk(struct raftlog *log, const struct message *m)
 {
     struct snapshots *s = &log->snapshots;
-    if (s->pull == NULL || s->pull_finishing || m->from != s->pull_from)
+    if (s->pull == NULL || s->pull_finishing || m->from != s->pull_from || log->stall.stalled)
         return;
     const struct snapshot_manifest *manifest = snapshot_pull_manifest(s->pull);
     if (m->chunk.index != manifest->index || m->chunk.term != manifest->term ||
@@ -182,7 +184,7 @@ struct verification {
 
 bool snapshots_need_replacement(const struct raftlog *log)
 {
-    return log->snapshots.newest.present && log->snapshots.newest.m.index == log->snapshots.damaged_index;
+    return snapshot_health_is_damaged(&log->snapshots.health, &log->snapshots.newest.m);
 }
 
 /* WORKER THREAD. */
@@ -201,7 +203,7 @@ static void finish_verification(uv_work_t *work, int cancelled)
     struct raftlog *log = v->log;
     log->snapshots.verifying = false;
     if (!log->stopped && cancelled == 0 && !v->intact) {
-        log->snapshots.damaged_index = v->snapshot.index;
+        log->snapshots.health.damaged_index = v->snapshot.index;
         log_event(log, 3, "snapshot_damaged", "index=%llu", (unsigned long long)v->snapshot.index);
     }
     free(v);
@@ -220,21 +222,6 @@ static void verify_newest(struct raftlog *log)
     assert(rv == 0);
     log->jobs++;
     s->verifying = true;
-}
-
-/* Only the peer computes the checksum of what it pulls.  The file is verified here when it cannot be read,
- * or when a pull starts over after all of it was served. */
-static void watch_served_chunk(struct raftlog *log, uint64_t index, uint64_t offset, uint32_t size)
-{
-    struct snapshots *s = &log->snapshots;
-    if (!s->newest.present || index != s->newest.m.index)
-        return;
-    if (size == 0 || (offset == 0 && s->served_index == index)) {
-        s->served_index = 0;
-        verify_newest(log);
-    }
-    if (offset + size >= s->newest.m.size)
-        s->served_index = index;
 }
 
 /* ---- serving ---- */
@@ -270,7 +257,10 @@ static void serve_done(uv_work_t *work, int cancelled)
                                       .data = {size > 0 ? v->bytes : NULL, size}}};
         if (transport_send(log->transport, v->to, &m) == 0 && size > 0)
             log->snapshots.chunks_sent++;
-        watch_served_chunk(log, v->index, v->offset, size);
+        const struct own_manifest *newest = &log->snapshots.newest;
+        if (newest->present && v->index == newest->m.index &&
+            snapshot_health_note_chunk(&log->snapshots.health, &newest->m, v->offset, size))
+            verify_newest(log);
     }
     log->snapshots.serves_n--;
     free(v);

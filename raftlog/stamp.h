@@ -26,7 +26,8 @@ struct stamp {
 int64_t stamp_now(const struct stamp *s, uint64_t monotonic_us);
 
 /* An entry with this stamp is applied now.  Not for those of the own leadership: the clock that
- * stamped them is this one, and it would lose the time they took. */
+ * stamped them is this one, and it would lose the time they took.  Barriers and membership
+ * changes have the stamp 0, which changes nothing. */
 void stamp_follow(struct stamp *s, int64_t time_us, uint64_t monotonic_us);
 
 #endif /* RAFTLOG_STAMP_H */

@@ -255,9 +255,9 @@ static uint64_t raft_deadline(const struct core *c)
 {
     uint64_t deadline = raft_timeout(&c->raft);
     if (c->raft.state == RAFT_FOLLOWER && c->lags)
-        return deadline + LAG_ELECTIONS * (uint64_t)c->config.election_ms;
+        deadline += LAG_ELECTIONS * (uint64_t)c->config.election_ms;
     if (c->raft.state != RAFT_LEADER)
-        return deadline;
+        return disk_wait_delay_election(c, deadline);
     uint64_t newest = 0;
     for (uint32_t i = 0; i < c->peers_n; i++)
         newest = c->peers[i].sent_ms > newest ? c->peers[i].sent_ms : newest;
@@ -408,7 +408,7 @@ int core_submit(struct core *c, uint64_t now_ms, struct entry **entries, uint32_
     if (!core_is_leader(c))
         return ASSENT_NOT_LEADER;
     MARK_IF(PAUSED_FOR_TRANSFER, core_is_ready(c) && membership_pauses(c));
-    if (!core_is_ready(c) || membership_pauses(c))
+    if (!core_is_ready(c) || membership_pauses(c) || disk_wait_has_resigned(c))
         return ASSENT_NO_LEADER;
     if (!guard_submit(&c->guard, &c->raft, n, c->config.uncommitted_entries_max))
         return ASSENT_BUSY;

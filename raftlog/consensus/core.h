@@ -24,7 +24,8 @@ struct core;
 /* Where effects go.  The node's disk and transport implement it; so does the simulator. */
 struct core_io {
     void *data;
-    /* Make term and vote durable together before returning.  Non-zero: the core stops. */
+    /* Make term and vote durable together, FIFO with append.  0: they are.  BUSY: they are queued, and
+     * the driver calls core_voted(); not allowed within core_start().  Anything else stops the core. */
     int (*persist_vote)(void *data, uint64_t term, uint64_t vote);
     /* Queue a durable append of n sealed entries that start at index `first`; entries the disk
      * holds at or above `first` are replaced.  Takes its own references.  FIFO with install and
@@ -123,6 +124,7 @@ int core_tick(struct core *core, uint64_t now_ms);
 /* A decoded message from a peer (RAFT, PROBE, PROBE_ACK, READ_INDEX, READ_INDEX_ACK).  Borrows
  * `message`; entries are taken by reference if kept. */
 int core_receive(struct core *core, uint64_t now_ms, const struct message *message, const char *address);
+int core_voted(struct core *core, uint64_t now_ms, uint64_t term, uint64_t vote);
 int core_appended(struct core *core, uint64_t now_ms, uint64_t index, uint64_t term);
 int core_installed(struct core *core, uint64_t now_ms, const struct snapshot_manifest *manifest);
 /* What io.recall() asked for: `n` entries in order; 0: they could not be read, or are not on the
@@ -160,6 +162,8 @@ int core_member(struct core *core, uint64_t now_ms, uint64_t member_id, enum raf
  * commit index heard of, which may lie beyond our log; what is applied up to it is the
  * leader's state. */
 bool core_leader_commit(const struct core *core, uint64_t *commit);
+/* A disk that completes no write for this long is stalled. */
+uint64_t core_stall_limit_ms(const struct core *core);
 /* Fill the consensus part of a status. */
 void core_status(const struct core *core, struct raftlog_status *out);
 /* The configuration in force and match indexes (0 unless leader).  Borrowed until the

@@ -6,6 +6,7 @@
  *   core_update.c   one raft_step() and everything its update asks for, in order
  *   core_apply.c    committed entries to the application
  *   recall.c        entries whose payload is on the disk only
+ *   disk_wait.c     votes on their way to the disk; a leader whose disk hangs
  *   membership.c    one change or transfer at a time
  *   read_index.c    linearizable reads
  *   guard.c         pure filters around raft_step() */
@@ -13,6 +14,7 @@
 #define RAFTLOG_CORE_STATE_H
 
 #include "raftlog/consensus/core.h"
+#include "raftlog/consensus/disk_wait.h"
 #include "raftlog/consensus/guard.h"
 #include "raftlog/consensus/membership.h"
 #include "raftlog/consensus/memlog.h"
@@ -104,6 +106,7 @@ struct core {
     bool told_ready;
     uint64_t told_committed, told_uncommitted, told_uncommitted_term; /* configuration in force */
 
+    struct disk_wait disk_wait;
     struct membership member;
     struct read_index reads;
 

@@ -106,7 +106,7 @@ uint64_t core_leader(const struct core *c)
 
 void core_send(struct core *c, uint64_t to, const char *address, const struct message *m)
 {
-    if (to != c->config.id)
+    if (to != c->config.id && !disk_wait_hold(c, to, address, m))
         c->io.send(c->io.data, to, address, m);
 }
 
@@ -392,7 +392,7 @@ static int consume(struct core *c, struct raft_update *u)
 {
     uint64_t barrier = 0;
     if ((u->flags & (UPDATE_TERM | UPDATE_VOTE)) != 0 && !PLANTED(VOTE_NOT_KEPT) &&
-        c->io.persist_vote(c->io.data, c->raft.current_term, c->raft.voted_for) != 0) {
+        disk_wait_persist_vote(c) != 0) {
         return core_stop(c, ASSENT_IO, "vote_not_durable",
                          "term and vote could not be written; restart the node");
     }
@@ -513,6 +513,8 @@ int core_settle(struct core *c)
         submit_barrier(c);
     if (!c->stopped)
         core_apply(c);
+    if (!c->stopped)
+        disk_wait_advance(c);
     if (!c->stopped)
         membership_advance(c);
     if (!c->stopped)

@@ -36,10 +36,12 @@ struct raftlog_status {
     /* Entries that are kept until a snapshot is taken.  At the limit nothing more is taken while
      * snapshots fail; while they do not, at a few times as much. */
     uint64_t memory_bytes, memory_limit;
-    bool memory_full;        /* nothing more is taken */
-    uint64_t resident_bytes; /* of these entries, in memory */
-    uint64_t free_bytes;     /* on the disk */
-    bool no_space;           /* it has less than min_free_bytes */
+    bool memory_full;         /* nothing more is taken */
+    uint64_t resident_bytes;  /* of these entries, in memory */
+    uint64_t free_bytes;      /* on the disk */
+    bool no_space;            /* it has less than min_free_bytes */
+    uint64_t disk_stalled_ms; /* how long a stalled disk has worked on one commit; 0: it is not stalled */
+    bool disk_hung;           /* too long for a disk that is merely busy */
     uint64_t configuration_index;
     bool installing;                      /* a snapshot is being installed */
     uint64_t install_bytes, install_size; /* progress of the pull */
@@ -62,6 +64,7 @@ struct raftlog_metrics {
     struct raftlog_histogram quorum_commit; /* propose -> applied, on the leader */
     struct raftlog_histogram read_round;    /* probe rounds */
     uint64_t entries_appended, commands_proposed, commands_applied, bytes_appended, disk_commits;
+    uint64_t disk_stalls;
     uint64_t entries_recalled; /* read from the disk for followers that were far behind */
     uint64_t elections_started, leader_changes, messages_sent, messages_received, messages_refused,
         bytes_sent, bytes_received;

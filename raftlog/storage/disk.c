@@ -274,15 +274,12 @@ static int write_format(struct disk *d, char *err, size_t err_size)
     return 0;
 }
 
-int disk_set_format(struct disk *disk, uint64_t format)
+void disk_set_format(struct disk *disk, uint64_t format)
 {
     if (format <= disk->format)
-        return 0;
-    struct op op = {.type = OP_PUT, .record = RECORD_FORMAT, .fields = {format}, .n = 1};
-    int error = writer_wait(disk, &op);
-    if (error == 0)
-        disk->format = format;
-    return error;
+        return;
+    writer_queue(disk, &(struct op){.type = OP_PUT, .record = RECORD_FORMAT, .fields = {format}, .n = 1});
+    disk->format = format;
 }
 
 /* Is this the log this directory had, and not an older state of it? */

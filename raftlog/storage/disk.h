@@ -80,9 +80,9 @@ int disk_bootstrap(struct disk *disk, uint64_t cluster_id, uint64_t node_id, uin
 /* A joining node learnt its cluster; durable on return. */
 int disk_adopt(struct disk *disk, uint64_t cluster_id, uint64_t incarnation);
 
-/* The log holds, or is about to, what only `format` and later ones have; durable on return.  The
- * number never falls. */
-int disk_set_format(struct disk *disk, uint64_t format);
+/* The log holds, or is about to, what only `format` and later ones have; durable before whatever is
+ * queued later.  The number never falls. */
+void disk_set_format(struct disk *disk, uint64_t format);
 
 /* Recover a stopped node, as raftlog_recover() describes. */
 int disk_recover(struct disk *disk, uint64_t node_id, struct assent_bytes configuration, char *err,
@@ -105,6 +105,8 @@ int disk_read(struct disk *disk, uint64_t first, struct entry **entries, uint32_
  * the newest, once. */
 struct disk_callbacks {
     void *data;
+    /* Loop thread.  This term and vote of disk_queue_vote() are durable. */
+    void (*voted)(void *data, uint64_t term, uint64_t vote);
     /* Loop thread.  All appends up to and including this one are durable, and it is the last
      * entry on disk: what a later append or install of the same turn replaced is
      * not reported. */
@@ -123,20 +125,23 @@ struct disk_callbacks {
 /* Start the writer.  What was queued before is written first.  NOMEM. */
 int disk_start(struct disk *disk, uv_loop_t *loop, const struct disk_callbacks *callbacks);
 
-/* Durable on return (blocks the loop until it and what was queued before it are committed;
- * elections only).  Non-zero: the write failed.  Terms never fall. */
+/* Durable on return (blocks the caller until it and what was queued before it are committed, so
+ * only at the start).  Non-zero: the write failed.  Terms never fall. */
 int disk_persist_vote(struct disk *disk, uint64_t term, uint64_t vote);
 /* These queue an operation and never block.  Operations are carried out in order; after a
  * failure they are dropped.  The directory must have an identity (disk_bootstrap()).  Appends
  * start at most one after the last entry; compaction stays at or below the newest recorded
  * snapshot.  struct core_io says what each means.  disk_record() records a snapshot of our own:
  * its manifest only. */
+void disk_queue_vote(struct disk *disk, uint64_t term, uint64_t vote);
 void disk_append(struct disk *disk, uint64_t first, struct entry *const *entries, uint32_t n);
 void disk_install(struct disk *disk, const struct snapshot_manifest *manifest);
 void disk_record(struct disk *disk, const struct snapshot_manifest *manifest);
 void disk_compact(struct disk *disk, uint64_t index);
 /* Bytes queued and not yet durable. */
 uint64_t disk_queued_bytes(const struct disk *disk);
+/* A number that identifies the commit in progress; 0: the writer is idle. */
+uint64_t disk_current_commit(const struct disk *disk);
 /* Bytes of pages that hold entries, and bytes free on the file system (at most half a second
  * old; any time, cheap). */
 uint64_t disk_used_bytes(const struct disk *disk);

@@ -250,10 +250,12 @@ static void add_stat(struct report *r, const struct commit_stat *stat)
 }
 
 /* A commit is durable.  Mutex held. */
-static void note_commit(struct disk *d, const struct outcome *out, const struct commit_stat *stat,
-                        struct snapshot_manifest *newest)
+static void note_commit(struct disk *d, const struct op *list, const struct outcome *out,
+                        const struct commit_stat *stat, struct snapshot_manifest *newest)
 {
     struct report *r = d->report;
+    for (const struct op *op = list; op != NULL; op = op->next)
+        r->voted = r->voted || (op->type == OP_PUT && strcmp(op->record, RECORD_VOTE) == 0);
     if (out->installed > 0)
         r->appended = false; /* earlier appends the loop has not heard of are gone with the install */
     if (out->appended) {
@@ -346,6 +348,7 @@ static void turn(struct disk *d)
     struct outcome out = {0};
     struct snapshot_manifest *newest = NULL;
     uint64_t start = now_us();
+    __atomic_store_n(&d->current_commit, ++d->turns, __ATOMIC_RELAXED);
     bool quick = d->journaling && !d->ending && journal_takes(&d->journal, list);
     bool full = quick && (!journal_has_room(&d->journal, list) ||
                           (!d->mover.busy && journal_is_full(&d->journal, list)));
@@ -378,7 +381,7 @@ static void turn(struct disk *d)
     finish_waiters(list, rc);
     struct op *dropped = NULL;
     if (rc == 0)
-        note_commit(d, &out, &stat, newest);
+        note_commit(d, list, &out, &stat, newest);
     else
         dropped = note_failure(d, rc);
     pthread_cond_broadcast(&d->durable);
@@ -393,6 +396,7 @@ static void turn(struct disk *d)
     writer_drop(dropped);
     if (rc == 0 && !quick && d->config.presize_bytes != 0)
         logdb_write_ahead(&d->db, WRITER_AHEAD_BYTES);
+    __atomic_store_n(&d->current_commit, 0, __ATOMIC_RELAXED);
     pthread_mutex_lock(&d->mutex);
 }
 
@@ -499,6 +503,14 @@ static bool enqueue(struct disk *d, struct op *op)
     return taken;
 }
 
+void writer_queue(struct disk *d, const struct op *source)
+{
+    assert(source->type == OP_PUT);
+    struct op *op = op_new(OP_PUT, 0);
+    *op = *source;
+    enqueue(d, op);
+}
+
 int writer_wait(struct disk *d, struct op *source)
 {
     int rc;
@@ -528,6 +540,12 @@ int disk_persist_vote(struct disk *disk, uint64_t term, uint64_t vote)
         disk->state.vote = vote;
     }
     return error;
+}
+
+void disk_queue_vote(struct disk *disk, uint64_t term, uint64_t vote)
+{
+    assert(term >= disk->state.term);
+    writer_queue(disk, &(struct op){.type = OP_PUT, .record = RECORD_VOTE, .fields = {term, vote}, .n = 2});
 }
 
 void disk_append(struct disk *disk, uint64_t first, struct entry *const *entries, uint32_t n)
@@ -575,6 +593,11 @@ uint64_t disk_queued_bytes(const struct disk *disk)
     return __atomic_load_n(&disk->queued_bytes, __ATOMIC_RELAXED);
 }
 
+uint64_t disk_current_commit(const struct disk *disk)
+{
+    return __atomic_load_n(&disk->current_commit, __ATOMIC_RELAXED);
+}
+
 uint64_t disk_used_bytes(const struct disk *disk)
 {
     return __atomic_load_n(&disk->used_bytes, __ATOMIC_RELAXED);
@@ -586,6 +609,10 @@ static void update_state(struct disk *d, struct report *r)
     if (r->any) {
         d->state.first_index = r->extent.first;
         d->state.last_index = r->extent.last;
+    }
+    if (r->voted) {
+        d->state.term = r->extent.term;
+        d->state.vote = r->extent.vote;
     }
     if (r->newest != NULL) {
         free(d->newest);
@@ -612,7 +639,7 @@ static struct report *take_report(struct disk *d)
     pthread_mutex_lock(&d->mutex);
     struct report *taken = d->report;
     struct report *empty = taken == &d->reports[0] ? &d->reports[1] : &d->reports[0];
-    empty->appended = empty->any = empty->ended = false;
+    empty->voted = empty->appended = empty->any = empty->ended = false;
     empty->installed = empty->recorded = empty->stats_n = 0;
     empty->newest = NULL;
     empty->error = 0;
@@ -629,6 +656,8 @@ static void deliver(uv_async_t *async)
     update_state(d, r);
     for (uint32_t i = 0; cb->commit_us != NULL && i < r->stats_n; i++)
         cb->commit_us(cb->data, r->stats[i].us, r->stats[i].entries, r->stats[i].bytes);
+    if (r->voted && cb->voted != NULL)
+        cb->voted(cb->data, r->extent.term, r->extent.vote);
     /* An append that is still reported came after any install that is: see note_commit(). */
     for (uint32_t i = 0; cb->installed != NULL && i < r->installed; i++)
         cb->installed(cb->data);

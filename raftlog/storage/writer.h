@@ -76,6 +76,7 @@ struct commit_stat {
 
 /* What the writer tells the loop; filled under the mutex, taken as a whole. */
 struct report {
+    bool voted; /* term and vote of `extent` */
     bool appended;
     uint64_t index, term;
     uint32_t installed, recorded;
@@ -115,9 +116,11 @@ struct disk {
     bool stop, broken;
     /* Both threads use these atomically. */
     uint64_t queued_bytes, used_bytes;
+    uint64_t current_commit; /* see disk_current_commit() */
     /* Only the writer's thread uses these. */
     struct extent extent;
     uint32_t commits;
+    uint64_t turns;
     struct journal journal;
     bool journaling;       /* the format says so; from the first commit until a clean end */
     bool ending;           /* the next commit is the last */
@@ -143,8 +146,10 @@ void extent_follow(struct extent *x, const struct op *list);
 /* Write one operation in a transaction of its own, on the calling thread, before the writer
  * thread exists. */
 int writer_now(struct disk *disk, struct op *op);
+/* Queue a copy of an OP_PUT.  A failure is reported like that of any commit. */
+void writer_queue(struct disk *disk, const struct op *op);
 /* Write an operation and wait until it is durable: through the thread when it runs.  Returns
- * an assent_error. */
+ * an assent_error.  The disk may hang, so a node that serves requests must not call it. */
 int writer_wait(struct disk *disk, struct op *op);
 /* The words that end every sentence about damage. */
 #define DISK_READMIT                                                                                         \

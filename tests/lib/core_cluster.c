@@ -201,7 +201,6 @@ void cluster_close(struct cluster *c)
         stand_forget(c, n);
         report_clear(&n->disk.report);
         free(n->backlog);
-        free(n->outbox);
         disk_shift(&n->disk, n->disk.queued);
         disk_cut(&n->disk, 0);
         free(n->disk.entries);
@@ -274,13 +273,18 @@ void cluster_start(struct cluster *c, uint32_t id)
     restore_application(n);
     if (c->o.app != NULL && c->o.app->open != NULL)
         c->o.app->open(c->o.app->data, id, n->applied, n->clean);
+    if (!n->clean)
+        d->damaged_snapshot = 0;
+    n->health = (struct snapshot_health){0};
     n->clean = false;
     n->snapshot_asked = d->has_snapshot ? d->snapshot.index : 0;
     n->fetching = false;
     n->tick_at_us = 0;
     n->seen_leader = false;
+    n->starting = true;
     rv = core_start(n->core, local_ms(n), d->term, d->vote, d->has_snapshot ? &d->snapshot : NULL,
                     d->base + 1, d->entries, (uint32_t)d->n, n->applied);
+    n->starting = false;
     if (rv != 0)
         fail(c, "node %u did not start: %d", id, rv);
     after(c, n);

@@ -113,6 +113,9 @@ void cluster_slow_disk(struct cluster *c, uint32_t id, uint32_t times);
 /* The next commit fails.  As in the product nothing is written from then on, and the process
  * ends as soon as it hears of it; whether the commit is there after a restart is chance. */
 void cluster_fail_disk(struct cluster *c, uint32_t id);
+/* The file of the node's newest snapshot has wrong bytes, or is `missing`: no peer can pull it.  If the
+ * node needs it for a start, an operator puts it back. */
+void cluster_damage_snapshot(struct cluster *c, uint32_t id, bool missing);
 /* The node, which is down, loses everything for ever.  It must not be started again. */
 void cluster_wipe_disk(struct cluster *c, uint32_t id);
 

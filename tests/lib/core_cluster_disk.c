@@ -172,18 +172,12 @@ static void report_note(struct disk_report *r, const struct disk_op *op)
         break;
     case OP_VOTE:
         r->voted = true;
+        r->term = op->index;
+        r->vote = op->vote;
         break;
     case OP_COMPACT:
         break;
     }
-}
-
-static bool vote_queued(const struct disk *d)
-{
-    for (uint32_t i = 0; i < d->queued; i++)
-        if (d->queue[i].kind == OP_VOTE)
-            return true;
-    return false;
 }
 
 /* The commit is there after a restart, or it is not; nothing after it is. */
@@ -217,7 +211,6 @@ void disk_commit_ends(struct cluster *c, struct node *n)
         report_note(&d->report, &d->queue[i]);
     }
     disk_shift(d, done);
-    d->report.voted = d->report.voted && !vote_queued(d);
     d->commits++;
     report_soon(c, n);
     disk_kick(c, n);
@@ -228,17 +221,18 @@ void disk_commit_ends(struct cluster *c, struct node *n)
 int io_persist_vote(void *data, uint64_t term, uint64_t vote)
 {
     struct node *n = data;
-    if (!lives(n))
+    if (n->starting) {
+        op_perform(n->cluster, n, &(struct disk_op){.kind = OP_VOTE, .index = term, .vote = vote});
         return 0;
-    if (n->disk.broken)
-        return -1;
+    }
+    if (!lives(n) || n->disk.broken)
+        return ASSENT_BUSY;
     struct disk_op *op = disk_queue(n);
     op->kind = OP_VOTE;
     op->index = term;
     op->vote = vote;
-    n->waits = true;
     disk_kick(n->cluster, n);
-    return 0;
+    return ASSENT_BUSY;
 }
 
 /* Does this effect of the core's reach the queue? */
@@ -365,6 +359,13 @@ void cluster_fail_disk(struct cluster *c, uint32_t id)
 {
     struct node *n = node_of(c, id);
     n->disk.fails_next = n->core != NULL;
+}
+
+void cluster_damage_snapshot(struct cluster *c, uint32_t id, bool missing)
+{
+    struct disk *d = &node_of(c, id)->disk;
+    d->damaged_snapshot = d->snapshot.index;
+    d->snapshot_missing = missing;
 }
 
 void cluster_wipe_disk(struct cluster *c, uint32_t id)

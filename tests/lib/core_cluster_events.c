@@ -85,17 +85,11 @@ void event_free(struct event *e)
     manifest_free(&e->manifest);
 }
 
-/* The loop hears of commits: installed, recorded, appended, as disk.h says.  It may die between
+/* The loop hears of commits: voted, installed, recorded, appended, as disk.h says.  It may die between
  * any two. */
 static void on_report(struct cluster *c, struct node *n)
 {
     struct disk_report r = n->disk.report;
-    if (r.voted || r.failed) {
-        n->disk.report.voted = false;
-    } else if (n->waits) {
-        n->disk.report.due = false; /* the loop is blocked; the next commit's report says this too */
-        return;
-    }
     memset(&n->disk.report, 0, sizeof n->disk.report);
     if (r.failed) { /* the process ends: what a core waits for never comes */
         report_clear(&r);
@@ -103,8 +97,8 @@ static void on_report(struct cluster *c, struct node *n)
         app_close(c, n, false);
         return;
     }
-    if (r.voted)
-        stand_voted(c, n);
+    if (r.voted && lives(n))
+        (void)core_voted(n->core, local_ms(n), r.term, r.vote);
     if (r.has_installed && lives(n)) {
         struct event *e = schedule(c, between(c, STREAM_NODE, 100, 100000), EV_INSTALLED, n);
         e->manifest = manifest_copy(&r.installed);
@@ -126,15 +120,28 @@ static void on_dumped(struct cluster *c, struct node *n, const struct snapshot_m
     disk_kick(c, n);
 }
 
+/* Serve the whole file as one chunk.  False: it is gone or damaged. */
+static bool serve_snapshot(struct node *n, uint64_t index)
+{
+    const struct disk *d = &n->disk;
+    if (!d->has_snapshot || d->snapshot.index != index)
+        return false;
+    const bool damaged = d->damaged_snapshot == index;
+    const uint32_t size = damaged && d->snapshot_missing ? 0 : (uint32_t)d->snapshot.size;
+    if (snapshot_health_note_chunk(&n->health, &d->snapshot, 0, size) && damaged)
+        n->health.damaged_index = index;
+    return !damaged;
+}
+
 static void on_fetched(struct cluster *c, struct node *n, uint32_t from, const struct snapshot_manifest *m)
 {
-    const struct node *source = node_of(c, from);
+    struct node *source = node_of(c, from);
     if (!n->fetching || n->fetch.index != m->index || n->fetch.term != m->term)
         return;
     n->fetching = false;
     if (source->core == NULL || stands(source) || source->links[n->id].cut || n->links[from].cut || !lives(n))
         return; /* broken off; the next offer goes on */
-    if (source->disk.has_snapshot && source->disk.snapshot.index == m->index) {
+    if (serve_snapshot(source, m->index)) {
         if (c->o.app != NULL && c->o.app->fetched != NULL)
             c->o.app->fetched(c->o.app->data, n->id, from, m->index);
         if (lives(n))
@@ -165,19 +172,10 @@ static void on_tick(struct node *n, const struct event *e)
     (void)core_tick(n->core, local_ms(n));
 }
 
-/* Does it have to wait until the node goes on?  Disk and thaw go on without the loop. */
+/* Does it have to wait until the node goes on? */
 static bool waits(const struct node *n, enum event_kind kind)
 {
-    switch (kind) {
-    case EV_TICK:
-    case EV_THAW:
-        return false;
-    case EV_DISK:
-    case EV_REPORT:
-        return n->paused;
-    default:
-        return stands(n);
-    }
+    return kind != EV_TICK && kind != EV_THAW && stands(n);
 }
 
 static void happen_at(struct cluster *c, struct node *n, struct event *e)

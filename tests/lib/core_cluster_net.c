@@ -76,15 +76,6 @@ void link_send(struct node *n, uint32_t to, uint8_t *bytes, uint32_t size)
     free(bytes);
 }
 
-static void keep_for_later(struct node *n, uint32_t to, uint8_t *bytes, uint32_t size)
-{
-    if (n->outbox_n == n->outbox_capacity) {
-        n->outbox_capacity = n->outbox_capacity == 0 ? 16 : 2 * n->outbox_capacity;
-        n->outbox = grown(n->outbox, n->outbox_capacity, sizeof *n->outbox);
-    }
-    n->outbox[n->outbox_n++] = (struct letter){to, size, bytes};
-}
-
 void io_send(void *data, uint64_t to, const char *address, const struct message *message)
 {
     struct node *n = data;
@@ -97,11 +88,6 @@ void io_send(void *data, uint64_t to, const char *address, const struct message 
         c->messages[message->raft.raft.type]++;
     if (to < 1 || to > c->o.nodes)
         return;
-    if (n->waits) {
-        uint8_t *bytes = encode(message, &size);
-        keep_for_later(n, (uint32_t)to, bytes, size);
-        return;
-    }
     watch_leaving(c, n, (uint32_t)to, message);
     if (!n->links[to].cut) {
         uint8_t *bytes = encode(message, &size);

@@ -4,8 +4,7 @@
  *   core_cluster_events.c  virtual time: the heap of events, and what each does
  *   core_cluster_disk.c    simulated disks
  *   core_cluster_net.c     simulated links
- *   core_cluster_stand.c   nodes that do nothing: paused, or waiting for their vote to
- *                          be durable
+ *   core_cluster_stand.c   paused nodes
  *   core_cluster_watch.c   the application of hashes, and the oracles
  *   core_cluster_look.c    what tests look at
  *   core_cluster_say.c     events in words */
@@ -13,6 +12,7 @@
 #define TESTS_CORE_CLUSTER_PRIVATE_H
 
 #include "core_cluster.h"
+#include "raftlog/snapshot_health.h"
 
 #define READS_MAX 65536
 
@@ -31,6 +31,7 @@ struct disk_op {
 /* What the disk has to say to the loop, which may not listen for a while. */
 struct disk_report {
     bool due, failed, voted;
+    uint64_t term, vote;
     uint64_t appended, appended_term; /* 0: none */
     struct snapshot_manifest installed, recorded[8];
     bool has_installed;
@@ -41,7 +42,9 @@ struct disk {
     uint64_t term, vote;
     bool has_snapshot;
     struct snapshot_manifest snapshot;
-    uint64_t base; /* entries base+1 .. base+n */
+    uint64_t damaged_snapshot; /* index of one that cannot be pulled; 0: none */
+    bool snapshot_missing;     /* it cannot even be read */
+    uint64_t base;             /* entries base+1 .. base+n */
     struct entry **entries;
     uint64_t n, capacity;
     struct disk_op *queue; /* not durable yet, in order */
@@ -54,12 +57,6 @@ struct disk {
     bool blank;       /* wiped: no copy of anything, for ever */
     uint32_t commits; /* ended */
     struct disk_report report;
-};
-
-/* A frame that waits for the vote it depends on. */
-struct letter {
-    uint32_t to, size;
-    uint8_t *bytes;
 };
 
 struct link {
@@ -75,6 +72,7 @@ struct node {
     uint32_t id;
     char address[32];
     struct core *core;
+    bool starting; /* within core_start() */
     uint32_t boot;
     uint32_t election_ms;
     struct disk disk;
@@ -85,6 +83,7 @@ struct node {
     uint64_t applied, hash;
     bool clean;
     uint64_t snapshot_asked; /* index of the newest snapshot begun */
+    struct snapshot_health health;
     bool fetching;
     struct snapshot_manifest fetch;
     uint64_t tick_at_us;
@@ -97,11 +96,8 @@ struct node {
     struct link links[CLUSTER_NODES_MAX + 1]; /* links[to] */
     /* Standing still. */
     bool paused; /* the whole process */
-    bool waits;  /* its loop, until the vote is durable */
     struct event *backlog;
     uint32_t backlog_n, backlog_capacity;
-    struct letter *outbox;
-    uint32_t outbox_n, outbox_capacity;
     /* Dying inside a call. */
     uint32_t fuse; /* effects until then; 0: none */
     bool dead;     /* no effect of it happens any more; it is taken down when the call returns */
@@ -249,8 +245,6 @@ void link_deliver(struct cluster *c, struct node *n, struct event *e);
 bool stands(const struct node *n);
 /* Keep the event (taken) until the node goes on. */
 void stand_defer(struct node *n, const struct event *e);
-/* The vote is durable: what depends on it leaves, and the loop goes on. */
-void stand_voted(struct cluster *c, struct node *n);
 /* The process is gone, and what waited for it. */
 void stand_forget(struct cluster *c, struct node *n);
 

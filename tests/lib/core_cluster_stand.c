@@ -1,10 +1,4 @@
-/* Nodes of core_cluster that do nothing: the process is paused, or its loop waits for the
- * vote's commit.
- *
- * The core asks for the vote and goes on at once; the disk gets to it later.  The production
- * call returns only when it is durable, so until then nothing leaves the node and nothing
- * reaches it. */
-#include <assert.h>
+/* Nodes of core_cluster whose process is paused. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +6,7 @@
 
 bool stands(const struct node *n)
 {
-    return n->paused || n->waits;
+    return n->paused;
 }
 
 void stand_defer(struct node *n, const struct event *e)
@@ -56,39 +50,9 @@ static void go_on(struct cluster *c, struct node *n)
         tick_now(c, n);
 }
 
-static void outbox_clear(struct node *n)
-{
-    for (uint32_t i = 0; i < n->outbox_n; i++)
-        free(n->outbox[i].bytes);
-    n->outbox_n = 0;
-}
-
-void stand_voted(struct cluster *c, struct node *n)
-{
-    n->waits = false;
-    for (uint32_t i = 0; i < n->outbox_n; i++) {
-        struct letter *l = &n->outbox[i];
-        struct message m;
-        if (!lives(n)) {
-            outbox_clear(n);
-            return;
-        }
-        int rv =
-            message_decode(l->bytes, l->bytes + MESSAGE_HEADER_BYTES, l->size - MESSAGE_HEADER_BYTES, &m);
-        assert(rv == 0);
-        watch_leaving(c, n, l->to, &m);
-        message_close(&m);
-        link_send(n, l->to, l->bytes, l->size);
-        l->bytes = NULL;
-    }
-    n->outbox_n = 0;
-    go_on(c, n);
-}
-
 void stand_forget(struct cluster *c, struct node *n)
 {
-    n->paused = n->waits = false;
-    outbox_clear(n);
+    n->paused = false;
     for (uint32_t i = 0; i < n->backlog_n; i++) {
         struct event *e = &n->backlog[i];
         if (e->kind == EV_CALL) /* it is called whatever happens to the node */

@@ -90,8 +90,6 @@ void io_role(void *data, enum raftlog_role role, uint64_t term, uint64_t leader,
 {
     struct node *n = data;
     const struct cluster_app *app = n->cluster->o.app;
-    if (role == RAFTLOG_STOPPED && n->disk.broken)
-        n->dead = true; /* as the product: it hears that its vote could not be written, and ends */
     if (!lives(n))
         return;
     if (role == RAFTLOG_LEADER)
@@ -344,6 +342,10 @@ void after(struct cluster *c, struct node *n)
     struct raftlog_status s = {0};
     if (n->core == NULL || c->failed)
         return;
+    const bool replaces = snapshot_health_is_damaged(&n->health, &n->disk.snapshot) &&
+                          n->snapshot_asked <= n->disk.snapshot.index;
+    if (replaces && n->applied == n->disk.snapshot.index && !n->paused)
+        (void)core_ensure_new_entry(n->core, local_ms(n));
     core_status(n->core, &s);
     bool leader = s.role == RAFTLOG_LEADER;
     if (s.configuration_index > c->newest_configuration)
@@ -367,8 +369,10 @@ void after(struct cluster *c, struct node *n)
     n->seen_leader = leader;
     n->seen_commit = s.commit_index;
     n->seen_voters = voters_of(n);
-    if (c->o.snapshot_every > 0 && !s.installing && n->applied >= n->snapshot_asked + c->o.snapshot_every &&
-        n->applied > 0 && core_term_at(n->core, n->applied) != 0)
+    const bool due = replaces ? n->applied > n->disk.snapshot.index
+                              : n->applied >= n->snapshot_asked + c->o.snapshot_every;
+    if (c->o.snapshot_every > 0 && !s.installing && due && n->applied > 0 &&
+        core_term_at(n->core, n->applied) != 0)
         take_snapshot(c, n);
     rearm(c, n);
 }

@@ -144,7 +144,11 @@ static void fault_clock(struct world *w)
 
 static void fault_freeze(struct world *w)
 {
-    cluster_stall_disk(w->cluster, some_node(w), some_while(w, 10000 * MS));
+    const uint32_t leader = cluster_leader(w->cluster);
+    if (w->knobs.hangs && leader != 0 && pick(w, 2) == 0)
+        cluster_stall_disk(w->cluster, leader, 2000 * MS + pick(w, 6000 * MS));
+    else
+        cluster_stall_disk(w->cluster, some_node(w), some_while(w, 10000 * MS));
 }
 
 static void fault_slow_disk(struct world *w)
@@ -458,6 +462,8 @@ static void heal_node(struct world *w, uint32_t node, bool resume)
         cluster_pause(w->cluster, node, false);
     if (!cluster_up(w->cluster, node))
         cluster_start(w->cluster, node);
+    if (w->knobs.damaged_snapshots)
+        cluster_damage_snapshot(w->cluster, node, pick(w, 2) == 0);
 }
 
 void faults_heal(struct world *w)
@@ -495,4 +501,56 @@ bool faults_healed(struct world *w)
             return false;
     }
     return true;
+}
+
+/* ---- a disk that hangs in a healthy cluster ---- */
+
+#define RESUME_MS 5000
+
+/* Do the leader's followers make a majority? */
+static bool is_replaceable(struct world *w, uint32_t leader)
+{
+    const struct raft_configuration *conf = core_configuration(cluster_core(w->cluster, leader));
+    uint32_t voters = 0, others = 0;
+    for (unsigned i = 0; i < conf->n; i++) {
+        const uint32_t id = (uint32_t)conf->servers[i].id;
+        voters += conf->servers[i].role == RAFT_VOTER;
+        others += conf->servers[i].role == RAFT_VOTER && id != leader && !w->nodes[id].gone;
+    }
+    return 2 * others > voters;
+}
+
+static bool leader_has_applied(struct cluster *c, void *index)
+{
+    const uint32_t leader = cluster_leader(c);
+    return leader != 0 && cluster_status(c, leader).applied_index >= *(const uint64_t *)index;
+}
+
+static void ignore_result(void *data, int status, struct assent_bytes result)
+{
+    (void)data, (void)status, (void)result;
+}
+
+const char *faults_hang_leader(struct world *w)
+{
+    static const struct command_session none = {.kind = SESSION_NONE};
+    struct cluster *c = w->cluster;
+    struct codec_writer tick;
+    const uint32_t leader = cluster_leader(c);
+    if (!w->knobs.hangs || !is_replaceable(w, leader))
+        return NULL;
+    uint64_t index = cluster_status(c, leader).last_index + 1;
+    const uint64_t errors = cluster_faults(c).disk_errors;
+    cluster_say(c, "FAULT the disk of leader %u hangs", leader);
+    cluster_freeze_disk(c, leader, true);
+    codec_writer_init(&tick);
+    command_begin(&tick, COMMAND_TICK, &none, 0);
+    const int status = sim_propose(&w->nodes[leader], codec_written(&tick), ignore_result, NULL);
+    codec_writer_close(&tick);
+    const bool resumed = status != ASSENT_OK || cluster_run_until(c, leader_has_applied, &index, RESUME_MS);
+    /* A leader that was handing over may have refused the entry; an earlier fault may have struck only now. */
+    const bool excused = (cluster_up(c, leader) && cluster_status(c, leader).last_index < index) ||
+                         cluster_faults(c).disk_errors != errors;
+    cluster_freeze_disk(c, leader, false);
+    return resumed || excused ? NULL : "no write completes for 5 s while only the leader's disk hangs";
 }

@@ -14,6 +14,9 @@ void faults_died(struct sim_node *n);
 void faults_installing(void *data, uint32_t node, uint64_t index);
 /* No more faults; all servers, or a majority of them, work as they should from now on. */
 void faults_heal(struct world *w);
+/* In a healed cluster the leader's disk hangs: a write must complete within 5 s.  The disk returns before
+ * this does.  NULL, or what is wrong. */
+const char *faults_hang_leader(struct world *w);
 /* Is there a leader, and has every server of its configuration that lives
  * applied everything? */
 bool faults_healed(struct world *w);

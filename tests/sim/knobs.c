@@ -29,7 +29,7 @@ const struct knob_class knob_classes[] = {
     FLAG(core_only),  NUMBER(drop),           NUMBER(duplicate), NUMBER(stale),
     NUMBER(corrupt),  NUMBER(reply_lost),     NUMBER(late),      NUMBER(refuse),
     NUMBER(error),    NUMBER(ongoing),        NUMBER(twice),     FLAG(outages),
-    FLAG(wild),       NUMBER(report_lazy_ms),
+    FLAG(wild),       NUMBER(report_lazy_ms), FLAG(hangs),       FLAG(damaged_snapshots),
 };
 const uint32_t knob_classes_n = sizeof knob_classes / sizeof knob_classes[0];
 #undef FLAG
@@ -96,6 +96,8 @@ void knobs_draw(struct knobs *k, uint64_t seed)
     if (k->wild)
         k->chaos_ms = 10000;
     k->kinds = clients_kinds(mix(at ^ UINT64_C(0xc11e)));
+    k->hangs = HALF;
+    k->damaged_snapshots = HALF;
 #undef DRAW
 #undef HALF
 }

@@ -37,6 +37,12 @@ static void many_timestamps(struct knobs *k)
     k->think_us_max = 50000;
 }
 
+/* Elapsed time falls behind the wall clocks, and leaders change often. */
+static void many_outages(struct knobs *k)
+{
+    k->crashes = k->power_cuts = k->clocks = k->partitions = true;
+}
+
 static const struct exhibit {
     enum planted bug;
     uint32_t seeds; /* a run must find it among the first so many; of nothing: must find nothing */
@@ -75,6 +81,9 @@ static const struct exhibit {
     {PLANTED_SIBLING_LOST, 60, 0, NULL, NULL},
     {PLANTED_LAMPORT_DEAF, 60, 0, NULL, NULL},
     {PLANTED_TSO_AT_WALL_CLOCK, 100, 0, NULL, many_timestamps},
+    {PLANTED_STALLED_LEADER_STAYS, 60, 0, NULL, NULL},
+    {PLANTED_BARRIER_RESETS_TIME, 600, 0, NULL, many_outages},
+    {PLANTED_DAMAGED_SNAPSHOT_OFFERED, 300, 0, NULL, NULL},
     {PLANTED_NONE, 100, 1u << 5, "guard-G5-off", NULL},
     {PLANTED_NONE, 600, 1u << 9, "guard-G9-off", NULL},
 };

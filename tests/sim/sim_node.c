@@ -386,7 +386,7 @@ static void apply_entry(struct sim_node *n, const struct entry *e)
                                       .awaited = true};
         at += size;
     }
-    if (b.n > 0 && (n->role != RAFTLOG_LEADER || n->term != e->term))
+    if (n->role != RAFTLOG_LEADER || n->term != e->term)
         stamp_follow(&n->stamp, b.time_us, monotonic_us(n));
     sm_apply(n->sm, cmds, b.n, e->index);
     n->applied = e->index;

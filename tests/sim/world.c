@@ -111,8 +111,10 @@ static const char *run(struct world *w, struct world_report *report)
     w->streams[STREAM_FAULT] = ++w->round << 12;
     faults_heal(w);
     bool finished = cluster_run_until(c, done, w, w->knobs.heal_ms);
-    if (cluster_failure(c) != NULL)
-        return cluster_failure(c);
+    const char *why = finished ? faults_hang_leader(w) : NULL;
+    finished = finished && cluster_run_until(c, done, w, w->knobs.heal_ms);
+    if (cluster_failure(c) != NULL || why != NULL)
+        return cluster_failure(c) != NULL ? cluster_failure(c) : why;
     if (!finished) {
         report->stuck = true;
         oracle_print_unfinished(w);
@@ -121,7 +123,7 @@ static const char *run(struct world *w, struct world_report *report)
                  clients_finished(w) ? "" : ", and clients wait");
         return w->why;
     }
-    const char *why = participants_judge(w);
+    why = participants_judge(w);
     return why != NULL ? why : clients_judge(w);
 }
 

@@ -43,6 +43,8 @@ struct knobs {
     bool snapshots;
     /* Disks. */
     bool freezes, slow_disks, sync_errors;
+    bool hangs;             /* of a leader's disk, for seconds; and once more when all else is healed */
+    bool damaged_snapshots; /* of all nodes, when those that are behind return */
     /* Links. */
     bool partitions, swizzles, clogs;
     bool captive;   /* a leader cut off keeps its clients for a while */

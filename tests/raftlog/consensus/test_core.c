@@ -370,6 +370,70 @@ static void a_lone_proposal_commits_at_once(void **state)
     cluster_close(c);
 }
 
+static void a_leader_whose_disk_hangs_resigns_and_returns(void **state)
+{
+    (void)state;
+    struct cluster *c = started(3, 3, 0);
+    replicate(c, 3);
+    uint32_t old = cluster_leader(c);
+    const uint64_t term = cluster_status(c, old).term;
+    cluster_freeze_disk(c, old, true);
+    assert_int_equal(cluster_submit(c, old, 1), 0);
+    cluster_run(c, 1900);
+    assert_int_equal(cluster_leader(c), old);
+    cluster_run(c, 300); /* less than an election timeout */
+    assert_true(other_leads(c, &old));
+    cluster_run(c, 20000);
+    assert_int_equal(cluster_status(c, old).leader, cluster_leader(c));
+    cluster_freeze_disk(c, old, false);
+    replicate(c, 3);
+    assert_int_equal(cluster_status(c, old).term, term + 1);
+    cluster_close(c);
+}
+
+/* No other node would do better: there is none, or it has no majority without this one, or its disk
+ * hangs too. */
+static void a_stall_without_a_better_leader_causes_no_election(void **state)
+{
+    (void)state;
+    for (uint32_t nodes = 1; nodes <= 3; nodes++) {
+        struct cluster *c = started(nodes, nodes, 0);
+        replicate(c, 3);
+        const uint32_t leader = cluster_leader(c);
+        const uint64_t term = cluster_status(c, leader).term;
+        cluster_stall_disk(c, leader, 15000000);
+        for (uint32_t id = 1; nodes == 3 && id <= nodes; id++)
+            if (id != leader)
+                cluster_stall_disk(c, id, 5000000);
+        assert_int_equal(cluster_submit(c, leader, 1), 0);
+        cluster_run(c, 16000);
+        replicate(c, 3);
+        assert_int_equal(cluster_status(c, leader).term, term);
+        cluster_close(c);
+    }
+}
+
+static void disks_slower_than_the_election_timeout_elect_a_lasting_leader(void **state)
+{
+    struct cluster_options o;
+    (void)state;
+    cluster_options_init(&o, 3, 7);
+    o.disk_us_min = 1500000;
+    o.disk_us_max = 3000000;
+    struct cluster *c = cluster_new(&o);
+    cluster_start_all(c);
+    assert_true(cluster_run_until(c, has_leader, NULL, 120000));
+    const uint32_t leader = cluster_leader(c);
+    const uint64_t term = cluster_status(c, leader).term;
+    for (int i = 0; i < 200; i++) {
+        assert_int_equal(cluster_submit(c, leader, 1), 0);
+        cluster_run(c, 500);
+    }
+    assert_int_equal(cluster_status(c, leader).term, term);
+    assert_sound(c);
+    cluster_close(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -389,6 +453,9 @@ int main(void)
         cmocka_unit_test(two_voters_are_the_least_a_change_leaves),
         cmocka_unit_test(an_idle_cluster_keeps_its_leader_and_ticks_once_per_heartbeat),
         cmocka_unit_test(a_lone_proposal_commits_at_once),
+        cmocka_unit_test(a_leader_whose_disk_hangs_resigns_and_returns),
+        cmocka_unit_test(a_stall_without_a_better_leader_causes_no_election),
+        cmocka_unit_test(disks_slower_than_the_election_timeout_elect_a_lasting_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
