@@ -147,7 +147,7 @@ def a_stuck_order_is_found_by_its_number_and_mended(w: World) -> None:
     w.text(".need", "order-4711")
     w.type("input[name=find]", "order-4711" + Keys.ENTER)
     w.text("h1", "order-4711")
-    w.text(".note", "It waits for a person")
+    w.text(".note", "Waiting for an operator")
     w.click(".branch button", "Correct")  # the first click
     w.type("dialog input[name=url]", f"{w.bank_a}/action")
     w.type("dialog input[name=by]", "ann")
@@ -164,11 +164,11 @@ def many_are_mended_by_a_filter(w: World) -> None:
     w.until("all wait", lambda: len(w.api("GET", "/transactions?status=SUSPENDED")["transactions"]) == 3)
     w.open("#/transactions?status=SUSPENDED&businessType=order")
     w.text(".tx", "many-2")
-    w.click("button", "Act on all of these")
-    w.text("dialog", "will be touched: 3")
+    w.click("button", "Bulk action")
+    w.text("dialog", "Transactions affected: 3")
     w.browser.find_element(By.CSS_SELECTOR, "dialog select[name=act] option[value=force]").click()
     w.type("dialog input[name=reason]", "orders of a test")
-    w.click("dialog button", "Do it")
+    w.click("dialog button", "Apply")
     w.text(".toast", "3 done")
     w.text(".tx", "Stopped")
     w.no_complaint()
@@ -202,30 +202,30 @@ def texts_of_others_stay_text(w: World) -> None:
 
 def a_transfer_is_watched_step_by_step(w: World) -> None:
     for name, seen in {"refuse": "Rolled back: alice has her money", "lose-confirm": "Committed: the money has moved",
-                       "leader": "goes on", "stuck": "a person is needed"}.items():
+                       "leader": "takes over", "stuck": "an operator is needed"}.items():
         w.open("#/play")
-        w.click("summary", "Where the banks are")
+        w.click("summary", "Bank addresses")
         w.type("input[name=from]", w.bank_a)
         w.type("input[name=to]", w.bank_b)
         w.browser.find_element(By.CSS_SELECTOR, "select[name=pace] option[value=real]").click()
         w.browser.find_element(By.CSS_SELECTOR, f"input[value={name}]").click()
         w.click("button", "Start the transfer")
         w.text(".note-line", seen)
-    w.click("a", "Mend it")
-    w.text(".note", "It waits for a person")
+    w.click("a", "Fix it")
+    w.text(".note", "Waiting for an operator")
     w.no_complaint()
 
 
 def a_transfer_goes_on_when_its_leader_is_killed(w: World) -> None:
     w.open("#/play", node=(w.leader() + 1) % 3)
-    w.click("summary", "Where the banks are")
+    w.click("summary", "Bank addresses")
     w.type("input[name=from]", w.bank_a)
     w.type("input[name=to]", w.bank_b)
     w.browser.find_element(By.CSS_SELECTOR, "input[value=kill]").click()
     w.click("button", "Start the transfer")
     w.text(".note", "Kill the leader now")
     w.local("kill", "--leader")
-    w.text(".note-line", "leads and goes on")
+    w.text(".note-line", "takes over")
     w.text(".note-line", "Committed: the money has moved")
     w.local("up")
     w.no_complaint()
@@ -255,13 +255,13 @@ def who_logs_in_may_do_what_the_role_allows(w: World) -> None:
         w.type("dialog input[name=reason]", "she looks after orders")
         w.click("dialog button", "Save")
         token = w.text("#token", "assent-").text
-        w.click("dialog button", "I have kept it")
+        w.click("dialog button", "I have saved it")
         w.text(".branch", "vera")
         w.click("button", "Log out")
         w.browser.get(f"https://127.0.0.1:{port}/console/#/transaction/of-others")
         w.type("input[name=token]", token + Keys.ENTER)
         w.text("h1", "of-others")
-        w.click(".acts button", "Give up")
+        w.click(".acts button", "Force stop")
         w.text("dialog .note", 'This needs the role "operator"')
         assert not w.browser.find_element(By.CSS_SELECTOR, "dialog [type=submit]").is_enabled()
         w.no_complaint()
@@ -299,7 +299,7 @@ def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
         w.text(".evidence", "No database shows a decision")
         w.text(".evidence .branch", "stock")
         assert [b.text for b in w.browser.find_elements(By.CSS_SELECTOR, ".acts button")] == [
-            "Commit", "Roll back", "Continue", "Give up"]
+            "Commit", "Roll back", "Continue", "Force stop"]
         w.click(".acts button", "Commit")
         w.type("dialog input[name=by]", "ann")
         w.type("dialog input[name=reason]", "the stock was booked")
@@ -308,11 +308,11 @@ def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
         w.text(".story", "Settle (Commit)")
         w.open("#/transactions?outcome=IN_DOUBT", node)
         w.text(".tx", "In doubt")
-        w.click("button", "Act on all of these")
-        w.text("dialog", "will be touched: 2")
+        w.click("button", "Bulk action")
+        w.text("dialog", "Transactions affected: 2")
         w.browser.find_element(By.CSS_SELECTOR, "dialog select[name=act] option[value=rollback]").click()
         w.type("dialog input[name=reason]", "nothing was booked")
-        w.click("dialog button", "Do it")
+        w.click("dialog button", "Apply")
         w.text(".toast", "2 done")
         assert len(w.api("GET", "/transactions?status=ROLLED_BACK", node=node)["transactions"]) == 2
         w.no_complaint()
@@ -331,7 +331,7 @@ def the_list_is_live_and_goes_on_when_the_leader_dies(w: World) -> None:
     w.until("a begin is taken", lambda: w.api(
         "POST", "/transaction/begin", {"xid": f"after-the-leader-{time.monotonic_ns()}", "timeoutMs": 0}, node=other))
     w.text(".tx", "after-the-leader")
-    w.text(".state", "leads")
+    w.text(".state", "Leader: ")
     assert w.browser.execute_script("return window.same"), "the page was loaded again"
     w.local("up")
     w.no_complaint()
