@@ -1,6 +1,6 @@
 # Alerts of a cluster, for Prometheus.  Its job is named "assent", or begins so: see prometheus.yaml.
 #
-# severity   critical: clients are refused, or data is at stake; warning: somebody should look today.
+# severity   critical: requests fail or data is at risk; warning: investigate within a day.
 # runbook    the section of the manual that says more.
 groups:
   - name: assent-nodes
@@ -10,20 +10,19 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.instance }} does not answer.
+          summary: Node {{ $labels.instance }} is down.
           description: >-
-            Three nodes survive the loss of one, not of two. Start the node again. If its disk is lost, replace it
-            under a new number.
+            Three nodes tolerate only one failure. Restart the node, or replace it under a new id if its disk is lost.
           runbook: docs/how-to/membership.md#replace-a-node
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No node leads, so commands are refused.
+          summary: The cluster has no leader and rejects commands.
           description: >-
-            Start the nodes that are down: a majority must run and reach each other. The reason is in the answer of
-            /readyz and in the logs (peer_unreachable, disk_full).
+            A majority of nodes must be up and connected. See the response of /readyz and the logs (peer_unreachable,
+            disk_full).
           runbook: docs/how-to/troubleshooting.md#no-leader
       - alert: AssentLeaderChanges
         expr: max by (job, namespace) (increase(assent_raft_leader_changes_total[1h])) > 6
@@ -31,8 +30,8 @@ groups:
         annotations:
           summary: The leader changed {{ printf "%.0f" $value }} times within an hour.
           description: >-
-            Without restarts that is too often: a network or a disk is slow for moments. Compare the disks' commit
-            times, or raise election-ms.
+            Unless nodes were restarted, the network or a disk is stalling. Compare the disks' commit latency, or
+            raise election-ms.
           runbook: docs/how-to/troubleshooting.md#no-leader
       - alert: AssentNodesApart
         expr: >-
@@ -41,10 +40,9 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Two nodes that run do not reach each other.
+          summary: Two running nodes cannot reach each other.
           description: >-
-            The event peer_unreachable or peer_refused in their logs has the reason: a firewall, a name, a
-            certificate, or another version.
+            The log event peer_unreachable or peer_refused gives the cause: firewall, DNS, certificate or version.
           runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentNodeLags
         expr: max by (job, namespace, peer) (assent_raft_peer_lag_entries) > 10000
@@ -53,8 +51,8 @@ groups:
         annotations:
           summary: Node {{ $labels.peer }} is {{ printf "%.0f" $value }} entries behind.
           description: >-
-            While it lags it cannot stand in for another one. Look at its disk and its network; a node that was away
-            for long catches up by a snapshot.
+            A lagging node cannot replace a failed one. Check its disk and network. After a long outage it catches up
+            from a snapshot.
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentClockDrift
         expr: >-
@@ -66,17 +64,17 @@ groups:
         annotations:
           summary: The clocks of {{ $labels.instance }} and of the leader are {{ printf "%.2f" $value }} s apart.
           description: >-
-            Look at NTP on both machines. No time limit depends on these clocks; the times that people see do.
+            Check NTP on both machines. Displayed times are affected; timeouts are not.
           runbook: docs/internals/time.md#time
       - alert: AssentFeatureLevelWaits
         expr: assent_feature_level < assent_feature_level_newest
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could work at a newer feature level than the cluster's."
+          summary: "{{ $labels.instance }} supports a newer feature level than the cluster uses."
           description: >-
-            An upgrade is not complete. The event feature_level_waits in the leader's log names the member that
-            holds it up: upgrade, start or remove it.
+            An upgrade is incomplete. The leader's log event feature_level_waits names the member to upgrade, start or
+            remove.
           runbook: docs/how-to/rolling-upgrade.md#upgrade
       - alert: AssentCertificateExpires
         expr: assent_http_certificate_expires_seconds - time() < 14 * 86400
@@ -84,8 +82,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ humanizeDuration $value }}.
           description: >-
-            Then clients and the other nodes refuse it. Put a new one in the place of the old files; the node reads
-            them within seconds.
+            Clients and peers will then reject it. Replace the files; the node reloads them within seconds.
           runbook: docs/how-to/monitoring.md#what-to-watch
 
   - name: assent-transactions
@@ -95,10 +92,9 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Participants that do not answer: {{ $value }}."
+          summary: "Participants with an open circuit breaker: {{ $value }}."
           description: >-
-            Their transactions wait and go on by themselves when they are back. The page Participants of the console
-            and GET /api/v1/participants name them: start them again.
+            Their transactions resume when they are back. `assentctl participants` and the console list them.
           runbook: docs/how-to/stuck-transactions.md#unreachable-participants
       - alert: AssentCallsFail
         expr: >-
@@ -107,7 +103,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ humanizePercentage $value }} of the calls to participants fail, refusals left aside."
+          summary: "{{ humanizePercentage $value }} of participant calls fail, not counting refusals."
           description: >-
             `assentctl txn list failing=true` shows the transactions, `assentctl events --type call` the errors.
           runbook: docs/how-to/stuck-transactions.md#unreachable-participants
@@ -118,10 +114,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ humanizePercentage $value }} of the transactions end because a limit or an operator gave up."
+          summary: "{{ humanizePercentage $value }} of transactions end by a timeout, a retry limit or a forced stop."
           description: >-
-            `assentctl txn list status=ROLLED_BACK` shows them with the reason. Mend the participant, or give them
-            more time and tries.
+            `assentctl txn list status=ROLLED_BACK` shows the reasons. Fix the participant, or raise the timeouts and
+            retry limits.
           runbook: docs/how-to/stuck-transactions.md#find-them
       - alert: AssentTransactionsSuspended
         expr: max by (job, namespace) (assent_transactions_suspended) > 0
@@ -130,7 +126,7 @@ groups:
         annotations:
           summary: "Transactions that wait for an operator: {{ $value }}."
           description: >-
-            They do nothing until somebody resumes, corrects or ends them: `assentctl txn list status=SUSPENDED`.
+            They stay suspended until you resume, correct or stop them: `assentctl txn list status=SUSPENDED`.
           runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentTransactionsInDoubt
         expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
@@ -154,10 +150,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A transaction has not ended for {{ humanizeDuration $value }}.
+          summary: A transaction has been unfinished for {{ humanizeDuration $value }}.
           description: >-
-            Its calls have been failing for long, or nobody decides: `assentctl txn list order=oldest
-            olderThanMs=3600000` shows which. Raise the limit of this alert if yours may take longer.
+            Its calls keep failing, or it is undecided. See `assentctl txn list order=oldest olderThanMs=3600000`.
+            Raise this threshold if your transactions may take longer.
           runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentCallsQueue
         expr: max by (job, namespace) (assent_executor_queued) > 1000
@@ -174,9 +170,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Branches prepared in databases that no transaction knows: {{ $value }}."
+          summary: "Orphaned prepared branches in databases: {{ $value }}."
           description: >-
-            They hold locks. The page Databases of the console names them, and why they could not be ended.
+            They hold locks. `assentctl resource prepared NAME` and the console list them with their next action.
           runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentPreparedLong
         expr: max by (job, namespace) (assent_database_prepared_oldest_seconds) > 900
@@ -185,17 +181,16 @@ groups:
         annotations:
           summary: A branch has been prepared in a database for {{ humanizeDuration $value }}.
           description: >-
-            It holds locks and keeps PostgreSQL from cleaning up. Decide its transaction, or make its database
-            reachable.
+            It holds locks and blocks PostgreSQL's vacuum. Decide its transaction, or make its database reachable.
           runbook: docs/how-to/monitoring.md#what-to-watch
       - alert: AssentHeuristicOutcome
         expr: sum by (job, namespace) (increase(assent_database_heuristics_total[1h])) > 0
         labels: {severity: critical}
         annotations:
-          summary: Somebody ended a branch in its database against the decision.
+          summary: A database branch has a heuristic or unverified outcome.
           description: >-
-            The databases disagree now. `assentctl events --type call` and the alert `heuristic` name the branch:
-            mend its rows by hand.
+            The databases may be inconsistent. `assentctl txn list outcome=HEURISTIC,UNVERIFIED` shows the
+            transactions; check and repair their rows.
           runbook: docs/how-to/monitoring.md#what-to-watch
 
   - name: assent-requests
@@ -207,10 +202,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ humanizePercentage $value }} of the HTTP requests get an error of the server."
+          summary: "{{ humanizePercentage $value }} of HTTP requests fail with a server error."
           description: >-
-            503: no leader, or too much at once. 504: slow. 507: no space. The panel "Errors by code" of the
-            dashboard tells which.
+            503: no leader, or overload. 504: timeout. 507: no space. See the dashboard's panel "Errors by code".
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentNativeErrors
         expr: >-
@@ -220,9 +214,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ humanizePercentage $value }} of the requests by the native protocol fail."
+          summary: "{{ humanizePercentage $value }} of native protocol requests fail."
           description: >-
-            Programs with the C library are refused. Look for a leader first, then for space.
+            Programs that use the C library get errors. Check for a leader, then for disk space.
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentSlowWrites
         expr: >-
@@ -231,7 +225,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: One write in a hundred takes longer than {{ printf "%.2f" $value }} s.
+          summary: The p99 write latency is {{ printf "%.2f" $value }} s.
           description: >-
             Each write waits for the disks of a majority and the network between them. Find the slow one.
           runbook: docs/how-to/troubleshooting.md#high-latency
@@ -242,9 +236,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One sync in a hundred takes longer than {{ printf "%.2f" $value }} s on {{ $labels.instance }}.
+          summary: The p99 fsync latency on {{ $labels.instance }} is {{ printf "%.2f" $value }} s.
           description: >-
-            Something else uses the disk, or it is failing. Give the data directory a disk of its own.
+            The disk is shared or failing. Give the data directory its own disk.
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentCommandsQueue
         expr: max by (job, namespace) (assent_raft_queued_bytes) > 33554432
@@ -253,7 +247,7 @@ groups:
         annotations:
           summary: Commands of {{ humanize1024 $value }}B wait to be committed.
           description: >-
-            At queue-mb (64) requests get BUSY. The disks or the network are slower than the clients write.
+            At queue-mb (64) requests get BUSY. Clients write faster than the disks or the network allow.
           runbook: docs/how-to/troubleshooting.md#high-latency
 
   - name: assent-space
@@ -265,7 +259,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ humanize1024 $value }}B of free space left."
           description: >-
-            Log and snapshots need room for two more snapshots and 1 GiB. Make room; no restart is needed.
+            A node needs space for two more snapshots plus 1 GiB. Free some; no restart is needed.
           runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentDiskFull
         expr: assent_raft_no_space == 1
@@ -273,18 +267,16 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is full.
           description: >-
-            The node does not lead any more. When all nodes are short, commands are refused. Make room; no restart
-            is needed.
+            The node cannot lead. If all disks are full, commands are rejected. Free some space; no restart is needed.
           runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentStateFills
         expr: assent_state_used_bytes / assent_state_limit_bytes > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The state on {{ $labels.instance }} takes {{ humanizePercentage $value }} of its limit.
+          summary: The state on {{ $labels.instance }} uses {{ humanizePercentage $value }} of its limit.
           description: >-
-            At the limit nothing new begins. Raise state-map-gb node by node, or shorten the retention of
-            transactions.
+            At the limit new transactions are rejected. Raise state-map-gb on each node, or shorten the retention.
           runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotsFail
         expr: assent_raft_snapshot_failures > 0
@@ -293,18 +285,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot take snapshots."
           description: >-
-            The log grows meanwhile, until the node takes no more entries. The event
-            snapshot_failed in its log says why; mostly there is no room for another snapshot.
+            The log grows until the node accepts no more entries. The log event snapshot_failed gives the cause,
+            usually a full disk.
           runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotLate
         expr: assent_raft_memory_bytes / assent_raft_memory_limit_bytes > 0.5
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} holds twice as much log as there should be between snapshots."
+          summary: "{{ $labels.instance }} retains twice the expected log between snapshots."
           description: >-
-            The last snapshot is too long ago: the disk is too slow to write one, or they fail. At the limit, or at four
-            times as much while they succeed, the node takes no more entries.
+            Snapshots are slow or failing. The node stops accepting entries at the limit if they fail, and at four
+            times the limit otherwise.
           runbook: docs/how-to/troubleshooting.md#disk-space
       - alert: AssentSnapshotsOften
         expr: increase(assent_raft_snapshots_taken_total[1h]) > 30
@@ -312,14 +304,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} took {{ printf \"%.0f\" $value }} snapshots within an hour."
           description: >-
-            Each one writes the whole state. Raise snapshot-log-mb and snapshot-log-entries, so that more time lies
-            between them.
+            Each one writes the whole state. Raise snapshot-log-mb and snapshot-log-entries.
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentStateDamaged
         expr: assent_state_found_damaged == 1
         labels: {severity: warning}
         annotations:
-          summary: The disk of {{ $labels.instance }} changed bits of the state.
+          summary: The state on {{ $labels.instance }} was corrupt.
           description: >-
-            The node noticed and built the state anew. A disk that did this once does it again: replace it.
+            The node has rebuilt it. The disk is likely to corrupt data again: replace it.
           runbook: docs/how-to/disaster-recovery.md#corrupt-data
