@@ -142,6 +142,7 @@ add_library(assent_node STATIC
     api/http/tls.c
     api/http/wait.c
     api/request/request.c
+    api/request/request_access.c
     api/request/request_large.c
     api/request/request_page.c
     api/request/request_step.c

@@ -358,6 +358,23 @@ static bool at_read(struct assent_bytes text, struct at *at)
     return true;
 }
 
+/* The role for all namespaces that reading the object of an act requires; its row tells as much. */
+static enum role find_reader_role(struct assent_bytes act)
+{
+    static const struct {
+        const char *act;
+        enum role role;
+    } rows[] = {
+        {"identity_put", ROLE_ADMIN},    {"identity_remove", ROLE_ADMIN},    {"token_remove", ROLE_ADMIN},
+        {"resource_put", ROLE_OPERATOR}, {"resource_remove", ROLE_OPERATOR}, {"at_enrol", ROLE_OPERATOR},
+        {"at_drop", ROLE_OPERATOR},      {"clock_remove", ROLE_VIEWER},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+        if (bytes_equal(act, bytes_of(rows[i].act)))
+            return rows[i].role;
+    return ROLE_UNSET;
+}
+
 /* A page of the record, the newest first: of a transaction, or of the namespace. */
 int query_audit(struct apply *a)
 {
@@ -384,7 +401,12 @@ int query_audit(struct apply *a)
             break;
         at = next;
         n++;
-        codec_map(&rows, 13);
+        const bool hidden = a->reader < find_reader_role(r.act);
+        if (hidden) /* the row stays, so that the chain has no gap */
+            r.by = r.reason = r.subject = bytes_of("");
+        codec_map(&rows, hidden ? 14 : 13);
+        if (hidden)
+            codec_pair_bool(&rows, "hidden", true);
         codec_pair_int(&rows, "timeUs", r.link > 0 ? r.wall_us : wall_of(a->wall, r.time_us));
         codec_pair_text(&rows, "act", r.act);
         codec_pair_text(&rows, "by", r.by);

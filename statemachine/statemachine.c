@@ -574,6 +574,11 @@ struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes bytes)
 
 struct assent_bytes sm_query(struct sm *sm, struct assent_bytes query)
 {
+    return sm_query_as(sm, query, ROLE_ADMIN);
+}
+
+struct assent_bytes sm_query_as(struct sm *sm, struct assent_bytes query, enum role role)
+{
     struct command command;
     char why[128] = "";
     codec_writer_reset(&sm->answer);
@@ -583,6 +588,7 @@ struct assent_bytes sm_query(struct sm *sm, struct assent_bytes query)
         return codec_written(&sm->answer);
     }
     struct apply a = query_apply(sm, &command);
+    a.reader = role;
     codec_list(&sm->answer, 3);
     codec_uint(&sm->answer, ASSENT_OK);
     size_t data = codec_written(&sm->answer).size;

@@ -85,6 +85,8 @@ void sm_apply(struct sm *sm, struct sm_command *commands, uint32_t n, uint64_t i
 /* Run a query (bytes of command.h) on the newest state; the encoded result is borrowed until the next call.
  * Bad queries give a result with MALFORMED or INVALID. */
 struct assent_bytes sm_query(struct sm *sm, struct assent_bytes query);
+/* The same for a caller that has `role` for all namespaces: audit rows that need more are hidden. */
+struct assent_bytes sm_query_as(struct sm *sm, struct assent_bytes query, enum role role);
 
 /* Would this command be refused because somebody holds rows that its branch wants to lock?  By the newest
  * state, so that who asks again every few milliseconds costs no entry of the log.  Gives the refusal as an

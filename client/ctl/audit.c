@@ -18,6 +18,7 @@
 struct verify {
     const char *ns;
     uint64_t rows, loose;            /* links seen; rows from before there was a chain */
+    uint64_t hidden;                 /* links whose content the caller may not read */
     uint64_t last;                   /* the newest link */
     char head[CHAIN_TEXT_BYTES + 1]; /* and its hash */
     uint64_t later;                  /* the link seen last, next in the chain; 0: none yet */
@@ -100,7 +101,9 @@ static void verify_row(struct verify *v, const json_t *row)
         chain_read(text_of(row, "previous"), &previous) && chain_read(text_of(row, "hash"), &hash);
     verify_joint(v, link, &hash);
     struct chain_hash made = hash_of(v, row, previous);
-    if (!readable || !same(&made, &hash))
+    const bool hidden = json_is_true(json_object_get(row, "hidden"));
+    v->hidden += hidden;
+    if (!readable || (!hidden && !same(&made, &hash)))
         fault(v, link, "it was changed: its hash is that of another row");
     if (link == v->noted && !same(&v->noted_hash, &hash))
         fault(v, link, "its hash is not the one that was noted");
@@ -148,6 +151,8 @@ static enum exit_code tell(const struct ctl *ctl, const struct verify *v)
         json_t *out =
             json_pack("{s:b, s:I, s:I, s:s, s:I}", "whole", v->broken == 0, "links", (json_int_t)v->rows,
                       "last", (json_int_t)v->last, "hash", v->head, "unchained", (json_int_t)v->loose);
+        if (v->hidden > 0)
+            (void)json_object_set_new(out, "hidden", json_integer((json_int_t)v->hidden));
         if (v->broken != 0)
             (void)json_object_set_new(
                 out, "broken", json_pack("{s:I, s:s}", "link", (json_int_t)v->broken, "fault", v->fault));
@@ -161,6 +166,8 @@ static enum exit_code tell(const struct ctl *ctl, const struct verify *v)
         show_line("the record is whole: %" PRIu64 " links, the last one is", v->rows);
         show_line("%" PRIu64 ":%s", v->last, v->head);
     }
+    if (!ctl->json && v->hidden > 0)
+        show_line("%" PRIu64 " rows are hidden from you: only an admin can verify their content", v->hidden);
     if (!ctl->json && v->loose > 0)
         show_line("%" PRIu64 " older rows are from before there was a chain: nothing proves them", v->loose);
     return v->broken == 0 ? EXIT_DONE : EXIT_REFUSED;

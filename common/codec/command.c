@@ -135,13 +135,17 @@ static int check_uint(const struct check *c, const struct field *f, const struct
     return ASSENT_OK;
 }
 
-/* An older leader would send a sealed text as it is. */
+/* An older leader would send a sealed text as it is, or could not open one that is bound. */
 static void look_for_seal(const struct check *c, const struct field *f, struct assent_bytes v)
 {
-    size_t quote = v.size > 0 && v.base[0] == '"', size = sizeof SEALED_MARK - 1;
-    if ((f->flags & FIELD_SECRET) != 0 && *c->level < LEVEL_SEALED && v.size >= quote + size &&
-        memcmp(v.base + quote, SEALED_MARK, size) == 0)
-        *c->level = LEVEL_SEALED;
+    size_t quote = v.size > 0 && v.base[0] == '"', at = quote + sizeof SEALED_MARK - 1;
+    if ((f->flags & FIELD_SECRET) == 0 || v.size < at || memcmp(v.base + quote, SEALED_MARK, at - quote) != 0)
+        return;
+    while (at < v.size && v.base[at] >= '0' && v.base[at] <= '9')
+        at++;
+    const uint32_t level = at < v.size && v.base[at] == SEALED_BOUND[0] ? LEVEL_SEALED_BOUND : LEVEL_SEALED;
+    if (*c->level < level)
+        *c->level = level;
 }
 
 static int check_json(const struct check *c, const struct field *f, const struct codec_node *n)
@@ -493,10 +497,14 @@ struct need command_needs(struct assent_bytes bytes, bool query, struct assent_b
     size_t session = codec_skip(rest);
     if (schema == NULL || schema->internal || session == 0)
         return nobody;
+    const uint8_t head = rest.base[0]; /* of msgpack: a text has four forms */
+    const bool keyed = (head & 0xe0) == 0xa0 || (head >= 0xd9 && head <= 0xdb);
     rest = (struct assent_bytes){rest.base + session, rest.size - session};
     if (scoped && !take_short(&rest, ns))
         return nobody;
     struct need need = schema->needs;
+    if (keyed && need.reach == REACH_ANY) /* an idempotency key belongs to the namespace */
+        need.reach = REACH_NAMESPACE;
     /* its first argument says "of all namespaces", unless it is left out, nil or false */
     bool own = rest.size > 0 && (rest.base[0] == 0x90 || (rest.base[0] == 0x91 && rest.size > 1 &&
                                                           (rest.base[1] == 0xc0 || rest.base[1] == 0xc2)));

@@ -133,6 +133,8 @@ enum {
 #define FIELD_SHORT_BYTES_MAX 1024
 /* What a sealed text begins with. */
 #define SEALED_MARK "assent-sealed:1:"
+/* Follows the number of its key if it is bound to its namespace. */
+#define SEALED_BOUND "n"
 /* Flag of a field that nodes understand from feature level `n` on; without it, from level 1 on. */
 #define SINCE(n) ((uint32_t)(n) << 24)
 

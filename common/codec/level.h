@@ -51,6 +51,7 @@ enum {
     LEVEL_UNPREPARED_NAMED = 8, /* a refused commit names the branch that was not prepared */
     LEVEL_INCARNATIONS = 8,     /* a transaction whose xid may recur has an incarnation */
     LEVEL_LONG_ERRORS = 8,      /* errors and reasons of more than 256 bytes are stored whole */
+    LEVEL_SEALED_BOUND = 8,     /* sealed texts are bound to their namespace */
     LEVEL_NEWEST = 8
 };
 

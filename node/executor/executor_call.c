@@ -323,7 +323,9 @@ static const char *any_call(struct call *c, const struct sm_work *work)
     uint8_t small[1024], *room = work->payload.size <= sizeof(small) ? small : malloc(work->payload.size);
     assert(room != NULL);
     const char *why = c->error;
-    if (call_unseal(c->ex, &open.payload, room, c->error, sizeof(c->error)))
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    if (call_unseal(c->ex, ns, &open.payload, room, c->error, sizeof(c->error)))
         why = database_url(open.url) || manager_url(open.url) ? resource_call(c, &open)
                                                               : service_call(c, &open);
     if (room != small)

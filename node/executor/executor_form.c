@@ -144,12 +144,12 @@ static void put_own(struct call_form *f, const struct sm_work *work)
     }
 }
 
-bool call_unseal(const struct executor *ex, struct assent_bytes *text, uint8_t *out, char *why,
-                 size_t why_size)
+bool call_unseal(const struct executor *ex, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
+                 char *why, size_t why_size)
 {
     size_t size;
     uint32_t key;
-    switch (seal_untext(ex->config.seal, *text, out, &size, &key)) {
+    switch (seal_untext(ex->config.seal, ns, *text, out, &size, &key)) {
     case SEAL_IS_NONE:
         return true;
     case SEAL_OPENED:
@@ -165,12 +165,13 @@ bool call_unseal(const struct executor *ex, struct assent_bytes *text, uint8_t *
     return false;
 }
 
-static bool put_list(struct call_form *f, const struct executor *ex, struct assent_bytes list)
+static bool put_list(struct call_form *f, const struct executor *ex, struct assent_bytes ns,
+                     struct assent_bytes list)
 {
     struct assent_bytes name, value;
     while (sm_work_header(&list, &name, &value)) {
         uint8_t *out = (uint8_t *)f->secrets + f->secrets_size;
-        if (!call_unseal(ex, &value, out, f->why, sizeof(f->why)))
+        if (!call_unseal(ex, ns, &value, out, f->why, sizeof(f->why)))
             return false;
         f->secrets_size += value.base == out ? value.size : 0;
         call_form_header(f, name, value);
@@ -186,7 +187,9 @@ static bool put_lists(struct call_form *f, const struct executor *ex, const stru
         return true;
     f->secrets = malloc(size);
     assert(f->secrets != NULL);
-    return put_list(f, ex, work->headers) && put_list(f, ex, work->txn_headers);
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    return put_list(f, ex, ns, work->headers) && put_list(f, ex, ns, work->txn_headers);
 }
 
 /* ---- URL ---- */

@@ -262,8 +262,8 @@ void call_form_close(struct call_form *f);
 /* Add a header that is not there yet. */
 void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value);
 /* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`. */
-bool call_unseal(const struct executor *ex, struct assent_bytes *text, uint8_t *out, char *why,
-                 size_t why_size);
+bool call_unseal(const struct executor *ex, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
+                 char *why, size_t why_size);
 
 /* ---- executor_grpc.c: calls to methods of services, grpc://HOST:PORT/package.Service/Method ---- */
 

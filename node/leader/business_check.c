@@ -198,14 +198,15 @@ static void write_verdict(struct codec_writer *out, struct assent_bytes bytes, c
 }
 
 static int check_execution(const struct codec_node *parameters, const struct seal *seal,
-                           struct assent_bytes data, char violation[BUSINESS_VIOLATION_BYTES_MAX])
+                           struct assent_bytes ns, struct assent_bytes data,
+                           char violation[BUSINESS_VIOLATION_BYTES_MAX])
 {
     uint8_t *plain = malloc(data.size + 1);
     size_t size = 0;
     uint32_t key;
     if (plain == NULL)
         return ASSENT_NOMEM;
-    const enum seal_answer sealed = seal_untext(seal, data, plain, &size, &key);
+    const enum seal_answer sealed = seal_untext(seal, ns, data, plain, &size, &key);
     const bool readable = sealed == SEAL_IS_NONE || sealed == SEAL_OPENED;
     if (sealed == SEAL_OPENED)
         data = (struct assent_bytes){plain, size};
@@ -229,7 +230,7 @@ int business_check_command(struct sm *sm, const struct seal *seal, struct assent
     if (status == ASSENT_OK)
         declared = sm_business_parameters(sm, arg_bytes(&command, BUSINESS_EXECUTE_TYPE), &digest);
     if (declared.size > 0)
-        status = check_execution(codec_parse(&arena, declared), seal,
+        status = check_execution(codec_parse(&arena, declared), seal, command.session.ns,
                                  arg_bytes(&command, BUSINESS_EXECUTE_DATA), violation);
     if (declared.size > 0 && status == ASSENT_OK)
         write_verdict(out, bytes, &command, digest, violation);

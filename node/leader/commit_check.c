@@ -88,7 +88,9 @@ static int inspect_branch(struct commit_check *check, struct sm_work *work)
     uint32_t key;
     if (payload == NULL)
         return ASSENT_NOMEM;
-    if (seal_untext(node->seal, work->payload, payload, &size, &key) != SEAL_IS_NONE)
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    if (seal_untext(node->seal, ns, work->payload, payload, &size, &key) != SEAL_IS_NONE)
         work->payload = (struct assent_bytes){payload, size};
     snprintf(check->branch, sizeof check->branch, "branch %.*s at %.*s", (int)work->branch.size,
              (const char *)work->branch.base, (int)work->url.size, (const char *)work->url.base);

@@ -102,7 +102,9 @@ static void inspect_branch(struct resource_call *call, struct sm_work *work)
     uint32_t key;
     if (payload == NULL)
         return;
-    if (seal_untext(call->node->seal, work->payload, payload, &size, &key) != SEAL_IS_NONE)
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    if (seal_untext(call->node->seal, ns, work->payload, payload, &size, &key) != SEAL_IS_NONE)
         work->payload = (struct assent_bytes){payload, size};
     call->request = databases_inspect(call->node->databases, work, REQUEST_MS, on_inspected, call);
     free(payload);

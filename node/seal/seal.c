@@ -14,7 +14,7 @@
 #include "common/secret_file.h"
 
 #define MARK_SIZE (sizeof(SEAL_MARK) - 1)
-#define HEAD_MAX  (MARK_SIZE + sizeof("4294967295:")) /* all before the base64 */
+#define HEAD_MAX  (MARK_SIZE + sizeof("4294967295n:")) /* all before the base64 */
 #define OVERHEAD  (SEAL_PLACE_BYTES + SIV_DIGEST_SIZE)
 
 static_assert(SEAL_KEY_BYTES == SIV_CMAC_AES256_KEY_SIZE, "a key of SIV");
@@ -176,17 +176,37 @@ size_t seal_room(size_t size)
     return HEAD_MAX + BASE64_ENCODE_RAW_LENGTH(size + OVERHEAD);
 }
 
-size_t seal_text(const struct seal *seal, uint32_t number, const uint8_t place[SEAL_PLACE_BYTES],
-                 struct assent_bytes text, char *out)
+/* The associated data: the head, which ends at its last colon, and the namespace if the text is bound. */
+struct associated {
+    size_t size;
+    uint8_t bytes[HEAD_MAX + NAMESPACE_BYTES_MAX];
+};
+
+static struct associated make_associated(const void *head, size_t head_size, bool bound,
+                                         struct assent_bytes ns)
+{
+    struct associated data = {.size = head_size + (bound ? ns.size : 0)};
+    assert(head_size <= HEAD_MAX && ns.size <= NAMESPACE_BYTES_MAX);
+    memcpy(data.bytes, head, head_size);
+    if (data.size > head_size)
+        memcpy(data.bytes + head_size, ns.base, ns.size);
+    return data;
+}
+
+size_t seal_text(const struct seal *seal, struct seal_form form, struct assent_bytes ns,
+                 const uint8_t place[SEAL_PLACE_BYTES], struct assent_bytes text, char *out)
 {
     const struct keys *keys = atomic_load(&seal->keys);
-    const struct key *key = number != 0 ? key_find(keys, number) : NULL;
+    const struct key *key = form.key != 0 ? key_find(keys, form.key) : NULL;
     key = key != NULL ? key : keys->newest;
-    size_t size = text.size + OVERHEAD, head = (size_t)snprintf(out, HEAD_MAX, SEAL_MARK "%u:", key->number);
+    size_t size = text.size + OVERHEAD;
+    size_t head =
+        (size_t)snprintf(out, HEAD_MAX, SEAL_MARK "%u%s:", key->number, form.bound ? SEALED_BOUND : "");
+    const struct associated data = make_associated(out, head, form.bound, ns);
     uint8_t small[512], *sealed = size <= sizeof(small) ? small : malloc(size);
     assert(sealed != NULL);
     memcpy(sealed, place, SEAL_PLACE_BYTES);
-    siv_cmac_aes256_encrypt_message(&key->siv, SEAL_PLACE_BYTES, place, head, (const uint8_t *)out,
+    siv_cmac_aes256_encrypt_message(&key->siv, SEAL_PLACE_BYTES, place, data.size, data.bytes,
                                     size - SEAL_PLACE_BYTES, sealed + SEAL_PLACE_BYTES, text.base);
     base64_encode_raw(out + head, size, sealed);
     if (sealed != small)
@@ -195,26 +215,29 @@ size_t seal_text(const struct seal *seal, uint32_t number, const uint8_t place[S
 }
 
 /* Size of all before the base64, which `*key` ends; 0: it is something else. */
-static size_t head_read(struct assent_bytes text, uint32_t *key)
+static size_t head_read(struct assent_bytes text, uint32_t *key, bool *bound)
 {
     uint64_t number = 0;
     size_t at = MARK_SIZE;
-    while (at < text.size && at < HEAD_MAX && text.base[at] >= '0' && text.base[at] <= '9')
+    while (at < text.size && at < HEAD_MAX - 2 && text.base[at] >= '0' && text.base[at] <= '9')
         number = number * 10 + (uint64_t)(text.base[at++] - '0');
-    if (at == MARK_SIZE || at == text.size || text.base[at] != ':' || number == 0 || number > UINT32_MAX ||
+    *bound = at < text.size && text.base[at] == SEALED_BOUND[0];
+    at += *bound;
+    if (at == text.size || text.base[at] != ':' || number == 0 || number > UINT32_MAX ||
         text.base[MARK_SIZE] == '0')
         return 0;
     *key = (uint32_t)number;
     return at + 1;
 }
 
-enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes text, uint8_t *out,
-                             size_t *out_size, uint32_t *number)
+enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes ns, struct assent_bytes text,
+                             uint8_t *out, size_t *out_size, uint32_t *number)
 {
     if (text.size < MARK_SIZE || memcmp(text.base, SEAL_MARK, MARK_SIZE) != 0)
         return SEAL_IS_NONE;
     *number = 0;
-    size_t head = head_read(text, number), size = 0;
+    bool bound;
+    size_t head = head_read(text, number, &bound), size = 0;
     if (head == 0)
         return SEAL_BROKEN;
     const struct key *key = seal != NULL ? key_find(atomic_load(&seal->keys), *number) : NULL;
@@ -227,8 +250,9 @@ enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes text, 
     bool good = base64_decode_update(&ctx, &size, sealed, text.size - head, (const char *)text.base + head) &&
                 base64_decode_final(&ctx) && size >= OVERHEAD;
     if (good) {
+        const struct associated data = make_associated(text.base, head, bound, ns);
         *out_size = size - OVERHEAD;
-        good = siv_cmac_aes256_decrypt_message(&key->siv, SEAL_PLACE_BYTES, sealed, head, text.base,
+        good = siv_cmac_aes256_decrypt_message(&key->siv, SEAL_PLACE_BYTES, sealed, data.size, data.bytes,
                                                *out_size, out, sealed + SEAL_PLACE_BYTES);
     }
     if (sealed != small)

@@ -1,6 +1,9 @@
 /* Sealed texts: what a request holds in secret, as the log, the state and back-ups have it.
  *
- *   assent-sealed:1:<number of the key>:<base64 of 8 bytes of place, then what AES-SIV made of the text>
+ *   assent-sealed:1:<number of the key>[n]:<base64 of 8 bytes of place, then what AES-SIV made of the text>
+ *
+ * With `n` the text is bound to its namespace: that is authenticated too, and is not stored, so the text
+ * opens in no other namespace.  Texts are bound from LEVEL_SEALED_BOUND on; earlier ones open anywhere.
  *
  * AES-256 in SIV mode (RFC 5297; nettle) encrypts and authenticates with the key of that number;
  * everything before the base64 is authenticated too.  The doors seal, the executor opens for a call and
@@ -44,18 +47,24 @@ uint32_t seal_key_before(const struct seal *seal, uint32_t number);
 
 /* Bytes that seal_text() writes at most for a text of `size`. */
 size_t seal_room(size_t size);
-/* Seal a text with the key of this number (0, or one that is gone: the newest); its size as sealed. */
-size_t seal_text(const struct seal *seal, uint32_t key, const uint8_t place[SEAL_PLACE_BYTES],
-                 struct assent_bytes text, char *out);
+
+struct seal_form {
+    uint32_t key; /* 0, or one that is gone: the newest */
+    bool bound;   /* to the namespace */
+};
+/* Seal a text of the namespace `ns`; returns its size as sealed. */
+size_t seal_text(const struct seal *seal, struct seal_form form, struct assent_bytes ns,
+                 const uint8_t place[SEAL_PLACE_BYTES], struct assent_bytes text, char *out);
 
 enum seal_answer {
     SEAL_IS_NONE, /* not a sealed text */
     SEAL_OPENED,
     SEAL_NO_KEY, /* `*key` is its number */
-    SEAL_BROKEN  /* changed, or never sealed */
+    SEAL_BROKEN  /* changed, never sealed, or bound to another namespace */
 };
-/* Open what may be a sealed text.  `out` has room for `text.size` bytes.  `seal` NULL: there are no keys. */
-enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes text, uint8_t *out,
-                             size_t *out_size, uint32_t *key);
+/* Open what may be a sealed text of the namespace `ns`.  `out` has room for `text.size` bytes.  `seal` NULL:
+ * there are no keys. */
+enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes ns, struct assent_bytes text,
+                             uint8_t *out, size_t *out_size, uint32_t *key);
 
 #endif /* NODE_SEAL_H */

@@ -9,6 +9,7 @@
 #include <sys/random.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/codec/text.h"
 
@@ -19,11 +20,16 @@ static struct assent_bytes cstr_bytes(const char *text)
     return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
 }
 
+static bool open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                     const struct codec_node *n, bool header);
+
 /* ---- sealing ---- */
 
 struct sealing {
     const struct seal *seal;
-    uint32_t key; /* 0: the newest */
+    struct seal_form form;
+    bool reseals; /* the secrets are sealed already, in another form */
+    struct assent_bytes ns;
     struct codec_arena arena;
     struct sha256_ctx subject; /* of the place: what the command is about */
     uint32_t sealed;
@@ -59,13 +65,15 @@ static int refuse(const struct sealing *s, int code, const char *field, uint64_t
 static int seal_one(struct sealing *s, const struct codec_node *n, const uint8_t place[SEAL_PLACE_BYTES],
                     bool json, const char *field, uint64_t max)
 {
+    if (s->reseals && !open_one(s->seal, s->ns, &s->arena, n, false))
+        return ASSENT_INVALID;
     struct assent_bytes text = codec_as_bytes(n);
     if (text.size == 0)
         return ASSENT_OK;
     char small[1024],
         *out = seal_room(text.size) + 2 <= sizeof(small) ? small : malloc(seal_room(text.size) + 2);
     assert(out != NULL);
-    size_t size = seal_text(s->seal, s->key, place, text, out + json);
+    size_t size = seal_text(s->seal, s->form, s->ns, place, text, out + json);
     if (json) {
         out[0] = out[size + 1] = '"';
         size += 2;
@@ -144,6 +152,14 @@ static int seal_fields(struct sealing *s, const struct field *fields, const stru
     return rv;
 }
 
+static void subject_begin(struct sealing *s, struct assent_bytes name, bool is_key)
+{
+    sha256_init(&s->subject);
+    place_add(&s->subject, s->ns);
+    place_add(&s->subject, name);
+    place_add(&s->subject, cstr_bytes(is_key ? "key" : ""));
+}
+
 /* What the command is about: the transaction or, of a template, its name; else its Idempotency-Key; else
  * nobody can say it again, and random bytes serve.  Also the name of a branch that is registered alone. */
 static struct assent_bytes subject_of(struct sealing *s, const struct schema *schema,
@@ -158,10 +174,8 @@ static struct assent_bytes subject_of(struct sealing *s, const struct schema *sc
     }
     bool keyed = subject.size == 0 && codec_kind(codec_at(root, 1)) == CODEC_TEXT;
     uint8_t random[SEAL_PLACE_BYTES];
-    sha256_init(&s->subject);
-    place_add(&s->subject, codec_size(root) == 4 ? codec_as_bytes(codec_at(root, 2)) : none);
-    place_add(&s->subject, keyed ? codec_as_bytes(codec_at(root, 1)) : subject);
-    place_add(&s->subject, cstr_bytes(keyed ? "key" : ""));
+    s->ns = codec_size(root) == 4 ? codec_as_bytes(codec_at(root, 2)) : none;
+    subject_begin(s, keyed ? codec_as_bytes(codec_at(root, 1)) : subject, keyed);
     if (subject.size == 0 && !keyed) {
         ssize_t got = getrandom(random, sizeof(random), 0);
         assert(got == sizeof(random));
@@ -178,6 +192,10 @@ static int seal_parsed(struct sealing *s, const struct codec_node *root, struct 
     if (schema == NULL || !has_secrets(schema->fields))
         return ASSENT_OK;
     struct assent_bytes branch = subject_of(s, schema, root, args);
+    if (s->ns.size > NAMESPACE_BYTES_MAX) {
+        snprintf(s->why, s->why_size, "a namespace has at most %d bytes", NAMESPACE_BYTES_MAX);
+        return ASSENT_INVALID;
+    }
     int rv = seal_fields(s, schema->fields, args, branch);
     if (rv != ASSENT_OK || s->sealed == 0)
         return rv;
@@ -198,8 +216,18 @@ static int seal_parsed(struct sealing *s, const struct codec_node *root, struct 
     return rv;
 }
 
-int seal_command(const struct seal *seal, struct assent_bytes *bytes, void **memory, char *why,
-                 size_t why_size)
+static int seal_encoded(struct sealing *s, struct assent_bytes *bytes, void **memory)
+{
+    codec_arena_init(&s->arena);
+    const struct codec_node *root =
+        codec_parse(&s->arena, (struct assent_bytes){bytes->base + 1, bytes->size - 1});
+    int rv = seal_parsed(s, root, bytes, memory);
+    codec_arena_close(&s->arena);
+    return rv;
+}
+
+int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
+                 char *why, size_t why_size)
 {
     *memory = NULL;
     if (memmem(bytes->base, bytes->size, SEAL_MARK, sizeof(SEAL_MARK) - 1) != NULL) {
@@ -208,13 +236,29 @@ int seal_command(const struct seal *seal, struct assent_bytes *bytes, void **mem
     }
     if (seal == NULL)
         return ASSENT_OK;
-    struct sealing s = {.seal = seal, .why = why, .why_size = why_size};
-    codec_arena_init(&s.arena);
-    const struct codec_node *root =
-        codec_parse(&s.arena, (struct assent_bytes){bytes->base + 1, bytes->size - 1});
-    int rv = seal_parsed(&s, root, bytes, memory);
-    codec_arena_close(&s.arena);
-    return rv;
+    struct sealing s = {
+        .seal = seal, .form.bound = level >= LEVEL_SEALED_BOUND, .why = why, .why_size = why_size};
+    return seal_encoded(&s, bytes, memory);
+}
+
+bool seal_command_as(const struct seal *seal, struct seal_form form, struct assent_bytes *bytes,
+                     void **memory)
+{
+    char why[128];
+    struct sealing s = {.seal = seal, .form = form, .reseals = true, .why = why, .why_size = sizeof(why)};
+    *memory = NULL;
+    return seal_encoded(&s, bytes, memory) == ASSENT_OK && *memory != NULL;
+}
+
+size_t seal_field(const struct seal *seal, struct assent_bytes stored_xid, struct assent_bytes branch,
+                  const char *field, struct assent_bytes text, char *out)
+{
+    struct sealing s = {.seal = seal, .form.bound = true};
+    uint8_t place[SEAL_PLACE_BYTES];
+    const struct assent_bytes xid = scoped_name(stored_xid, &s.ns);
+    subject_begin(&s, xid, false);
+    place_make(&s, field, branch, none, place);
+    return seal_text(seal, s.form, s.ns, place, text, out);
 }
 
 /* ---- opening ---- */
@@ -225,8 +269,9 @@ static enum codec_kind kind_of(struct assent_bytes text)
     return text_is_json(text) ? CODEC_JSON : text_is_utf8(text) ? CODEC_TEXT : CODEC_BIN;
 }
 
-static void open_one(const struct seal *seal, struct codec_arena *arena, const struct codec_node *n,
-                     bool header)
+/* False: it is sealed and does not open; a placeholder has replaced it. */
+static bool open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                     const struct codec_node *n, bool header)
 {
     struct assent_bytes text = codec_as_bytes(n);
     char instead[48];
@@ -234,14 +279,14 @@ static void open_one(const struct seal *seal, struct codec_arena *arena, const s
     size_t size = 0;
     if (codec_kind(n) == CODEC_JSON) { /* a string: without its quotes */
         if (text.size < 2 || text.base[0] != '"')
-            return;
+            return true;
         text = (struct assent_bytes){text.base + 1, text.size - 2};
     }
     if (text.size < sizeof(SEAL_MARK) || memcmp(text.base, SEAL_MARK, sizeof(SEAL_MARK) - 1) != 0)
-        return;
+        return true;
     uint8_t *plain = malloc(text.size);
     assert(plain != NULL);
-    enum seal_answer answer = seal_untext(seal, text, plain, &size, &key);
+    enum seal_answer answer = seal_untext(seal, ns, text, plain, &size, &key);
     struct assent_bytes opened = {plain, size};
     if (answer != SEAL_OPENED) {
         snprintf(instead, sizeof(instead),
@@ -250,40 +295,42 @@ static void open_one(const struct seal *seal, struct codec_arena *arena, const s
     }
     codec_replace(arena, n, header ? CODEC_TEXT : kind_of(opened), opened);
     free(plain);
+    return answer == SEAL_OPENED;
+}
+
+/* The keys under which results show secret fields, apart from "headers".  Other texts may repeat what the
+ * caller wrote, so they are never opened. */
+static bool is_secret_key(struct assent_bytes key)
+{
+    static const char *const secret_keys[] = {"payload", "customData", "businessData", "data", "result"};
+    for (size_t i = 0; i < sizeof(secret_keys) / sizeof(secret_keys[0]); i++)
+        if (bytes_equal(key, bytes_of(secret_keys[i])))
+            return true;
+    return false;
 }
 
 /* The recursion is as deep as a parsed tree may be. */
-static void open_nodes(const struct seal *seal, struct codec_arena *arena, const struct codec_node *n,
-                       bool header)
+void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                    const struct codec_node *tree)
 {
-    static const char headers[] = "headers";
-    switch (codec_kind(n)) {
-    case CODEC_TEXT:
-    case CODEC_JSON:
-        open_one(seal, arena, n, header);
-        return;
-    case CODEC_LIST:
-        for (uint32_t i = 0; i < codec_size(n); i++)
-            open_nodes(seal, arena, codec_at(n, i), header);
-        return;
-    case CODEC_MAP:
-        for (uint32_t i = 0; i < codec_size(n); i++) {
-            struct assent_bytes key = codec_as_bytes(codec_key_at(n, i));
-            bool below = key.size == sizeof(headers) - 1 && memcmp(key.base, headers, key.size) == 0;
-            open_nodes(seal, arena, codec_value_at(n, i), header || below);
-        }
-        return;
-    default:
-        return;
+    for (uint32_t i = 0; codec_kind(tree) == CODEC_LIST && i < codec_size(tree); i++)
+        seal_open_tree(seal, ns, arena, codec_at(tree, i));
+    for (uint32_t i = 0; codec_kind(tree) == CODEC_MAP && i < codec_size(tree); i++) {
+        const struct assent_bytes key = codec_as_bytes(codec_key_at(tree, i));
+        const struct codec_node *value = codec_value_at(tree, i);
+        const enum codec_kind kind = codec_kind(value);
+        if (kind == CODEC_MAP && bytes_equal(key, bytes_of("headers")))
+            for (uint32_t k = 0; k < codec_size(value); k++)
+                (void)open_one(seal, ns, arena, codec_value_at(value, k), true);
+        else if (kind == CODEC_MAP || kind == CODEC_LIST)
+            seal_open_tree(seal, ns, arena, value);
+        else if ((kind == CODEC_TEXT || kind == CODEC_JSON) && is_secret_key(key))
+            (void)open_one(seal, ns, arena, value, false);
     }
 }
 
-void seal_open_tree(const struct seal *seal, struct codec_arena *arena, const struct codec_node *tree)
-{
-    open_nodes(seal, arena, tree, false);
-}
-
-bool seal_open_value(const struct seal *seal, struct assent_bytes bytes, struct codec_writer *w)
+bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct assent_bytes bytes,
+                     struct codec_writer *w)
 {
     struct codec_arena arena;
     if (memmem(bytes.base, bytes.size, SEAL_MARK, sizeof(SEAL_MARK) - 1) == NULL)
@@ -291,41 +338,9 @@ bool seal_open_value(const struct seal *seal, struct assent_bytes bytes, struct 
     codec_arena_init(&arena);
     const struct codec_node *tree = codec_parse(&arena, bytes);
     if (tree != NULL) {
-        seal_open_tree(seal, &arena, tree);
+        seal_open_tree(seal, ns, &arena, tree);
         codec_value(w, tree);
     }
     codec_arena_close(&arena);
     return tree != NULL;
-}
-
-/* ---- once more ---- */
-
-/* The key of the first sealed text; 0: there is none. */
-static uint32_t key_of(struct assent_bytes bytes)
-{
-    const char *mark = memmem(bytes.base, bytes.size, SEAL_MARK, sizeof(SEAL_MARK) - 1);
-    uint64_t key = 0;
-    if (mark == NULL)
-        return 0;
-    for (mark += sizeof(SEAL_MARK) - 1; *mark >= '0' && *mark <= '9'; mark++) /* a colon ends them */
-        key = key * 10 + (uint64_t)(*mark - '0');
-    return (uint32_t)key;
-}
-
-bool seal_command_before(const struct seal *seal, struct assent_bytes *bytes, void **memory)
-{
-    char why[128];
-    uint32_t key = key_of(*bytes);
-    struct sealing s = {
-        .seal = seal, .key = key > 0 ? seal_key_before(seal, key) : 0, .why = why, .why_size = sizeof(why)};
-    *memory = NULL;
-    if (s.key == 0)
-        return false;
-    codec_arena_init(&s.arena);
-    const struct codec_node *root =
-        codec_parse(&s.arena, (struct assent_bytes){bytes->base + 1, bytes->size - 1});
-    seal_open_tree(seal, &s.arena, root);
-    bool good = seal_parsed(&s, root, bytes, memory) == ASSENT_OK && *memory != NULL;
-    codec_arena_close(&s.arena);
-    return good;
 }

@@ -10,23 +10,32 @@
 #include "node/seal/seal.h"
 
 /* Seal the secrets of an encoded command that a door has checked.  `*memory` is for free(): NULL when
- * nothing was sealed, else `*bytes` lies in it.  `seal` NULL: there are no keys.
+ * nothing was sealed, else `*bytes` lies in it.  `seal` NULL: there are no keys.  `level`, the cluster's feature
+ * level, decides whether the texts are bound to the namespace.
  *
  * INVALID: a text in it looks sealed, which only this function makes (so nobody can have a sealed text
  * opened that he found in a back-up), or a header's value can't be sealed.  TOO_LARGE: a sealed text
  * takes a third more.  `why` gets a sentence. */
-int seal_command(const struct seal *seal, struct assent_bytes *bytes, void **memory, char *why,
-                 size_t why_size);
+int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
+                 char *why, size_t why_size);
 
-/* Seal a sealed command with the key before the one it has: as the same request was sealed before the
- * last key came.  False: there is none, or not all of it opens. */
-bool seal_command_before(const struct seal *seal, struct assent_bytes *bytes, void **memory);
+/* Seal a sealed command in another form, as the same request was sealed before a key rotation or an upgrade.
+ * False: not all of it opens. */
+bool seal_command_as(const struct seal *seal, struct seal_form form, struct assent_bytes *bytes,
+                     void **memory);
 
-/* Open the sealed texts in a tree of the arena.  In place of one whose key this node lacks stands
- * {"sealedWithKey": <number>}, of a header the same as a text. */
-void seal_open_tree(const struct seal *seal, struct codec_arena *arena, const struct codec_node *tree);
+/* Seal a value of a branch that the leader itself adds to a transaction, bound to the namespace of
+ * `stored_xid`.  `out` has seal_room() bytes; returns how many were written. */
+size_t seal_field(const struct seal *seal, struct assent_bytes stored_xid, struct assent_bytes branch,
+                  const char *field, struct assent_bytes text, char *out);
 
-/* The same of an encoded value.  False: there is nothing sealed in it; true: the writer has it. */
-bool seal_open_value(const struct seal *seal, struct assent_bytes bytes, struct codec_writer *w);
+/* Open the secret fields of a result of the namespace `ns`, in a tree of the arena.  One whose key this node
+ * lacks is replaced by {"sealedWithKey": <number>}; in a header that is a text. */
+void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                    const struct codec_node *tree);
+
+/* The same of an encoded result.  False: there is nothing sealed in it; true: the writer has it. */
+bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct assent_bytes bytes,
+                     struct codec_writer *w);
 
 #endif /* NODE_SEAL_COMMAND_H */

@@ -12,6 +12,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static const struct assent_bytes ns = {(const uint8_t *)"shop", 4};
+
 static struct seal *keys(void)
 {
     static struct seal *seal;
@@ -35,7 +37,8 @@ static void open_behind_the_mark(const uint8_t *data, size_t size)
     memcpy(text, SEAL_MARK, mark);
     if (size > 0)
         memcpy(text + mark, data, size);
-    enum seal_answer answer = seal_untext(keys(), (struct assent_bytes){text, mark + size}, out, &n, &key);
+    enum seal_answer answer =
+        seal_untext(keys(), ns, (struct assent_bytes){text, mark + size}, out, &n, &key);
     assert(answer != SEAL_IS_NONE);
     assert(answer != SEAL_OPENED || n <= size); /* a seed may be one */
     free(text);
@@ -49,11 +52,12 @@ static void seal_and_open(const uint8_t *data, size_t size)
     uint32_t key;
     size_t n = 0;
     assert(text != NULL);
-    size_t sealed = seal_text(keys(), 0, place, (struct assent_bytes){data, size}, (char *)text);
+    size_t sealed = seal_text(keys(), (struct seal_form){.bound = size % 2 == 0}, ns, place,
+                              (struct assent_bytes){data, size}, (char *)text);
     assert(sealed <= seal_room(size));
     out = malloc(sealed);
     assert(out != NULL);
-    enum seal_answer answer = seal_untext(keys(), (struct assent_bytes){text, sealed}, out, &n, &key);
+    enum seal_answer answer = seal_untext(keys(), ns, (struct assent_bytes){text, sealed}, out, &n, &key);
     assert(answer == SEAL_OPENED && n == size && key == 2 && (n == 0 || memcmp(out, data, n) == 0));
     free(text);
     free(out);
@@ -65,7 +69,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     open_behind_the_mark(data, size);
     seal_and_open(data, size);
     codec_writer_init(&w);
-    if (size > 0 && seal_open_value(keys(), (struct assent_bytes){data, size}, &w))
+    if (size > 0 && seal_open_value(keys(), ns, (struct assent_bytes){data, size}, &w))
         assert(codec_skip(codec_written(&w)) == codec_written(&w).size);
     codec_writer_close(&w);
     return 0;

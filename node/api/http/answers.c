@@ -163,7 +163,7 @@ SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of
 SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"), MAYBE(BOOL, "presumeAbort"));
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
       TEXT("subject"), WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), UINT("position"),
-      UINT("link"), TEXT("previous"), TEXT("hash"));
+      UINT("link"), TEXT("previous"), TEXT("hash"), MAYBE(BOOL, "hidden"));
 SHAPE(acts, "ActPage", LIST("acts", act), NEXT);
 
 SHAPE(topic_changed, "TopicChanged", TEXT("topic"), UINT("version"), UINT("urlCount"));

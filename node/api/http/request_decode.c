@@ -9,6 +9,7 @@
 #include "node/api/http/request_decode.h"
 #include "node/api/http/stream.h"
 #include "node/api/http/wait.h"
+#include "node/api/request/request_access.h"
 #include "node/config/serves.h"
 #include "node/replica/context.h"
 
@@ -227,11 +228,13 @@ int request_decode(struct request *r, const struct request_input *input)
     if (r->route->kind == ROUTE_COMMAND)
         trace_default(r, a, input);
     struct command_session session = {.kind = SESSION_NONE};
-    if (input->ns != NULL && r->route->kind != ROUTE_LEADER) /* checked when it is decoded */
+    if (input->ns != NULL) /* checked when it is decoded */
         session.ns = bytes_of(input->ns);
     if (input->key != NULL && r->route->kind == ROUTE_COMMAND) {
         status = read_key(a, input->key, &session);
         r->keyed = true;
+        if (session.ns.size == 0 && route_needs(r->route).reach == REACH_ANY)
+            session.ns = request_find_key_namespace(&r->principal);
     }
     if (status == ASSENT_OK)
         status = encode(r, &session);

@@ -20,9 +20,9 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
-#include "node/seal/seal_command.h"
 #include "node/security/access/access.h"
 
 #define REMOVED "this node was removed from the cluster: ask another one"
@@ -121,9 +121,9 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
         answer_error(r, ASSENT_PROTOCOL, nothing);
         return;
     }
-    bool other = result.code == ASSENT_EXISTS || result.code == ASSENT_BRANCH_EXISTS ||
-                 result.code == ASSENT_KEY_REUSED;
-    if (other && request_reseal(r)) { /* it may be the same after all, and older than the last key */
+    const bool differs = r->keyed ? result.code == ASSENT_KEY_REUSED
+                                  : result.code == ASSENT_EXISTS || result.code == ASSENT_BRANCH_EXISTS;
+    if (differs && request_reseal(r)) { /* it may be the same request, sealed in another form */
         request_move(r, REQUEST_START);
         start(r);
         return;
@@ -138,7 +138,7 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
         return;
     }
     if (r->face != NULL || bytes.size <= REQUEST_RESULT_BYTES_LARGE) /* else the worker does it */
-        seal_open_tree(request_keys(r), &r->node->requests->arena, result.data);
+        request_open_result(r, &r->node->requests->arena, result.data);
     if (r->face != NULL) {
         face_ended(r, ASSENT_OK, result.data, nothing);
         return;
@@ -166,7 +166,7 @@ static void answer_query(struct request *r)
         return;
     }
     struct assent_bytes bytes = {r->bytes, r->bytes_size};
-    answer_result(r, sm_query(node->sm, bytes));
+    answer_result(r, request_run_query(node, &r->principal, bytes));
     node_sm_leave(node);
 }
 
@@ -268,11 +268,11 @@ static void hold(struct request *r)
 /* May who asks do this step?  A path may lead to several, and by the time of one the login may be over. */
 static int judge_principal(struct request *r, char *why, size_t why_size)
 {
-    access_renew(r->node->access, &r->principal);
     const struct assent_bytes bytes = {r->bytes, r->bytes_size};
-    if (r->kind == ROUTE_LEADER)
-        return principal_may(&r->principal, leader_call_needs(r->special), nothing, why, why_size);
-    return principal_may_ask(&r->principal, bytes, r->kind == ROUTE_QUERY, why, why_size);
+    if (r->kind != ROUTE_LEADER)
+        return request_authorize(r->node, &r->principal, bytes, r->kind == ROUTE_QUERY, why, why_size);
+    access_renew(r->node->access, &r->principal);
+    return principal_may(&r->principal, leader_call_needs(r->special), nothing, why, why_size);
 }
 
 /* Was this node asked to leave the cluster, and has it?  The leader cannot say so to who is no member. */
@@ -642,6 +642,7 @@ void request_prepare(struct request *r, struct node *node, const struct request_
     r->door = door;
     r->special = 0;
     r->member = 0;
+    r->level = upgrade_level(&node->upgrade);
     r->started_ms = uv_now(node->loop);
     r->started_us = uv_hrtime() / 1000;
     r->response.placed = r->response.aged = r->response.retry_later = false;

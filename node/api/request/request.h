@@ -134,7 +134,7 @@ struct request {
     const struct request_face *face;     /* set while the input is read */
     void *door;                          /* the face's own */
     bool uncertain;                      /* an earlier try of this step may have been committed */
-    bool sealed, resealed;               /* the command's secrets are (seal_command.h); with the key before */
+    bool sealed;                         /* the command's secrets are (seal_command.h) */
     bool large;                          /* the worker has decoded it */
     struct request_tools tools;          /* for encoding steps */
     uint64_t watch_until_ms;             /* of WATCH */
@@ -147,7 +147,9 @@ struct request {
     uint64_t member;      /* of LEADER: which member does it instead; 0: the leader */
     uint64_t captured;    /* number in the path of a local route */
     enum request_state state;
-    bool answered; /* the door has, while it read the input */
+    uint32_t level;  /* feature level when the request arrived; the worker may read it */
+    uint8_t reseals; /* forms that request_reseal() has gone through */
+    bool answered;   /* the door has, while it read the input */
     request_done_cb done;
     request_idle_cb idle;
     struct request *next, *prev;                       /* all unanswered, oldest first */

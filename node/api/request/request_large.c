@@ -6,7 +6,6 @@
 
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
-#include "node/seal/seal_command.h"
 
 /* ---- answers ---- */
 
@@ -25,7 +24,7 @@ static void render(struct worker_job *job)
     codec_arena_init(&arena);
     bool good = result_decode(&arena, (struct assent_bytes){d->result, d->size}, &result);
     assert(good); /* it was, on the loop */
-    seal_open_tree(request_keys(d->request), &arena, result.data);
+    request_open_result(d->request, &arena, result.data);
     request_render(d->request, result.data);
     codec_arena_close(&arena);
 }

@@ -10,10 +10,11 @@ static const struct assent_bytes nothing = {NULL, 0};
 
 /* ---- request_step.c ---- */
 
-/* The command with the key before (seal_command.h), once.  False: there is nothing to try. */
+/* Seal the command in the next form that an earlier attempt may have had: with the previous key, or with
+ * the other binding to its namespace.  False: no form is left. */
 bool request_reseal(struct request *r);
-/* The keys that open what the answer shows; NULL: there are none, or not for who asks. */
-const struct seal *request_keys(const struct request *r);
+/* Decrypt the secret fields of the result, if the caller may read them. */
+void request_open_result(const struct request *r, struct codec_arena *arena, const struct codec_node *data);
 
 /* ---- request_page.c ---- */
 

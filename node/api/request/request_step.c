@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
+#include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
 #include "node/seal/seal_command.h"
@@ -27,36 +29,49 @@ int request_step(struct request *r, enum route_kind kind, struct assent_bytes by
     void *sealed = NULL;
     if (kind != ROUTE_QUERY) {
         const struct seal *seal = kind == ROUTE_COMMAND ? r->node->seal : NULL;
-        int status = seal_command(seal, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
+        int status = seal_command(seal, r->level, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
         if (status != ASSENT_OK)
             return status;
     }
     r->sealed = sealed != NULL;
-    r->resealed = false;
+    r->reseals = 0;
     int status = keep_step(r, kind, bytes);
     free(sealed);
     return status;
 }
 
-const struct seal *request_keys(const struct request *r)
+void request_open_result(const struct request *r, struct codec_arena *arena, const struct codec_node *data)
 {
-    struct assent_bytes bytes = {r->bytes, r->bytes_size};
-    bool sees =
-        r->kind == ROUTE_LEADER || principal_sees_sealed(&r->principal, bytes, r->kind == ROUTE_QUERY);
-    return sees ? r->node->seal : NULL;
+    if (r->kind == ROUTE_LEADER)
+        return;
+    const struct request_reader reader = request_make_reader(
+        r->node, &r->principal, (struct assent_bytes){r->bytes, r->bytes_size}, r->kind == ROUTE_QUERY);
+    seal_open_tree(reader.keys, bytes_of(reader.ns), arena, data);
 }
 
 bool request_reseal(struct request *r)
 {
+    enum { OTHER_BINDING = 1, PREVIOUS_KEY = 2, FORMS = 4 };
+    const struct seal *seal = r->node->seal;
     struct assent_bytes bytes = {r->bytes, r->bytes_size};
-    void *sealed;
-    if (!r->sealed || r->resealed || r->node->seal == NULL || bytes.size > RESEAL_BYTES_MAX)
+    uint32_t newest;
+    if (!r->sealed || seal == NULL || bytes.size > RESEAL_BYTES_MAX)
         return false;
-    r->resealed = true;
-    bool good =
-        seal_command_before(r->node->seal, &bytes, &sealed) && keep_step(r, r->kind, bytes) == ASSENT_OK;
-    free(sealed);
-    return good;
+    (void)seal_keys(seal, &newest);
+    while (r->reseals + 1 < FORMS) {
+        r->reseals++;
+        const struct seal_form form = {
+            .key = (r->reseals & PREVIOUS_KEY) != 0 ? seal_key_before(seal, newest) : newest,
+            .bound = (r->level >= LEVEL_SEALED_BOUND) != ((r->reseals & OTHER_BINDING) != 0)};
+        if (form.key == 0 || (form.bound && upgrade_level(&r->node->upgrade) < LEVEL_SEALED_BOUND))
+            continue;
+        void *sealed;
+        const bool good =
+            seal_command_as(seal, form, &bytes, &sealed) && keep_step(r, r->kind, bytes) == ASSENT_OK;
+        free(sealed);
+        return good;
+    }
+    return false;
 }
 
 int request_step_here(struct request *r, struct assent_bytes bytes)

@@ -80,9 +80,8 @@ static void put_failed(struct rpc_connection *c, uint64_t id, int code, const ch
     frame_close(w, mark);
 }
 
-/* `keys` open what is sealed in it; NULL: there are none, or not for this client. */
 static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, uint64_t term,
-                       struct assent_bytes result, const struct seal *keys)
+                       struct assent_bytes result, const struct request_reader *reader)
 {
     if (result.size > ASSENT_FRAME_BYTES_MAX - RESULT_HEAD_BYTES) {
         put_failed(c, id, ASSENT_TOO_LARGE, "the answer is larger than a frame; ask for fewer rows");
@@ -94,7 +93,7 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
     size_t mark = frame_open(w, FRAME_RESULT, id, 3);
     codec_uint(w, index);
     codec_uint(w, term);
-    if (!seal_open_value(keys, result, w))
+    if (!seal_open_value(reader->keys, bytes_of(reader->ns), result, w))
         codec_raw(w, result);
     frame_close(w, mark);
 }
@@ -103,8 +102,7 @@ static void on_command(struct raftlog_propose *propose, int status, struct assen
 {
     struct rpc_call *call = propose->data;
     if (status == ASSENT_OK)
-        put_result(call->connection, call->id, propose->index, propose->term, result,
-                   call->connection->rpc->node->seal); /* who may propose may see */
+        put_result(call->connection, call->id, propose->index, propose->term, result, &call->reader);
     else
         put_failed(call->connection, call->id, status, (const char *)result.base);
     call_delete(call);
@@ -114,12 +112,19 @@ static void run_query(struct rpc_connection *c, uint64_t id, uint64_t index, uin
                       struct assent_bytes query)
 {
     struct node *node = c->rpc->node;
+    char why[WHY_BYTES_MAX];
+    /* again, because the wait for the read index may have applied a revocation */
+    const int denied = request_authorize(node, &c->principal, query, true, why, sizeof why);
+    if (denied != ASSENT_OK) {
+        put_failed(c, id, denied, why);
+        return;
+    }
     if (!node_sm_enter(node)) {
         put_failed(c, id, ASSENT_BUSY, "a snapshot is being restored on this node");
         return;
     }
-    put_result(c, id, index, term, sm_query(node->sm, query),
-               principal_sees_sealed(&c->principal, query, true) ? node->seal : NULL);
+    const struct request_reader reader = request_make_reader(node, &c->principal, query, true);
+    put_result(c, id, index, term, request_run_query(node, &c->principal, query), &reader);
     node_sm_leave(node);
 }
 
@@ -158,7 +163,7 @@ static int read_command(struct rpc_connection *c, struct assent_bytes *bytes, st
                         void **signed_copy, char *why, size_t why_size)
 {
     struct codec_arena *arena = &c->rpc->command_arena;
-    int status = principal_may_ask(&c->principal, *bytes, false, why, why_size);
+    int status = request_authorize(c->rpc->node, &c->principal, *bytes, false, why, why_size);
     if (status == ASSENT_OK)
         status = command_decode(arena, *bytes, false, true, out, why, why_size);
     if (status == ASSENT_OK && c->principal.known)
@@ -205,8 +210,10 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
     if (status == ASSENT_OK) {
         struct rpc_call *call = call_new(c, id);
         call->wait.propose.data = call;
+        call->reader = request_make_reader(rpc->node, &c->principal, bytes, false);
         void *respelled = command_respell(&command, &bytes), *sealed;
-        status = seal_command(rpc->node->seal, &bytes, &sealed, why, sizeof why);
+        status = seal_command(rpc->node->seal, upgrade_level(&rpc->node->upgrade), &bytes, &sealed, why,
+                              sizeof why);
         if (sealed != NULL && upgrade_level(&rpc->node->upgrade) < LEVEL_SEALED)
             status = ASSENT_UPGRADE_PENDING; /* an older leader would send it as it is */
         if (status == ASSENT_OK)
@@ -227,7 +234,7 @@ static void start_query(struct rpc_connection *c, uint64_t id, struct assent_byt
     struct command command;
     char why[WHY_BYTES_MAX] = "";
     rpc->metrics.queries++;
-    int status = principal_may_ask(&c->principal, bytes, true, why, sizeof why);
+    int status = request_authorize(rpc->node, &c->principal, bytes, true, why, sizeof why);
     if (status == ASSENT_OK)
         status = command_decode(&rpc->command_arena, bytes, true, true, &command, why, sizeof why);
     if (status == ASSENT_OK &&
@@ -264,6 +271,7 @@ static void start_tso(struct rpc_connection *c, uint64_t id, uint64_t count, boo
     }
     char why[WHY_BYTES_MAX];
     const struct assent_bytes no_namespace = {NULL, 0};
+    access_renew(rpc->node->access, &c->principal);
     int denied = principal_may(&c->principal, leader_call_needs(SPECIAL_TSO), no_namespace, why, sizeof why);
     if (denied == ASSENT_OK && !serves_it(c->link.serves, SERVES_PUBLIC, why, sizeof why))
         denied = ASSENT_FORBIDDEN;
@@ -366,7 +374,6 @@ void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, c
         put_failed(c, id, ASSENT_BUSY, quota);
         return;
     }
-    access_renew(c->rpc->node->access, &c->principal);
     switch (kind) {
     case FRAME_HELLO:
         greet(c, id, list);

@@ -9,6 +9,7 @@
 
 #include "common/codec/command.h"
 #include "common/codec/frame.h"
+#include "node/api/request/request_access.h"
 #include "node/api/rpc/rpc.h"
 #include "node/api/tcp/tcp_door.h"
 #include "node/leader/leader_call.h"
@@ -44,7 +45,8 @@ struct rpc_call {
         struct read_wait read;
         struct tso_wait tso;
     } wait;
-    uint8_t *query; /* `small` or from malloc */
+    struct request_reader reader; /* of a command */
+    uint8_t *query;               /* `small` or from malloc */
     size_t query_size;
     uint8_t small[QUERY_SMALL_BYTES];
 };

@@ -297,7 +297,9 @@ static void a_sealed_payload_is_opened_for_the_database(void **state)
     assert_true(seal_open(&keys[1], path, err, sizeof(err)));
     unlink(path);
     struct assent_bytes plain = {(const uint8_t *)"{\"amount\":30}", 13};
-    sealed = (struct assent_bytes){(uint8_t *)text, seal_text(keys[1], 0, place, plain, text)};
+    sealed =
+        (struct assent_bytes){(uint8_t *)text, seal_text(keys[1], (struct seal_form){.bound = true},
+                                                         (struct assent_bytes){NULL, 0}, place, plain, text)};
     open_with(w, (struct executor_config){.seal = keys[0]});
     decide(w, "t", "bank-a", "commit");
     until(w, w->failures == 1 && world_metrics(w).reporting == 0);

@@ -19,6 +19,8 @@
 #define KEY_TWO "ff" HEX_64 "fefefefefefefefefefefefefefefefefefefefefefefefefefefefefefefe"
 #define SECRET  "card 4711"
 
+static const struct seal_form unbound = {.bound = false}, bound = {.bound = true};
+static const struct assent_bytes shop = {(const uint8_t *)"shop", 4};
 static char path[] = "/tmp/assent-seal-XXXXXX";
 
 static void write_file(const char *content)
@@ -87,20 +89,22 @@ static void the_newest_key_seals_and_all_open(void **state)
     (void)state;
     assert_int_equal(seal_keys(seal, &newest), 2);
     assert_int_equal(newest, 7);
-    struct assent_bytes first = {(uint8_t *)sealed, seal_text(seal, 0, place, bytes_of(SECRET), sealed)};
+    struct assent_bytes first = {(uint8_t *)sealed,
+                                 seal_text(seal, unbound, shop, place, bytes_of(SECRET), sealed)};
     assert_memory_equal(sealed, SEAL_MARK "7:", sizeof SEAL_MARK + 1);
     write_file("2 " KEY_ONE "\n");
     assert_true(seal_reload(seal, err, sizeof err));
-    assert_int_equal(seal_untext(seal, first, plain, &size, &key), SEAL_NO_KEY);
+    assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_NO_KEY);
     assert_int_equal(key, 7);
-    assert_int_equal(seal_untext(NULL, first, plain, &size, &key), SEAL_NO_KEY);
+    assert_int_equal(seal_untext(NULL, shop, first, plain, &size, &key), SEAL_NO_KEY);
     write_file("2 " KEY_ONE "\n7 " KEY_TWO "\n8 " KEY_ONE);
     assert_true(seal_reload(seal, err, sizeof err));
-    struct assent_bytes second = {(uint8_t *)again, seal_text(seal, 0, place, bytes_of(SECRET), again)};
+    struct assent_bytes second = {(uint8_t *)again,
+                                  seal_text(seal, unbound, shop, place, bytes_of(SECRET), again)};
     assert_memory_equal(again, SEAL_MARK "8:", sizeof SEAL_MARK + 1);
-    assert_int_equal(seal_untext(seal, first, plain, &size, &key), SEAL_OPENED);
+    assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_OPENED);
     assert_memory_equal(plain, SECRET, size);
-    assert_int_equal(seal_untext(seal, second, plain, &size, &key), SEAL_OPENED);
+    assert_int_equal(seal_untext(seal, shop, second, plain, &size, &key), SEAL_OPENED);
     write_file("nonsense");
     assert_false(seal_reload(seal, err, sizeof err));
     assert_int_equal(seal_keys(seal, &newest), 3);
@@ -118,8 +122,76 @@ static void a_stored_text_opens_for_ever(void **state)
     struct seal *seal = keys("3 " KEY_ONE "\n");
     char sealed[200];
     (void)state;
-    sealed[seal_text(seal, 0, place, bytes_of(SECRET), sealed)] = 0;
+    sealed[seal_text(seal, unbound, shop, place, bytes_of(SECRET), sealed)] = 0;
     assert_string_equal(sealed, golden);
+    sealed[seal_text(seal, bound, shop, place, bytes_of(SECRET), sealed)] = 0;
+    assert_string_equal(sealed, "assent-sealed:1:3n:AQIDBAUGBwjD9kPQuSz4gkBnb/NjmYltPMvveuTFsYGz");
+    seal_close(seal);
+}
+
+static void a_bound_text_opens_in_its_namespace_only(void **state)
+{
+    static const char *const namespaces[] = {"", "shop", "sho", "shop2", "商店"};
+    static const uint8_t place[SEAL_PLACE_BYTES];
+    struct seal *seal = keys("1 " KEY_ONE "\n");
+    char sealed[200];
+    uint8_t plain[200];
+    size_t size;
+    uint32_t key;
+    (void)state;
+    for (size_t own = 0; own < 5; own++) {
+        for (size_t other = 0; other < 5; other++) {
+            const struct assent_bytes writer = bytes_of(namespaces[own]),
+                                      reader = bytes_of(namespaces[other]);
+            sealed[seal_text(seal, bound, writer, place, bytes_of(SECRET), sealed)] = 0;
+            assert_int_equal(seal_untext(seal, reader, bytes_of(sealed), plain, &size, &key),
+                             own == other ? SEAL_OPENED : SEAL_BROKEN);
+            char *flag = strstr(sealed, SEALED_BOUND ":");
+            memmove(flag, flag + 1, strlen(flag));
+            assert_int_equal(seal_untext(seal, reader, bytes_of(sealed), plain, &size, &key), SEAL_BROKEN);
+            sealed[seal_text(seal, unbound, writer, place, bytes_of(SECRET), sealed)] = 0;
+            assert_int_equal(seal_untext(seal, reader, bytes_of(sealed), plain, &size, &key), SEAL_OPENED);
+        }
+    }
+    seal_close(seal);
+}
+
+static void only_secret_fields_of_a_result_are_opened(void **state)
+{
+    static const struct {
+        const char *key, *ns;
+        bool has_keys;
+        const char *shown;
+    } rows[] = {
+        {"payload", "shop", true, SECRET},
+        {"customData", "shop", true, SECRET},
+        {"data", "shop", true, SECRET},
+        {"result", "shop", true, SECRET},
+        {"resource", "shop", true, SEAL_MARK},
+        {"xid", "shop", true, SEAL_MARK},
+        {"lastError", "shop", true, SEAL_MARK},
+        {"payload", "bank", true, "{\"sealedWithKey\":0}"},
+        {"payload", "shop", false, "{\"sealedWithKey\":1}"},
+    };
+    struct seal *seal = keys("1 " KEY_ONE "\n");
+    char sealed[200];
+    (void)state;
+    sealed[seal_field(seal, bytes_of("shop\037t"), bytes_of("b"), "result", bytes_of(SECRET), sealed)] = 0;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct codec_writer w, opened;
+        codec_writer_init(&w);
+        codec_writer_init(&opened);
+        codec_list(&w, 1);
+        codec_map(&w, 1);
+        codec_pair_cstr(&w, rows[i].key, sealed);
+        assert_true(seal_open_value(rows[i].has_keys ? seal : NULL, bytes_of(rows[i].ns), codec_written(&w),
+                                    &opened));
+        const struct assent_bytes shown = codec_written(&opened);
+        if (memmem(shown.base, shown.size, rows[i].shown, strlen(rows[i].shown)) == NULL)
+            fail_msg("row %zu", i);
+        codec_writer_close(&opened);
+        codec_writer_close(&w);
+    }
     seal_close(seal);
 }
 
@@ -136,10 +208,10 @@ static void texts_of_all_sizes_come_back(void **state)
         char *sealed = malloc(seal_room(n));
         for (size_t k = 0; k < n; k++)
             plain[k] = (uint8_t)(k * 7 + i);
-        struct assent_bytes there = {(uint8_t *)sealed,
-                                     seal_text(seal, 0, place, (struct assent_bytes){plain, n}, sealed)};
+        struct assent_bytes there = {(uint8_t *)sealed, seal_text(seal, unbound, shop, place,
+                                                                  (struct assent_bytes){plain, n}, sealed)};
         assert_true(there.size <= seal_room(n));
-        assert_int_equal(seal_untext(seal, there, back, &size, &key), SEAL_OPENED);
+        assert_int_equal(seal_untext(seal, shop, there, back, &size, &key), SEAL_OPENED);
         assert_int_equal(size, n);
         assert_memory_equal(back, plain, n);
         free(plain);
@@ -157,19 +229,19 @@ static void a_changed_text_does_not_open(void **state)
     char sealed[200];
     uint8_t plain[200];
     uint32_t key;
-    size_t size, n = seal_text(seal, 0, place, bytes_of(SECRET), sealed);
+    size_t size, n = seal_text(seal, unbound, shop, place, bytes_of(SECRET), sealed);
     (void)state;
     for (size_t i = 0; i < n; i++) {
         char was = sealed[i];
         sealed[i] = was == '1' ? '2' : was == '2' ? '1' : was == 'A' ? 'B' : 'A';
         enum seal_answer answer =
-            seal_untext(seal, (struct assent_bytes){(uint8_t *)sealed, n}, plain, &size, &key);
+            seal_untext(seal, shop, (struct assent_bytes){(uint8_t *)sealed, n}, plain, &size, &key);
         if (answer == SEAL_OPENED)
             fail_msg("byte %zu", i);
         sealed[i] = was;
         if (i < n - 4) /* without its padding it may still be whole */
             assert_int_not_equal(
-                seal_untext(seal, (struct assent_bytes){(uint8_t *)sealed, i}, plain, &size, &key),
+                seal_untext(seal, shop, (struct assent_bytes){(uint8_t *)sealed, i}, plain, &size, &key),
                 SEAL_OPENED);
     }
     seal_close(seal);
@@ -219,7 +291,7 @@ static struct sealed seal_it(const struct seal *seal, const struct codec_writer 
 {
     struct sealed s = {codec_written(w), NULL};
     char why[200] = "";
-    assert_int_equal(seal_command(seal, &s.bytes, &s.memory, why, sizeof why), ASSENT_OK);
+    assert_int_equal(seal_command(seal, LEVEL_NEWEST, &s.bytes, &s.memory, why, sizeof why), ASSENT_OK);
     return s;
 }
 
@@ -232,13 +304,12 @@ static bool same(const struct sealed *a, const struct sealed *b)
 static void a_command_keeps_its_secrets_and_its_form(void **state)
 {
     struct seal *seal = keys("1 " KEY_ONE "\n");
-    struct codec_writer w, opened;
+    struct codec_writer w;
     struct codec_arena arena;
     struct command c;
     char why[200] = "";
     (void)state;
     codec_writer_init(&w);
-    codec_writer_init(&opened);
     codec_arena_init(&arena);
     write_begin(&w, "t", NULL, "b");
     struct sealed s = seal_it(seal, &w);
@@ -247,17 +318,20 @@ static void a_command_keeps_its_secrets_and_its_form(void **state)
     assert_non_null(memmem(s.bytes.base, s.bytes.size, "http://h/confirm", 16));
     if (command_decode(&arena, s.bytes, false, true, &c, why, sizeof why) != ASSENT_OK)
         fail_msg("%s", why);
-    struct assent_bytes value = {s.bytes.base + 1, s.bytes.size - 1}, before = codec_written(&w);
-    codec_byte(&opened, CODEC_FORMAT);
-    assert_true(seal_open_value(seal, value, &opened));
-    assert_int_equal(codec_written(&opened).size, before.size);
-    codec_writer_reset(&opened);
-    assert_true(seal_open_value(NULL, value, &opened)); /* by a node without the key */
-    assert_non_null(
-        memmem(codec_written(&opened).base, codec_written(&opened).size, "{\"sealedWithKey\":1}", 19));
+    assert_int_equal(c.level, LEVEL_SEALED_BOUND);
+
+    /* below that level it has the form that older nodes open, and a retry can be brought into that form */
+    struct sealed old = {codec_written(&w), NULL}, again = s;
+    assert_int_equal(seal_command(seal, LEVEL_SEALED_BOUND - 1, &old.bytes, &old.memory, why, sizeof why),
+                     ASSENT_OK);
+    assert_int_equal(command_decode(&arena, old.bytes, false, true, &c, why, sizeof why), ASSENT_OK);
+    assert_int_equal(c.level, LEVEL_SEALED);
+    assert_true(seal_command_as(seal, unbound, &again.bytes, &again.memory));
+    assert_true(same(&old, &again));
+    free(again.memory);
+    free(old.memory);
     free(s.memory);
     codec_arena_close(&arena);
-    codec_writer_close(&opened);
     codec_writer_close(&w);
     seal_close(seal);
 }
@@ -277,12 +351,13 @@ static void the_key_before_makes_the_same_command(void **state)
     second = seal_it(seal, &w);
     assert_false(same(&first, &second));
     struct sealed again = second;
-    assert_true(seal_command_before(seal, &again.bytes, &again.memory));
+    assert_true(seal_command_as(seal, (struct seal_form){seal_key_before(seal, 9), true}, &again.bytes,
+                                &again.memory));
     assert_true(same(&first, &again));
     free(again.memory);
     seal_close(seal);
-    seal = keys("9 " KEY_ONE "\n");
-    assert_false(seal_command_before(seal, &second.bytes, &memory));
+    seal = keys("8 " KEY_ONE "\n");
+    assert_false(seal_command_as(seal, bound, &second.bytes, &memory));
     free(first.memory);
     free(second.memory);
     codec_writer_close(&w);
@@ -335,7 +410,7 @@ static void nobody_else_makes_sealed_texts(void **state)
     for (int i = 0; i < 2; i++) {
         write_begin(&w, "t", NULL, SEAL_MARK "1:AAAA");
         struct assent_bytes bytes = codec_written(&w);
-        assert_int_equal(seal_command(i == 0 ? seal : NULL, &bytes, &memory, why, sizeof why),
+        assert_int_equal(seal_command(i == 0 ? seal : NULL, LEVEL_NEWEST, &bytes, &memory, why, sizeof why),
                          ASSENT_INVALID);
         assert_null(memory);
         assert_non_null(strstr(why, "looks like one that a node has sealed"));
@@ -374,7 +449,7 @@ static void limits_are_those_of_the_sealed_text(void **state)
         codec_cstr(&w, "X-Big");
         codec_text(&w, (struct assent_bytes){(uint8_t *)big, rows[i].header});
         struct assent_bytes bytes = codec_written(&w);
-        assert_int_equal(seal_command(seal, &bytes, &memory, why, sizeof why), rows[i].code);
+        assert_int_equal(seal_command(seal, LEVEL_NEWEST, &bytes, &memory, why, sizeof why), rows[i].code);
         if (rows[i].code == ASSENT_OK) {
             struct codec_arena arena;
             struct command c;
@@ -406,6 +481,8 @@ int main(void)
         cmocka_unit_test(mistakes_in_the_file_get_a_sentence),
         cmocka_unit_test(the_newest_key_seals_and_all_open),
         cmocka_unit_test(a_stored_text_opens_for_ever),
+        cmocka_unit_test(a_bound_text_opens_in_its_namespace_only),
+        cmocka_unit_test(only_secret_fields_of_a_result_are_opened),
         cmocka_unit_test(texts_of_all_sizes_come_back),
         cmocka_unit_test(a_changed_text_does_not_open),
         cmocka_unit_test(a_command_keeps_its_secrets_and_its_form),

@@ -1,0 +1,47 @@
+/* Authorization of commands and queries, and what their results may show. */
+#include "node/api/request/request_access.h"
+
+#include <string.h>
+
+#include "node/replica/context.h"
+#include "node/security/access/access.h"
+
+static const struct assent_bytes default_namespace = {NULL, 0};
+
+int request_authorize(struct node *node, struct principal *p, struct assent_bytes bytes, bool query,
+                      char *why, size_t why_size)
+{
+    access_renew(node->access, p);
+    return principal_may_ask(p, bytes, query, why, why_size);
+}
+
+struct assent_bytes request_run_query(struct node *node, const struct principal *p, struct assent_bytes bytes)
+{
+    return sm_query_as(node->sm, bytes, principal_role(p, REACH_CLUSTER, default_namespace));
+}
+
+struct assent_bytes request_find_key_namespace(const struct principal *p)
+{
+    if (principal_role(p, REACH_NAMESPACE, default_namespace) >= ROLE_CLIENT)
+        return default_namespace;
+    for (uint32_t i = 0; i < p->grants; i++)
+        if (p->grant[i].role >= ROLE_CLIENT)
+            return (struct assent_bytes){(const uint8_t *)p->grant[i].ns, p->grant[i].ns_size};
+    return default_namespace;
+}
+
+struct request_reader request_make_reader(const struct node *node, const struct principal *p,
+                                          struct assent_bytes bytes, bool query)
+{
+    struct request_reader reader = {.keys = NULL};
+    struct assent_bytes ns;
+    if (node->seal == NULL || !principal_sees_sealed(p, bytes, query))
+        return reader;
+    (void)command_needs(bytes, query, &ns);
+    if (ns.size > NAMESPACE_BYTES_MAX)
+        return reader;
+    if (ns.size > 0)
+        memcpy(reader.ns, ns.base, ns.size);
+    reader.keys = node->seal;
+    return reader;
+}

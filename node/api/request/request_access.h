@@ -1,0 +1,33 @@
+/* Authorization of commands and queries, and what their results may show: the rules that all protocols
+ * share.  Requests of request.h pass through them; the native protocol calls them itself. */
+#ifndef NODE_REQUEST_ACCESS_H
+#define NODE_REQUEST_ACCESS_H
+
+#include "node/security/access/principal.h"
+
+struct node;
+struct seal;
+
+/* Check that the credentials of `p` still hold, and that it has the role for an encoded command or query.
+ * Otherwise UNAUTHENTICATED or FORBIDDEN, with a message in `why`.  Loop thread only. */
+int request_authorize(struct node *node, struct principal *p, struct assent_bytes bytes, bool query,
+                      char *why, size_t why_size);
+
+/* Run an authorized query, without the rows that `p` may not read.  Between node_sm_enter() and
+ * node_sm_leave(); the result is borrowed as sm_query()'s is. */
+struct assent_bytes request_run_query(struct node *node, const struct principal *p,
+                                      struct assent_bytes bytes);
+
+/* The namespace that holds the idempotency key of a request that names none and needs none: the default one
+ * if `p` is a client there, or else one of its own.  Borrowed from `p`. */
+struct assent_bytes request_find_key_namespace(const struct principal *p);
+
+/* What decrypts the result of a command or query for its caller. */
+struct request_reader {
+    const struct seal *keys; /* NULL: there are none, or not for this caller */
+    char ns[NAMESPACE_BYTES_MAX + 1];
+};
+struct request_reader request_make_reader(const struct node *node, const struct principal *p,
+                                          struct assent_bytes bytes, bool query);
+
+#endif /* NODE_REQUEST_ACCESS_H */
