@@ -123,6 +123,7 @@ add_library(assent_node STATIC
     api/http/arguments.c
     api/http/framing.c
     api/http/http.c
+    api/http/http_accept.c
     api/http/http_console.c
     api/http/http_judge.c
     api/http/http_metrics.c

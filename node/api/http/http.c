@@ -5,9 +5,7 @@
  * those to resume; http_turn() resumes them together and lets MHD send.  A suspended connection
  * has no timeout and notices nothing, so the deadline belongs to request.c.  The failures: too
  * large (413, early when the length is announced), too slow (the sweep shuts the socket), too
- * much in all bodies together (503), too many connections (closed as they come).  Above the
- * limit of connections a few more are taken for health checks, because an orchestrator restarts
- * a node that does not answer them.
+ * much in all bodies together (503), too many connections (http_accept.c).
  *
  * With TLS (tls.h) a connection begins with a handshake, which MHD drives by the same loop; the
  * time limit of the first request includes it. */
@@ -41,9 +39,8 @@
 #define CONNECTION_BYTES_MAX (32u * 1024)
 /* A body of unknown length that passes the limit is read and dropped up to this, then cut. */
 #define DROPPED_BYTES_MAX (4u * ASSENT_BODY_BYTES_MAX)
-/* Connections above http-connections, for health checks, and how long one may stay. */
-#define RESERVED_CONNECTIONS 8
-#define RESERVED_MS          500
+/* How long a connection that is reserved for health checks may stay. */
+#define RESERVED_MS 500
 
 /* ---- exchanges ---- */
 
@@ -129,18 +126,6 @@ static void sweep_within(struct http *http, uint64_t ms)
 
 /* ---- what MHD calls ---- */
 
-/* At its own limit MHD stops accepting, and clients wait for nothing: close what comes on
- * top instead, also of a single client. */
-static enum MHD_Result admits(void *cls, const struct sockaddr *address, socklen_t size)
-{
-    struct http *http = cls;
-    (void)size;
-    if (http->metrics.connections < http->node->config->http_connections + RESERVED_CONNECTIONS)
-        return clients_admit(http->node->clients, address) ? MHD_YES : MHD_NO;
-    http->metrics.refused++;
-    return MHD_NO;
-}
-
 static void on_connection(void *cls, struct MHD_Connection *mhd, void **context,
                           enum MHD_ConnectionNotificationCode code)
 {
@@ -161,7 +146,8 @@ static void on_connection(void *cls, struct MHD_Connection *mhd, void **context,
                                MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session,
                                c->fd);
         http_connection_phase(c, uv_now(http->node->loop), http->node->config->http_read_s * 1000);
-        if (http->metrics.connections >= http->node->config->http_connections) {
+        if (http->next_is_reserved) {
+            http->reserved_n++;
             c->reserved = true;
             c->limit_ms = RESERVED_MS;
             sweep_within(http, RESERVED_MS);
@@ -182,6 +168,7 @@ static void on_connection(void *cls, struct MHD_Connection *mhd, void **context,
     if (c->next != NULL)
         c->next->prev = c->prev;
     http->metrics.connections--;
+    http->reserved_n -= c->reserved;
     clients_leave(http->node->clients, c->client, uv_now(http->node->loop));
     tls_leave(c->tls);
     free(c->shown);
@@ -368,6 +355,8 @@ static void on_sweep(uv_timer_t *timer)
     }
     if (reserved)
         sweep_within(http, RESERVED_MS / 2);
+    for (uint32_t i = 0; i < http->listeners; i++)
+        http_accept_start(&http->listener[i]);
     http->dirty = true; /* MHD's own housekeeping */
     node_wake(http->node);
 }
@@ -424,6 +413,7 @@ void http_turn(struct http *http)
         if (MHD_get_timeout(daemon, &timeout) == MHD_YES && timeout == 0)
             go_on(http, resumed || moves(http) != before);
     }
+    http_refill_spare_fds(http); /* before anything else takes what MHD has closed */
 }
 
 /* ---- opening and closing ---- */
@@ -512,21 +502,25 @@ static bool listener_serve(struct listener *l)
         {MHD_OPTION_END, 0, NULL},
     };
     l->daemon = MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | (tls ? MHD_USE_TLS : 0u), 0, admits, l->http, on_request,
-        l->http, MHD_OPTION_LISTEN_SOCKET, l->fd, MHD_OPTION_CONNECTION_LIMIT, (unsigned int)INT_MAX,
+        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME | (tls ? MHD_USE_TLS : 0u), 0,
+        NULL, NULL, on_request, l->http, MHD_OPTION_CONNECTION_LIMIT, (unsigned int)INT_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES_MAX, MHD_OPTION_URI_LOG_CALLBACK, on_uri,
         l->http, MHD_OPTION_NOTIFY_COMPLETED, on_completed, l->http, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, l, MHD_OPTION_STRICT_FOR_CLIENT, framing_choose_strictness(), MHD_OPTION_ARRAY,
         tls ? more : &more[2], MHD_OPTION_END);
     if (l->daemon == NULL)
         return false;
-    l->fd = -1; /* the daemon's now */
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(l->daemon, MHD_DAEMON_INFO_EPOLL_FD);
     if (info == NULL || uv_poll_init(l->http->node->loop, &l->poll, info->epoll_fd) != 0)
         return false;
     l->poll.data = l;
     l->http->handles++;
     uv_poll_start(&l->poll, UV_READABLE, on_readable);
+    if (uv_poll_init(l->http->node->loop, &l->accept_poll, l->fd) != 0)
+        return false;
+    l->accept_poll.data = l;
+    l->http->handles++;
+    http_accept_start(l);
     return true;
 }
 
@@ -541,20 +535,15 @@ int http_serve(struct http *http, char *err, size_t err_size)
         log_write(&http->node->logger, LOG_INFO, "http_listening", "address=%s ?tls=%s",
                   http->listener[i].address, http->node->certificates != NULL ? "true" : "");
     }
+    http_refill_spare_fds(http);
     uv_timer_start(&http->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     return ASSENT_OK;
 }
 
 void http_quiesce(struct http *http)
 {
-    for (uint32_t i = 0; i < http->listeners; i++) {
-        struct listener *l = &http->listener[i];
-        if (l->daemon != NULL && l->fd < 0) {
-            l->fd = MHD_quiesce_daemon(l->daemon);
-            if (l->fd >= 0)
-                close(l->fd);
-        }
-    }
+    for (uint32_t i = 0; i < http->listeners; i++)
+        http_accept_stop(&http->listener[i]);
 }
 
 uint32_t http_busy(const struct http *http)
@@ -581,11 +570,11 @@ void http_close(struct http *http)
     http_turn(http);
     for (uint32_t i = 0; i < http->listeners; i++) {
         struct listener *l = &http->listener[i];
-        if (l->daemon == NULL) {
-            if (l->fd >= 0)
-                close(l->fd);
+        http_accept_stop(l);
+        if (l->accept_poll.data != NULL)
+            uv_close((uv_handle_t *)&l->accept_poll, on_handle_closed);
+        if (l->daemon == NULL)
             continue;
-        }
         if (l->poll.data != NULL)
             uv_poll_stop(&l->poll);
         MHD_stop_daemon(l->daemon);
@@ -593,6 +582,7 @@ void http_close(struct http *http)
         if (l->poll.data != NULL)
             uv_close((uv_handle_t *)&l->poll, on_handle_closed);
     }
+    http_close_spare_fds(http);
     uv_close((uv_handle_t *)&http->sweep, on_handle_closed);
     uv_close((uv_handle_t *)&http->again, on_handle_closed);
 }

@@ -19,6 +19,10 @@
  * counted and always find room: connections bound their number. */
 #define HTTP_KEPT_BYTES_MAX (64u * 1024)
 
+/* Connections for health checks when no others are possible.  One more descriptor serves to refuse. */
+#define HTTP_RESERVED_CONNECTIONS 8
+#define HTTP_SPARE_FDS            (HTTP_RESERVED_CONNECTIONS + 1)
+
 enum phase {
     PHASE_HEAD,      /* first call of the handler comes next */
     PHASE_BODY,      /* body and its end */
@@ -69,9 +73,9 @@ struct connection {
 
 struct listener {
     struct http *http;
-    int fd; /* -1: MHD's, or closed */
+    int fd; /* -1: closed */
     struct MHD_Daemon *daemon;
-    uv_poll_t poll;
+    uv_poll_t poll, accept_poll; /* of MHD's connections, and of `fd` */
     char address[ADDRESS_TEXT_MAX];
     bool loopback;  /* only this machine reaches it */
     bool dtm;       /* --dtm-http: for the clients of DTM */
@@ -91,6 +95,11 @@ struct http {
     bool dirty;          /* MHD has something to do */
     struct exchange *spare, *resume, **resume_last;
     struct connection *connections;
+    uint32_t reserved_n;   /* of them, for health checks only */
+    bool next_is_reserved; /* the one that is being given to MHD */
+    int spare_fds[HTTP_SPARE_FDS];
+    uint32_t spare_fds_n;
+    uint64_t warned_ms;   /* of exhausted descriptors */
     uint64_t bodies_held; /* bytes of large request bodies in memory */
     struct http_metrics metrics;
 };
@@ -99,6 +108,15 @@ struct http {
 void http_connection_phase(struct connection *c, uint64_t now_ms, uint64_t limit_ms);
 /* Resume the suspended exchange at the end of the turn. */
 void http_resume(struct exchange *ex);
+
+/* ---- http_accept.c ---- */
+
+/* Begin or resume accepting; nothing happens after http_accept_stop(), which closes the socket. */
+void http_accept_start(struct listener *l);
+void http_accept_stop(struct listener *l);
+/* Hold descriptors that health checks get when there are no others. */
+void http_refill_spare_fds(struct http *http);
+void http_close_spare_fds(struct http *http);
 
 /* ---- http_judge.c ---- */
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/tls/tls_identity.h"
+#include "node/base/descriptors.h"
 #include "node/replica/context.h"
 #include "node/security/certificates.h"
 #include "node/security/clients.h"
@@ -144,7 +145,9 @@ static void on_connection(uv_stream_t *server, int status)
     struct sockaddr_storage peer = {0};
     int size = sizeof peer;
     uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&peer, &size);
-    if (door->metrics.connections > door->connections_max ||
+    uv_os_fd_t fd = 0;
+    uv_fileno((uv_handle_t *)&c->tcp, &fd);
+    if (door->metrics.connections > door->connections_max || descriptor_is_scarce(fd) ||
         !clients_admit(node->clients, (struct sockaddr *)&peer)) {
         door->metrics.refused++;
         tcp_connection_close(c);
