@@ -122,6 +122,8 @@ static void put_raft(struct node *node, struct text *out)
     gauge(out, "raft_resident_bytes", "Size of the retained log entries that are in memory.",
           s.resident_bytes);
     gauge(out, "disk_free_bytes", "Free space on the file system of the data directory.", s.free_bytes);
+    gauge(out, "disk_stalled", "1 while a write of the log has not completed for seconds.",
+          s.disk_stalled_ms > 0);
     gauge(out, "raft_no_space", "1 when the disk has less than min-free-mb.", s.no_space);
     gauge(out, "raft_installing", "1 while a snapshot is being installed.", s.installing);
     gauge(out, "raft_queued_bytes", "Size of the queued and uncommitted commands.", s.queued_bytes);
@@ -153,6 +155,7 @@ static void put_log(struct node *node, struct text *out)
     counter(out, "log_entries_recalled_total", "Entries read from disk for lagging followers.",
             m->entries_recalled);
     counter(out, "log_bytes_appended_total", "Bytes written.", m->bytes_appended);
+    counter(out, "disk_stalls_total", "Writes of the log that did not complete for seconds.", m->disk_stalls);
     counter(out, "log_disk_commits_total", "Group commits.", m->disk_commits);
     counter(out, "log_commands_proposed_total", "Commands proposed here.", m->commands_proposed);
     counter(out, "log_commands_applied_total", "Commands applied here.", m->commands_applied);

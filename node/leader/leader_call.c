@@ -408,10 +408,29 @@ static int change_member(struct leader_call *call)
     return status;
 }
 
+/* Leadership was lost before the transfer began, as it is when this node's disk is stalled.  The new leader
+ * may be the one that was asked for; otherwise the request is repeated there. */
+static void finish_overtaken_transfer(struct leader_call *call)
+{
+    char detail[48];
+    const uint64_t leader = call->node->leader;
+    if (leader == 0 || leader == call->node->config->id || (call->member != 0 && call->member != leader)) {
+        fail(call, ASSENT_NOT_LEADER, NULL);
+        return;
+    }
+    snprintf(detail, sizeof detail, "node %llu leads", (unsigned long long)leader);
+    call->wait.member = (struct raftlog_member){.data = call};
+    on_member(&call->wait.member, ASSENT_OK, detail);
+}
+
 static void on_recorded_before(struct raftlog_propose *req, int status, struct assent_bytes result)
 {
     struct leader_call *call = req->data;
     (void)result;
+    if (status == ASSENT_UNKNOWN_OUTCOME || (status == ASSENT_OK && call->node->role != RAFTLOG_LEADER)) {
+        finish_overtaken_transfer(call);
+        return;
+    }
     if (status == ASSENT_OK)
         status = change_member(call);
     if (status != ASSENT_OK)

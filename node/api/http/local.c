@@ -11,6 +11,8 @@
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
+#define DISK_STALLED "the disk is stalled: a write of the log does not complete"
+
 /* Are there enough voters to choose a leader? */
 static bool most_are_connected(const struct node *node)
 {
@@ -33,6 +35,8 @@ const char *local_not_ready(struct node *node)
         return "the log has stopped";
     if (s.removed)
         return "this node was removed from the cluster: stop it";
+    if (s.disk_stalled_ms > 0)
+        return DISK_STALLED;
     if (s.leader == 0 || (s.role == RAFTLOG_LEADER && !s.ready))
         return most_are_connected(node)
                    ? "no leader is known"
@@ -85,6 +89,7 @@ static void put_warnings(const struct node *node, const struct raftlog_status *s
                                         "the state is full: nothing new begins",
                                         "the state is overfull: only what removes something is taken"};
     const char *const warnings[] = {
+        s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space ? "the disk has less free space than min-free-mb" : NULL,
         s->snapshot_failures > 0 ? "snapshots fail: the log grows" : NULL,
         s->memory_full ? "the log is full: no entries are taken" : NULL,
@@ -160,6 +165,14 @@ static void ready(struct node *node, struct response *response)
     response->retry_later = why != NULL;
 }
 
+static void report_liveness(struct node *node, struct response *response)
+{
+    struct raftlog_status s;
+    raftlog_status(node->log, &s);
+    plain(response, s.disk_hung ? 503 : 200, "text/plain; charset=utf-8");
+    text_cstr(&response->body, s.disk_hung ? DISK_STALLED "\n" : "alive\n");
+}
+
 static void info(struct node *node, struct response *response)
 {
     plain(response, 200, "application/json");
@@ -230,8 +243,7 @@ void local_answer(struct node *node, const struct local_pages *pages, const stru
         text_printf(&response->body, ",\"timestamp\":%lld}", (long long)(node_now_us() / 1000));
         return;
     case SPECIAL_LIVEZ:
-        plain(response, 200, "text/plain; charset=utf-8");
-        text_cstr(&response->body, "alive\n");
+        report_liveness(node, response);
         return;
     case SPECIAL_READYZ:
         ready(node, response);
