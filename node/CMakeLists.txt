@@ -67,6 +67,7 @@ target_link_libraries(assent_grpc_wire PUBLIC assent_headers)
 add_library(assent_executor STATIC
     base/range.c
     executor/answer.c
+    executor/call_limit.c
     executor/caller.c
     executor/caller_answer.c
     executor/executor.c
@@ -77,17 +78,19 @@ add_library(assent_executor STATIC
     executor/executor_manager.c
     executor/executor_report.c
     executor/host.c
-    executor/host_path.c
     executor/jsonrpc.c
     executor/lean.c
     executor/lean_answer.c
     executor/lean_request.c
     executor/networks.c
     executor/participants.c
+    executor/place.c
     executor/redirect.c
+    executor/schedule.c
     executor/signature.c
     executor/simulate.c
-    executor/span_ids.c)
+    executor/span_ids.c
+    executor/window.c)
 target_link_libraries(assent_executor PUBLIC assent_databases assent_statemachine PkgConfig::LIBUV
                       PRIVATE assent_grpc_wire assent_seal PkgConfig::LIBCURL PkgConfig::ZLIB PkgConfig::JANSSON
                               PkgConfig::NETTLE PkgConfig::LIBXXHASH)
@@ -97,6 +100,7 @@ add_subdirectory(console)
 add_subdirectory(api/grpc)
 
 add_library(assent_node STATIC
+    capacity.c
     metrics.c
     node.c
     node_app.c

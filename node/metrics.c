@@ -287,12 +287,31 @@ static void put_transactions(struct node *node, struct text *out)
     codec_writer_close(&w);
 }
 
+static void put_call_histogram(struct text *out, const char *name, const char *help,
+                               const uint64_t buckets[EXECUTOR_BUCKETS + 1], uint64_t sum_us)
+{
+    unsigned long long below = 0;
+    head(out, name, "histogram", help);
+    for (int i = 0; i < EXECUTOR_BUCKETS; i++) {
+        below += buckets[i];
+        text_printf(out, "assent_%s_bucket{le=\"%g\"} %llu\n", name, (double)(1u << i) / 1e3, below);
+    }
+    below += buckets[EXECUTOR_BUCKETS];
+    text_printf(out, "assent_%s_bucket{le=\"+Inf\"} %llu\nassent_%s_sum %.6f\nassent_%s_count %llu\n", name,
+                below, name, (double)sum_us / 1e6, name, below);
+}
+
 static void put_executor(struct node *node, struct text *out)
 {
     if (node->executor == NULL)
         return;
     struct executor_metrics m;
     executor_metrics(node->executor, &m);
+    uint64_t backlog = m.queued;
+    if (node_sm_enter(node)) {
+        backlog = executor_count_backlog(node->executor);
+        node_sm_leave(node);
+    }
     counter(out, "executor_calls_total", "Completed participant calls.", m.calls);
     counter(out, "executor_failures_total", "Participant calls that did not succeed.", m.failures);
     counter(out, "executor_refusals_total", "Participant calls that ended with FAILURE.", m.refusals);
@@ -300,7 +319,9 @@ static void put_executor(struct node *node, struct text *out)
             m.reports_retried);
     counter(out, "executor_report_commands_total", "Commands that carried call results.", m.report_commands);
     gauge(out, "executor_in_flight", "Participant calls in progress.", m.in_flight);
-    gauge(out, "executor_queued", "Due calls that wait for a slot.", m.queued);
+    gauge(out, "executor_queued", "Due calls that have not started.", backlog);
+    gauge(out, "executor_overloaded_paths", "Paths whose concurrency is lowered because of overload.",
+          m.routes_overloaded);
     gauge(out, "executor_reporting", "Completed calls whose result is not applied yet.", m.reporting);
     head(out, "executor_hosts", "gauge",
          "Hosts with pending calls or recent failures, by circuit breaker state.");
@@ -313,18 +334,10 @@ static void put_executor(struct node *node, struct text *out)
     for (int i = SIMULATE_NONE + 1; i < SIMULATE_FAULT_NR; i++)
         text_printf(out, "assent_simulated_faults_total{fault=\"%s\"} %llu\n",
                     simulate_fault_name((enum simulate_fault)i), (unsigned long long)m.simulated[i]);
-    head(out, "executor_call_seconds", "histogram", "Duration of participant calls.");
-    uint64_t below = 0;
-    for (int i = 0; i < EXECUTOR_BUCKETS; i++) {
-        below += m.latency[i];
-        text_printf(out, "assent_executor_call_seconds_bucket{le=\"%g\"} %llu\n", (double)(1u << i) / 1e3,
-                    (unsigned long long)below);
-    }
-    text_printf(
-        out,
-        "assent_executor_call_seconds_bucket{le=\"+Inf\"} %llu\nassent_executor_call_seconds_sum %.6f\n"
-        "assent_executor_call_seconds_count %llu\n",
-        (unsigned long long)m.calls, (double)m.latency_sum_us / 1e6, (unsigned long long)m.calls);
+    put_call_histogram(out, "executor_call_seconds", "Duration of participant calls.", m.latency,
+                       m.latency_sum_us);
+    put_call_histogram(out, "executor_queue_seconds", "Time from when a call was due until it started.",
+                       m.delay, m.delay_sum_us);
 }
 
 static void put_http(struct node *node, struct text *out)

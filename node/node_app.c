@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "node/capacity.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/replica/node_time.h"
@@ -322,6 +323,7 @@ struct executor_config node_app_executor(struct node *node)
                                     .sm = node->sm,
                                     .in_flight_max = (uint32_t)c->branch_calls,
                                     .per_host_max = (uint32_t)c->branch_calls_per_host,
+                                    .capacity = capacity_compute(c, capacity_read_limits(), &node->logger),
                                     .timeout_ms = (uint32_t)c->branch_timeout_ms,
                                     .breaker_failures = (uint32_t)c->branch_breaker_failures,
                                     .breaker_open_ms = (uint32_t)c->branch_breaker_open_ms,

@@ -2,6 +2,7 @@ add_compile_options(${ASSENT_WHOLE_COMPILE})
 
 add_library(assent_statemachine STATIC
     audit.c
+    call_limits.c
     hooks.c
     inventory.c
     level.c

@@ -276,6 +276,7 @@ struct sm_work {
     /* True: later steps wait for this call's success, so its report goes out at once; false: the report may
      * wait a little and share a command with others. */
     bool urgent;
+    bool first;       /* the first attempt of a transaction that has done nothing yet */
     uint32_t ordinal; /* of the branch in its transaction */
 };
 /* False: a test build has switched automatic polling off; pieces may wait, no timer fires. */
@@ -324,6 +325,20 @@ bool sm_work_header(struct assent_bytes *headers, struct assent_bytes *name, str
 bool sm_work_statement(struct assent_bytes *statements, struct assent_bytes *sql, bool *any);
 /* Due time of the first piece of work, INT64_MAX when none. */
 int64_t sm_next_work_us(const struct sm *sm);
+/* Pieces due at or before `now_us`.  A lower bound if both these and the later ones are very many. */
+uint64_t sm_work_count_due(struct sm *sm, int64_t now_us);
+
+/* An operator's limit on the calls to URLs with a prefix. */
+#define SM_CALL_LIMITS_MAX             256
+#define SM_CALL_LIMIT_PREFIX_BYTES_MAX 512
+struct sm_call_limit {
+    struct assent_bytes prefix; /* borrowed until the next sm_apply() */
+    uint32_t concurrency, rate; /* calls at a time; calls a second; 0: no limit */
+};
+/* Another number after every change; 0 before the first. */
+uint64_t sm_call_limits_revision(struct sm *sm);
+/* Ordered by prefix; returns their number. */
+uint32_t sm_call_limits(struct sm *sm, struct sm_call_limit out[SM_CALL_LIMITS_MAX]);
 
 /* ---- events: what happened to transactions, in the order of the log ---- */
 

@@ -126,6 +126,11 @@ static const struct row rows[] = {
     {"participants", "", "GET", BASE "/participants", "",
      "show call statistics and circuit breakers of participant hosts",
      .columns = "participant breaker calls failures recentUs longestUs inFlight queued"},
+    {"limit", "list", "GET", BASE "/call-limits", "", "list the limits on participant calls",
+     .columns = "prefix concurrency ratePerSecond"},
+    {"limit", "set", "POST", BASE "/call-limits", "prefix", "limit the calls to URLs with a prefix",
+     .fields = "concurrency# ratePerSecond#", .example = "https://pay.example/charge concurrency=20"},
+    {"limit", "remove", "POST", BASE "/call-limits/remove", "prefix", "remove the limit of a prefix"},
     {"topic", "list", "GET", BASE "/topics", "", "list topics and their subscribers",
      .columns = "topic version urlCount urls", .fields = PAGE},
     {"topic", "show", "GET", BASE "/topics/{topic}", "topic", "list the subscribers of a topic",
@@ -411,8 +416,8 @@ static enum exit_code put_arguments(struct build *b, int argc, char **argv)
 /* Does what it changes go on record, with who and why? */
 static bool recorded(const struct row *row)
 {
-    static const char *const groups[] = {"member", "snapshot", "business", "topic",   "settings",
-                                         "freeze", "resource", "at",       "identity"};
+    static const char *const groups[] = {"member", "snapshot", "business", "topic",    "settings",
+                                         "freeze", "resource", "at",       "identity", "limit"};
     for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)
         if (strcmp(groups[i], row->group) == 0)
             return strcmp(row->method, "GET") != 0 && !row->looks;

@@ -69,10 +69,12 @@ enum command_type {
     COMMAND_INVENTORY_REMOVE = 81, /* a clock, versioned object or sequence is no longer needed */
     COMMAND_IDENTITY_PUT = 82,     /* who may log in, and what they may do then */
     COMMAND_IDENTITY_REMOVE = 83,
-    COMMAND_TXN_FINISHED = 84,  /* the application has committed its branches at databases itself */
-    COMMAND_BRANCH_CHANGE = 85, /* after its registration: another payload, or nothing is to be called */
-    COMMAND_TXN_RESOLVE = 86,   /* what is to become of a prepared branch: the recovery rule */
-    COMMAND_NR = 87
+    COMMAND_TXN_FINISHED = 84,   /* the application has committed its branches at databases itself */
+    COMMAND_BRANCH_CHANGE = 85,  /* after its registration: another payload, or nothing is to be called */
+    COMMAND_TXN_RESOLVE = 86,    /* what is to become of a prepared branch: the recovery rule */
+    COMMAND_CALL_LIMIT_PUT = 87, /* concurrency and rate of the calls to a URL prefix */
+    COMMAND_CALL_LIMIT_REMOVE = 88,
+    COMMAND_NR = 89
 };
 
 enum query_type {
@@ -104,7 +106,8 @@ enum query_type {
     QUERY_INVENTORY = 71, /* names of clocks, versioned objects or sequences */
     QUERY_IDENTITIES = 72,
     QUERY_LOCKS = 73, /* are rows of a database free for a transaction? */
-    QUERY_NR = 74
+    QUERY_CALL_LIMITS = 74,
+    QUERY_NR = 75
 };
 
 enum field_kind {
@@ -335,6 +338,9 @@ enum {
     SETTINGS_PUT_AUDIT_RETENTION_MS,
     SETTINGS_PUT_PRESUME_ABORT
 };
+#define CALL_LIMIT_PREFIX_BYTES_MAX 512
+enum { CALL_LIMIT_PREFIX, CALL_LIMIT_PUT_CONCURRENCY, CALL_LIMIT_PUT_RATE, CALL_LIMIT_PUT_BY };
+enum { CALL_LIMIT_REMOVE_BY = 1 };
 enum { TEST_POLLING_ON };
 enum { AUDIT_ACT, AUDIT_SUBJECT, AUDIT_BY, AUDIT_REASON };
 /* With it a cluster gets what its names are made of (names.h): all four, or the level alone. */

@@ -419,6 +419,18 @@ static const struct field settings_put_fields[] = {
     [SETTINGS_PUT_PRESUME_ABORT] = BOOL("presumeAbort", SINCE(8)),
     END,
 };
+static const struct field call_limit_put_fields[] = {
+    [CALL_LIMIT_PREFIX] = TEXT("prefix", REQ, CALL_LIMIT_PREFIX_BYTES_MAX),
+    [CALL_LIMIT_PUT_CONCURRENCY] = UINT("concurrency", 0, 1000000),
+    [CALL_LIMIT_PUT_RATE] = UINT("ratePerSecond", 0, 1000000),
+    WHO_AND_WHY(CALL_LIMIT_PUT_BY),
+    END,
+};
+static const struct field call_limit_remove_fields[] = {
+    [CALL_LIMIT_PREFIX] = TEXT("prefix", REQ, CALL_LIMIT_PREFIX_BYTES_MAX),
+    WHO_AND_WHY(CALL_LIMIT_REMOVE_BY),
+    END,
+};
 static const struct field topic_subscribe_fields[] = {
     [TOPIC_TOPIC] = SCOPED("topic", REQ),
     [TOPIC_URL] = TEXT("url", REQ, ASSENT_URL_BYTES_MAX),
@@ -685,6 +697,14 @@ static const struct schema commands[COMMAND_NR] = {
     [COMMAND_BUSINESS_REMOVE] = {"business_remove", .fields = business_remove_fields, FOR(ADMIN)},
     [COMMAND_BUSINESS_EXECUTE] = {"business_execute", .fields = business_execute_fields, FOR(CLIENT)},
     [COMMAND_SETTINGS_PUT] = {"settings_put", .fields = settings_put_fields, FOR_ALL(OPERATOR)},
+    [COMMAND_CALL_LIMIT_PUT] = {.name = "call_limit_put",
+                                .fields = call_limit_put_fields,
+                                .since = 8,
+                                FOR_ALL(OPERATOR)},
+    [COMMAND_CALL_LIMIT_REMOVE] = {.name = "call_limit_remove",
+                                   .fields = call_limit_remove_fields,
+                                   .since = 8,
+                                   FOR_ALL(OPERATOR)},
     [COMMAND_TEST_WIPE] = {"test_wipe", no_fields, .internal = true},
     [COMMAND_TEST_POLLING] = {"test_polling", test_polling_fields, .internal = true},
     [COMMAND_AUDIT] = {"audit", audit_fields, .internal = true},
@@ -869,6 +889,7 @@ static const struct schema queries[QUERY_NR] = {
     [QUERY_LOCKS] = {"locks", .fields = query_locks_fields, FOR(VIEWER)},
     [QUERY_AUDIT] = {"audit", .fields = query_audit_fields, FOR(VIEWER)},
     [QUERY_SETTINGS] = {"settings", .fields = no_fields, FOR_ANY(VIEWER)},
+    [QUERY_CALL_LIMITS] = {"call_limits", .fields = no_fields, FOR_ALL(VIEWER)},
     [QUERY_RESOURCES] = {"resources", .fields = query_resources_fields, FOR_ALL(OPERATOR)},
     [QUERY_INVENTORY] = {"inventory", .fields = query_inventory_fields, FOR_ALL(VIEWER)},
     [QUERY_IDENTITIES] = {"identities", .fields = query_identities_fields, FOR_ALL(ADMIN)},

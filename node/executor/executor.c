@@ -11,9 +11,9 @@
  * A database whose try comes after another one's does not wait until the log knows of that: its call goes
  * ahead of its piece of work (call_go_on()).
  *
- * Each host has a share of the table; what is due beyond it is passed over and stays in the store, and a
- * second walk goes back for it when the host has room again (host.c).  KNOWN_MAX bounds the table: when many
- * hosts have filled it with their shares, the walks wait. */
+ * Each queue has a share of the table; what is due beyond it is passed over and stays in the store, and a
+ * second walk goes back for it when the queue has room again (schedule.c).  KNOWN_MAX bounds the table: when
+ * many queues have filled it with their shares, the walks wait. */
 #include "node/executor/executor.h"
 
 #include <assert.h>
@@ -25,8 +25,8 @@
 #include "common/planted.h"
 #include "node/executor/executor_private.h"
 
-#define PASS_STEPS        512u           /* index steps per loop turn */
-#define SEALED_BYTES_TURN (512u * 1024u) /* payloads that are opened in one turn, about */
+#define PASS_STEPS       512u  /* index steps per loop turn */
+#define DIRECT_BYTES_MAX 4096u /* larger payloads are queued, because a round bounds its bytes */
 
 /* ---- the table of known work ---- */
 
@@ -103,35 +103,23 @@ static struct call *call_new(struct executor *ex, struct call **slot, const stru
 
 /* ---- planning ---- */
 
-/* Start queued calls while there are slots, hosts taking turns. */
-static void start_queued(struct executor *ex)
+size_t call_start_queued(struct call *c, struct flow *f)
 {
-    size_t sealed = 0;
-    while (ex->ready != NULL && ex->metrics.in_flight < ex->config.in_flight_max) {
-        if (sealed > SEALED_BYTES_TURN) {
-            wake_in(ex, 0);
-            break;
-        }
-        struct host *h = ex->ready;
-        ex->ready = h->ready_next;
-        struct call *c = host_pop(ex, h);
-        struct sm_work_cursor place = {.size = c->key_size};
-        struct sm_work work;
-        memcpy(place.key, c->key, c->key_size);
-        sm_work_begin(ex->config.sm, &place);
-        if (sm_work_at(ex->config.sm, &place, &work) && work.op == c->op) {
-            sm_work_load(ex->config.sm, &place, &work);
-            sealed += ex->config.seal != NULL ? work.payload.size : 0;
-            call_start(c, h, &work);
-            if (c->host == h) /* else it has ended already, and host_update with it */
-                host_update(ex, h);
-        } else { /* done by somebody else meanwhile */
-            c->host = NULL;
-            host_update(ex, h);
-            call_free(c);
-        }
-        sm_work_end(ex->config.sm, &place);
+    struct sm *sm = c->ex->config.sm;
+    struct sm_work_cursor place = {.size = c->key_size};
+    struct sm_work work;
+    size_t size = 0;
+    memcpy(place.key, c->key, c->key_size);
+    sm_work_begin(sm, &place);
+    if (sm_work_at(sm, &place, &work) && work.op == c->op) {
+        sm_work_load(sm, &place, &work);
+        size = work.payload.size;
+        call_start(c, f, &work);
+    } else { /* done by somebody else meanwhile */
+        call_free(c);
     }
+    sm_work_end(sm, &place);
+    return size;
 }
 
 int64_t executor_now_us(const struct executor *ex)
@@ -166,7 +154,7 @@ static bool is_held(struct executor *ex, const struct sm_work *work)
     if (PLANTED(CALL_UNDER_CALL))
         return false;
     if (call->state == CALL_QUEUED) {
-        host_drop(ex, call);
+        flow_drop(ex, call);
         return false;
     }
     MARK(BACK_WAITS_FOR_CALL);
@@ -188,18 +176,12 @@ static bool is_known(struct executor *ex, const struct sm_work *work)
     if (call == NULL || call->due_us == work->due_us)
         return call != NULL;
     if (call->state == CALL_QUEUED) {
-        host_drop(ex, call);
+        flow_drop(ex, call);
         return false;
     }
     if (work->due_us < call->held_us)
         call->held_us = work->due_us;
     return true;
-}
-
-/* A call can start there now, before nobody else's. */
-static bool host_is_free(const struct executor *ex, const struct host *h)
-{
-    return h->first == NULL && host_has_slot(ex, h) && ex->metrics.in_flight < ex->config.in_flight_max;
 }
 
 /* A piece of due work: known, held, passed over, queued or called. */
@@ -214,21 +196,19 @@ static void admit(struct executor *ex, struct sm_work_cursor *place, struct sm_w
     place_of(work->url, &to);
     if (work->op == SM_OP_TRY && database_url(work->url))
         database_try_place(&to);
-    struct host *h = host_get(ex, &to);
-    if (h == NULL) {
+    struct flow *f = flow_get(ex, &to, work);
+    if (f == NULL) {
         if (work->due_us < ex->homeless_us)
             ex->homeless_us = work->due_us;
         return;
     }
-    if (!host_has_room(ex, h)) {
-        host_skip(ex, h, work->due_us, refill);
+    if (!flow_admit(ex, f, work, refill))
         return;
-    }
     struct call *c = call_new(ex, table_slot(ex, work->xid, work->branch, work->op), place, work, &to);
-    if (host_is_free(ex, h))
-        call_start(c, h, work);
+    if (work->payload.size <= DIRECT_BYTES_MAX && flow_is_free(ex, f))
+        call_start(c, f, work);
     else
-        host_push(ex, h, c);
+        flow_push(ex, f, c, work);
 }
 
 bool call_go_on(const struct call *done)
@@ -245,14 +225,12 @@ bool call_go_on(const struct call *done)
         sm_work_load(ex->config.sm, &at, &work);
         place_of(work.url, &to);
         database_try_place(&to);
-        struct host *h = host_get(ex, &to);
-        goes_on = h != NULL && host_is_free(ex, h);
+        struct flow *f = flow_get(ex, &to, &work);
+        goes_on = f != NULL && flow_is_free(ex, f);
         if (goes_on) {
             struct call *c = call_new(ex, table_slot(ex, work.xid, work.branch, work.op), &at, &work, &to);
             c->ahead = true;
-            call_start(c, h, &work);
-        } else if (h != NULL) {
-            host_update(ex, h); /* perhaps nobody needs it */
+            call_start(c, f, &work);
         }
     }
     sm_work_end(ex->config.sm, &at);
@@ -271,7 +249,7 @@ static bool walk(struct executor *ex, struct sm_work_cursor *place, int64_t *at_
     sm_work_begin(sm, place);
     for (uint32_t i = 0; i < PASS_STEPS && ex->known < KNOWN_MAX; i++) {
         struct sm_work work;
-        if (refill && !ex->refill_all && ex->lists[HOSTS_SEEKING].first == NULL)
+        if (refill && !ex->refill_all && ex->schedule.seeking == 0)
             break;
         over = !sm_work_next(sm, place, now, &work);
         if (over) {
@@ -300,13 +278,13 @@ static void pass(struct executor *ex)
         ex->in_pass = false;
 }
 
-/* The walk for hosts that have room again, beside the pass, which therefore need not go back. */
+/* The walk for queues that have room again, beside the pass, which therefore need not go back. */
 static void refill(struct executor *ex)
 {
     int64_t next_us;
     if (!ex->in_refill) {
-        ex->refill_us = hosts_seek(ex);
-        ex->refill_all = ex->homeless_us != INT64_MAX && !hosts_full(ex);
+        ex->refill_us = schedule_begin_refill(ex);
+        ex->refill_all = ex->homeless_us != INT64_MAX && !flows_full(ex);
         if (ex->refill_all && ex->homeless_us < ex->refill_us)
             ex->refill_us = ex->homeless_us;
         if (ex->refill_all)
@@ -317,9 +295,9 @@ static void refill(struct executor *ex)
         ex->in_refill = true;
     }
     bool over = walk(ex, &ex->refill_place, &ex->refill_us, true, &next_us);
-    if (over || (!ex->refill_all && ex->lists[HOSTS_SEEKING].first == NULL)) {
+    if (over || (!ex->refill_all && ex->schedule.seeking == 0)) {
         ex->in_refill = false;
-        hosts_sought(ex);
+        schedule_end_refill(ex);
     }
 }
 
@@ -357,13 +335,16 @@ static void on_wake(uv_timer_t *timer)
     polls_turn(ex);
     if (!ex->in_pass && ex->next_due_us <= executor_now_us(ex))
         ex->dirty = true;
-    hosts_turn(ex);
+    call_limits_refresh(ex);
     if (ex->in_pass || ex->dirty)
         pass(ex);
     refill(ex);
-    start_queued(ex);
-    bool walks = ex->in_pass || ex->in_refill || ex->lists[HOSTS_HUNGRY].first != NULL;
-    if ((walks && ex->known < KNOWN_MAX) || (!ex->in_pass && ex->dirty))
+    const bool more = schedule_start_calls(ex);
+    const bool walks = ex->in_pass || ex->in_refill || (ex->homeless_us != INT64_MAX && !flows_full(ex));
+    if (more ||
+        (walks && ex->known < KNOWN_MAX)) /* before libuv 1.45, 0 would run it again without polling */
+        uv_timer_start(&ex->timer, on_wake, 1, 0);
+    else if (!ex->in_pass && ex->dirty)
         wake_in(ex, 0);
     if (ex->unreported != NULL)
         wake_in(ex, REPORT_RETRY_MS);
@@ -380,10 +361,9 @@ int executor_open(struct executor **out, const struct executor_config *config)
     struct executor *ex = calloc(1, sizeof(*ex));
     assert(ex != NULL);
     ex->config = *config;
-    if (ex->config.in_flight_max == 0)
-        ex->config.in_flight_max = 256;
-    if (ex->config.per_host_max == 0)
-        ex->config.per_host_max = 32;
+    schedule_init(&ex->schedule);
+    if (ex->config.capacity == 0)
+        ex->config.capacity = EXECUTOR_CAPACITY;
     if (ex->config.hosts_max == 0)
         ex->config.hosts_max = 16384;
     if (ex->config.timeout_ms == 0)
@@ -470,11 +450,10 @@ void executor_stop(struct executor *ex)
             }
             ex->metrics.queued -= c->state == CALL_QUEUED;
             ex->metrics.reporting -= c->state == CALL_GATHERED;
-            c->host = NULL;
             call_free(c);
         }
     }
-    hosts_clear(ex);
+    schedule_clear(ex);
     assert(ex->metrics.in_flight == 0 && ex->metrics.queued == 0);
 }
 
@@ -537,37 +516,35 @@ void executor_close(struct executor *ex, void (*cb)(void *data), void *data)
 void executor_metrics(const struct executor *ex, struct executor_metrics *out)
 {
     *out = ex->metrics;
+    hosts_count(ex, out);
 }
 
-static enum breaker worst_breaker(const struct host *h)
+uint64_t executor_count_backlog(const struct executor *ex)
 {
-    enum breaker worst = h->breaker;
-    for (const struct host *path = h->paths; path != NULL && worst == BREAKER_CLOSED; path = path->path_next)
-        worst = path->breaker;
-    return worst;
+    if (!ex->running)
+        return 0;
+    const uint64_t due = sm_work_count_due(ex->config.sm, executor_now_us(ex));
+    const uint64_t started = ex->known - ex->metrics.queued;
+    return due > started ? due - started : 0;
 }
 
 void executor_participants(struct executor *ex,
                            void (*tell)(void *data, const struct executor_participant *participant),
                            void *data)
 {
-    static const char *const names[] = {
-        [BREAKER_CLOSED] = "CLOSED", [BREAKER_OPEN] = "OPEN", [BREAKER_HALF_OPEN] = "HALF_OPEN"};
     for (uint32_t i = 0; ex->running && i < PARTICIPANTS_MAX; i++) {
         const struct participant *p = &ex->participants.rows[i / PARTICIPANTS_WAYS][i % PARTICIPANTS_WAYS];
         if (p->name_size == 0)
             continue;
-        const struct host *h = host_named(ex, p->name, p->name_size);
-        tell(data, &(struct executor_participant){
-                       .name = {(const uint8_t *)p->name, p->name_size},
-                       .breaker = names[h != NULL ? worst_breaker(h) : BREAKER_CLOSED],
-                       .calls = p->calls,
-                       .failures = p->failures,
-                       .recent_us = p->recent_us,
-                       .longest_us = p->longest_us,
-                       .idle_ms = uv_now(ex->config.loop) - p->last_ms,
-                       .in_flight = h != NULL ? h->all_calling : 0,
-                       .queued = h != NULL ? h->queued : 0,
-                   });
+        struct executor_participant shown = {
+            .name = {(const uint8_t *)p->name, p->name_size},
+            .calls = p->calls,
+            .failures = p->failures,
+            .recent_us = p->recent_us,
+            .longest_us = p->longest_us,
+            .idle_ms = uv_now(ex->config.loop) - p->last_ms,
+        };
+        host_describe(ex, &shown);
+        tell(data, &shown);
     }
 }

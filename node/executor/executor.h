@@ -74,14 +74,20 @@ struct executor_called {
     const struct span_ids *ids;
 };
 
+#define EXECUTOR_CAPACITY 16384u
+/* Memory that is assumed for a call in progress.  One with a larger payload counts as several. */
+#define EXECUTOR_CALL_BYTES 65536u
+
 struct executor_config {
     uv_loop_t *loop;
     struct sm *sm;
+    uint32_t
+        in_flight_max;     /* calls at a time; 0: up to `capacity`, of which a part is kept for small flows */
+    uint32_t per_host_max; /* calls at a time to one host and port; 0: adaptive for each path (window.h) */
     /* 0: the default */
-    uint32_t in_flight_max; /* calls at a time, 256 */
-    uint32_t per_host_max;  /* calls at a time to one host and port, 32 */
-    uint32_t hosts_max;     /* hosts known at a time, 16,384; others wait until one is forgotten */
-    uint32_t timeout_ms;    /* of a call whose branch names none, 10,000; of DTM's style 3,000 always */
+    uint32_t capacity;   /* calls that memory and descriptors allow, EXECUTOR_CAPACITY */
+    uint32_t hosts_max;  /* routes (schedule.h) at a time, 16,384; others wait until one is forgotten */
+    uint32_t timeout_ms; /* of a call whose branch names none, 10,000; of DTM's style 3,000 always */
     /* After so many calls of a host in a row without an answer (or with 502, 503 or 504) it is left alone for
      * so long, and then tried with one call.  Its due work waits meanwhile, without an attempt and without a
      * place in memory.  0 failures: no host is ever left alone; 0 ms: 5,000. */
@@ -160,17 +166,22 @@ struct executor_metrics {
     uint64_t refusals;                   /* of the failures: the participant said no */
     uint64_t reports_retried;            /* reports that had to be proposed again */
     uint64_t report_commands;            /* commands that carried reports */
-    uint32_t in_flight, queued;          /* calls under way; due calls that wait for a slot */
+    uint32_t in_flight, queued;          /* calls under way; due calls that wait in memory */
     uint32_t reporting;                  /* finished calls whose report is not applied yet */
     uint32_t hosts;                      /* hosts with any of these, or with something to remember */
     uint32_t hosts_open;                 /* of these, left alone by the breaker */
     uint32_t hosts_half_open;            /* and tried with one call */
     uint64_t breaker_opened;             /* times a host was left alone */
+    uint32_t routes_overloaded;          /* whose limit is lowered by overload */
     uint64_t simulated[EXECUTOR_FAULTS]; /* injected faults by enum simulate_fault */
     uint64_t latency[EXECUTOR_BUCKETS + 1];
     uint64_t latency_sum_us;
+    uint64_t delay[EXECUTOR_BUCKETS + 1]; /* from the due time to the start */
+    uint64_t delay_sum_us;
 };
 void executor_metrics(const struct executor *ex, struct executor_metrics *out);
+/* Due calls that have not started, in memory or in the store; 0 while this node does not lead. */
+uint64_t executor_count_backlog(const struct executor *ex);
 
 /* How a host that takes part stands.  Left alone is it also when one of its paths is. */
 struct executor_participant {

@@ -13,9 +13,34 @@
 #include "node/executor/executor_private.h"
 #include "node/seal/seal.h"
 
+#define DTM_TIMEOUT_MS 3000u /* DTM's own default */
+
 static int64_t monotonic_us(void)
 {
     return (int64_t)(uv_hrtime() / 1000);
+}
+
+uint64_t call_elapsed_us(const struct call *c)
+{
+    const int64_t us = monotonic_us() - c->started_us;
+    return us > 0 ? (uint64_t)us : 0;
+}
+
+uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work)
+{
+    if (work->timeout_ms > 0)
+        return work->timeout_ms;
+    const bool service = !database_url(work->url) && !manager_url(work->url);
+    return service && work->style == SM_STYLE_DTM ? DTM_TIMEOUT_MS : ex->config.timeout_ms;
+}
+
+static void count_duration(uint64_t buckets[EXECUTOR_BUCKETS + 1], uint64_t *sum_us, uint64_t us)
+{
+    uint32_t bucket = 0;
+    while (bucket < EXECUTOR_BUCKETS && us > (UINT64_C(1000) << bucket))
+        bucket++;
+    buckets[bucket]++;
+    *sum_us += us;
 }
 
 /* Who traces calls is told of it, if somebody wants to see its span. */
@@ -43,27 +68,18 @@ static void tell_called(const struct call *c, int64_t took_us)
 static void call_finished(struct call *c, enum sm_outcome outcome, const char *error)
 {
     struct executor *ex = c->ex;
-    struct host *h = c->host;
-    int64_t took_us = monotonic_us() - c->started_us;
-    uint32_t bucket = 0;
-    while (bucket < EXECUTOR_BUCKETS && took_us > (1000ll << bucket))
-        bucket++;
-    ex->metrics.latency[bucket]++;
-    ex->metrics.latency_sum_us += (uint64_t)(took_us > 0 ? took_us : 0);
+    const struct assent_bytes host = c->flow->host->entry.key;
+    const uint64_t took_us = call_elapsed_us(c);
+    count_duration(ex->metrics.latency, &ex->metrics.latency_sum_us, took_us);
     ex->metrics.calls++;
-    ex->metrics.in_flight--;
-    const struct host *whole = h->whole != NULL ? h->whole : h;
-    participants_count(&ex->participants, whole->name, whole->name_size,
-                       (uint64_t)(took_us > 0 ? took_us : 0), outcome == SM_OUTCOME_ERROR,
-                       uv_now(ex->config.loop));
+    participants_count(&ex->participants, (const char *)host.base, host.size, took_us,
+                       outcome == SM_OUTCOME_ERROR, uv_now(ex->config.loop));
     c->outcome = outcome;
     snprintf(c->error, sizeof(c->error), "%s", error);
     for (char *mark = c->error; (mark = strstr(mark, SEAL_MARK)) != NULL;)
         *mark = '?'; /* only doors write sealed texts into the log, or readers would have others' opened */
-    tell_called(c, took_us > 0 ? took_us : 0);
-    c->host = NULL;
-    host_give_slot(h);
-    host_update(ex, h);
+    tell_called(c, (int64_t)took_us);
+    flow_release_slot(ex, c);
     if (outcome != SM_OUTCOME_SUCCESS) {
         bool ongoing = outcome == SM_OUTCOME_ONGOING;
         ex->metrics.failures += !ongoing;
@@ -200,9 +216,10 @@ static enum host_answer host_answer(const struct caller_call *http, int status)
     if (caller_unreachable(http))
         return caller_sent(http) ? HOST_IS_SILENT : HOST_IS_GONE;
     const char *message;
-    bool proxy = status == 502 || status == 503 || status == 504 || /* it says that nobody answers */
-                 caller_grpc_status(http, &message) == GRPC_UNAVAILABLE;
-    return proxy ? HOST_IS_SILENT : HOST_ANSWERS;
+    const int grpc_status = caller_grpc_status(http, &message);
+    if (status == 502 || status == 503 || status == 504 || grpc_status == GRPC_UNAVAILABLE)
+        return HOST_IS_SILENT; /* a gateway says that nobody answers */
+    return status == 429 || grpc_status == GRPC_RESOURCE_EXHAUSTED ? HOST_IS_BUSY : HOST_ANSWERS;
 }
 
 static void on_called(struct caller_call *http, int status, const char *error)
@@ -304,7 +321,7 @@ static const char *service_call(struct call *c, const struct sm_work *work)
 /* Have a database do it, or a resource manager of Seata's clients.  Likewise. */
 static const char *resource_call(struct call *c, const struct sm_work *work)
 {
-    uint32_t timeout_ms = work->timeout_ms > 0 ? work->timeout_ms : c->ex->config.timeout_ms;
+    uint32_t timeout_ms = c->slot.timeout_ms;
     c->fault = (uint8_t)simulate_pick(c->ex->config.simulate, work, &c->rule);
     if (pretend(c, timeout_ms))
         return NULL;
@@ -333,14 +350,13 @@ static const char *any_call(struct call *c, const struct sm_work *work)
     return why;
 }
 
-void call_start(struct call *c, struct host *h, const struct sm_work *work)
+void call_start(struct call *c, struct flow *f, const struct sm_work *work)
 {
     struct executor *ex = c->ex;
     c->attempt = work->attempt;
     c->certainty = SM_CERTAIN;
     c->style = work->style;
     c->urgent = work->urgent;
-    c->host = h;
     c->state = CALL_CALLING;
     c->started_us = monotonic_us();
     if (ex->config.called != NULL) {
@@ -348,9 +364,9 @@ void call_start(struct call *c, struct host *h, const struct sm_work *work)
         span_of_transaction(work->xid, work->traceparent, ex->config.span_sample, &transaction);
         span_of_call(&transaction, work->branch, sm_op_name(work->op), executor_wall_us(ex), &c->ids);
     }
-    host_take_slot(h);
-    ex->metrics.in_flight++;
-    host_update(ex, h); /* it is idle no more */
+    const int64_t delay_us = c->ahead ? 0 : executor_now_us(ex) - work->due_us;
+    count_duration(ex->metrics.delay, &ex->metrics.delay_sum_us, delay_us > 0 ? (uint64_t)delay_us : 0);
+    flow_take_slot(ex, f, c, work);
     const char *why = any_call(c, work);
     if (why == NULL)
         return;

@@ -18,8 +18,6 @@
 #include "node/executor/jsonrpc.h"
 #include "node/seal/seal.h"
 
-#define DTM_TIMEOUT_MS 3000u /* DTM's own default */
-
 /* ---- names on the wire ---- */
 
 static const char *trans_type(struct assent_bytes mode)
@@ -317,9 +315,7 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
         .url = work->url,
         .body = work->payload,
         .headers = f->headers,
-        .timeout_ms = work->timeout_ms > 0 ? work->timeout_ms
-                      : dtm                ? DTM_TIMEOUT_MS
-                                           : ex->config.timeout_ms,
+        .timeout_ms = call_timeout_ms(ex, work),
         .redirects = dtm ? CALLER_REDIRECTS_ANY : CALLER_REDIRECTS_SAME,
         .keep_max = dtm ? 0 : ANSWER_WORD_BODY_MAX,
         .grpc = grpc_url(work->url),

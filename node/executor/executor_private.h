@@ -8,8 +8,7 @@
  *   executor_form.c    its URL, headers and body
  *   answer.c           what the answer says
  *   executor_report.c  outcomes on their way into the log
- *   host.c             queues by host and port, and when one is left alone
- *   host_path.c        paths of a host that are left alone by themselves
+ *   schedule.h         queues, fairness, limits and circuit breakers
  *   participants.c     how hosts have answered, for people */
 #ifndef NODE_EXECUTOR_PRIVATE_H
 #define NODE_EXECUTOR_PRIVATE_H
@@ -23,67 +22,29 @@
 #include "node/executor/caller.h"
 #include "node/executor/executor.h"
 #include "node/executor/participants.h"
+#include "node/executor/schedule.h"
 #include "node/executor/signature.h"
 #include "node/executor/simulate.h"
 #include "node/executor/span_ids.h"
 
-#define TABLE_SIZE      16384u
-#define HOST_TABLE_SIZE 4096u
+#define TABLE_SIZE 16384u
 /* Pieces of work in memory: under way, waiting for a slot or for their report. */
-#define KNOWN_MAX       8192u
+#define KNOWN_MAX       131072u
 #define REPORT_RETRY_MS 20u
-static_assert((TABLE_SIZE & (TABLE_SIZE - 1)) == 0 && (HOST_TABLE_SIZE & (HOST_TABLE_SIZE - 1)) == 0,
-              "masks");
+static_assert((TABLE_SIZE & (TABLE_SIZE - 1)) == 0, "a mask");
 
 enum call_state { CALL_QUEUED, CALL_CALLING, CALL_GATHERED, CALL_REPORTING, CALL_UNREPORTED };
-
-enum breaker { BREAKER_CLOSED, BREAKER_OPEN, BREAKER_HALF_OPEN };
-
-enum host_list {
-    HOSTS_NOWHERE,
-    HOSTS_OPEN,    /* left alone, in the order in which that ends */
-    HOSTS_HUNGRY,  /* room, and work that was passed over */
-    HOSTS_SEEKING, /* the refilling walk is looking for that work */
-    HOSTS_IDLE,    /* nothing to do, but failures to remember; the oldest first */
-    HOST_LIST_NR
-};
-
-struct host_ends {
-    struct host *first, *last;
-    uint32_t n;
-};
-
-/* One host and port; or one path of it that fails and is therefore judged apart (host_path.c). */
-struct host {
-    struct host *next;                    /* in its bucket */
-    struct host *whole;                   /* of a path: its host; else NULL */
-    struct host *paths, *path_next;       /* of a host: its paths; of a path: the next one */
-    uint32_t paths_n;                     /* of a host: how many these are */
-    uint32_t kin;                         /* of a host: the same and those that were merged, but have calls */
-    uint32_t all_calling;                 /* of a host: with those of its paths */
-    bool merged;                          /* of a path: another one has taken its place */
-    struct host *ready_prev, *ready_next; /* ring of hosts that have both a queue and a free slot */
-    bool ready;
-    struct call *first, *last; /* queue */
-    uint32_t calling, queued;
-    enum breaker breaker;
-    uint32_t failures;      /* calls in a row without an answer */
-    uint64_t open_until_ms; /* loop time, while OPEN */
-    int64_t skipped_us;     /* due time of the first piece that was passed over; INT64_MAX: none was */
-    enum host_list list;
-    struct host *list_prev, *list_next;
-    uint32_t name_size;
-    char name[]; /* "http://host:port", lower case; behind it the path as written */
-};
 
 /* One piece of work in memory. */
 struct call {
     struct executor *ex;
     struct call *next;       /* in its bucket */
-    struct call *queue_next; /* in its host's queue; among those `waiting`; of reports: gathered, of one
+    struct call *queue_next; /* in its flow's queue; among those `waiting`; of reports: gathered, of one
                                 command, unreported */
-    struct call *queue_prev; /* in its host's queue */
-    struct host *host;       /* while QUEUED or CALLING */
+    struct call *queue_prev; /* in its flow's queue */
+    struct flow *flow;       /* while QUEUED or CALLING */
+    enum priority priority;  /* while QUEUED */
+    struct slot slot;        /* while CALLING */
     enum call_state state;
     enum sm_op op;
     uint32_t attempt;
@@ -129,18 +90,16 @@ struct executor {
     struct sm_work_cursor place; /* of the pass */
     int64_t pass_us;             /* due time of the piece it saw last */
     int64_t pass_from_us;        /* log time when it began */
-    bool in_refill, refill_all;  /* the other walk, for hosts that have room again; `all`: to the very end */
+    bool in_refill, refill_all;  /* the other walk, for queues that have room again; `all`: to the very end */
     struct sm_work_cursor refill_place;
     int64_t refill_us;   /* due time of the piece it saw last */
-    int64_t homeless_us; /* due time of the first piece passed over because there were too many hosts */
+    int64_t homeless_us; /* due time of the first piece passed over because there were too many flows */
     int64_t next_due_us; /* of the first piece behind it */
     struct call *table[TABLE_SIZE];
     uint32_t known;
     struct caller_call *spare; /* for the next calls, by `data` */
     uint32_t spares;
-    struct host *hosts[HOST_TABLE_SIZE];
-    struct host *ready; /* ring: whose turn it is */
-    struct host_ends lists[HOST_LIST_NR];
+    struct schedule schedule;
     struct call *waiting; /* calls that only pretend, until their time limit */
     struct call *unreported;
     uint64_t report_again_ms; /* loop time, when there are unreported ones */
@@ -149,6 +108,7 @@ struct executor {
     uint32_t gathered_n;
     size_t gathered_bytes;
     bool gathered_urgent, gathered_hasty; /* hasty: an urgent one of a service */
+    bool gathered_quick;                  /* one is of a call within SLOW_CALL_US */
     uint64_t gathered_ms;                 /* loop time of the first */
     struct codec_writer report;
     struct executor_metrics metrics;
@@ -177,13 +137,6 @@ static inline struct assent_bytes call_branch(const struct call *c)
     return (struct assent_bytes){c->key + c->branch_at, c->branch_size};
 }
 
-/* Where a call goes: scheme and authority in lower case, then the path as written, without a query.  A
- * resource keeps its name as it is. */
-struct place {
-    uint32_t size, host_size;
-    char text[ASSENT_URL_BYTES_MAX];
-};
-
 static inline struct assent_bytes call_place(const struct call *c)
 {
     return (struct assent_bytes){c->key + c->key_size, c->place_size};
@@ -201,6 +154,9 @@ void pass_again(struct executor *ex, int64_t due_us);
 /* The try of a database has succeeded: call the next database at once, while the log learns of the first.
  * False: its turn has to come by the log. */
 bool call_go_on(const struct call *done);
+/* Start a call that was taken from the flow's queue, or free it if its work is gone.  Returns the size of the
+ * payload. */
+size_t call_start_queued(struct call *c, struct flow *f);
 /* Forget a piece of work that is in no queue. */
 void call_free(struct call *c);
 /* What `http` of a call pointed to; may be NULL. */
@@ -212,8 +168,11 @@ void close_when_idle(struct executor *ex);
 
 /* ---- executor_call.c ---- */
 
-/* Start the call of loaded work; takes a slot of its host. */
-void call_start(struct call *c, struct host *h, const struct sm_work *work);
+/* Start the call of loaded work; takes a slot. */
+void call_start(struct call *c, struct flow *f, const struct sm_work *work);
+/* The time limit of the call of loaded work. */
+uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work);
+uint64_t call_elapsed_us(const struct call *c);
 /* End the simulated calls whose time limit is over. */
 void calls_pretend(struct executor *ex);
 /* The answer is there, and judged: report it.  `error` is copied. */
@@ -284,72 +243,5 @@ void reports_turn(struct executor *ex);
 void reports_flush(struct executor *ex);
 /* Gather again what was not taken. */
 void report_again(struct executor *ex);
-
-/* ---- host.c: who is called next, hosts taking turns ---- */
-
-void place_of(struct assent_bytes url, struct place *place);
-/* The host of a place, made when it is new, or its path that is judged apart.  NULL: there are too many. */
-struct host *host_get(struct executor *ex, const struct place *place);
-bool hosts_full(const struct executor *ex);
-/* After its queue or its calls changed.  Keeps ring and lists right; forgets a host nobody needs, so `h` may
- * be gone. */
-void host_update(struct executor *ex, struct host *h);
-/* May another piece of its work be in memory?  May another call start? */
-bool host_has_room(const struct executor *ex, const struct host *h);
-bool host_has_slot(const struct executor *ex, const struct host *h);
-/* A piece of its work was passed over, by the walk that refills or by the other one. */
-void host_skip(struct executor *ex, struct host *h, int64_t due_us, bool refill);
-/* The hungry ones are seeking now: where to begin, INT64_MAX when there are none. */
-int64_t hosts_seek(struct executor *ex);
-/* The walk is over. */
-void hosts_sought(struct executor *ex);
-/* Queue `c`, last. */
-void host_push(struct executor *ex, struct host *h, struct call *c);
-/* Take the first out of the queue; host_update() is the caller's. */
-struct call *host_pop(struct executor *ex, struct host *h);
-/* Take `c` out of its queue and forget it. */
-void host_drop(struct executor *ex, struct call *c);
-/* A call takes a slot, or gives it back. */
-void host_take_slot(struct host *h);
-void host_give_slot(struct host *h);
-/* What the end of a call says of its host. */
-enum host_answer {
-    HOST_ANSWERS,   /* whatever it says */
-    HOST_IS_SILENT, /* it took the request, and gave no answer, or 502, 503 or 504: so is what lies behind */
-    HOST_IS_GONE    /* it did not even take the request */
-};
-/* A call came to its end, and is still counted.  May send queues back to the store. */
-void host_judge(struct executor *ex, struct call *c, enum host_answer answer);
-/* Hosts that were left alone long enough may be tried again. */
-void hosts_turn(struct executor *ex);
-/* Forget all, without a look at their queues. */
-void hosts_clear(struct executor *ex);
-
-/* What host_path.c needs of it.  The entry of a name; NULL: there is none.  Make one; NULL: there are too
- * many. */
-struct host *host_named(struct executor *ex, const char *name, size_t size);
-struct host *host_new(struct executor *ex, const char *name, size_t size);
-/* Out of its queue, not forgotten. */
-void queue_remove(struct executor *ex, struct host *h, struct call *c);
-/* What waits in memory goes back to being due work in the store. */
-void queue_return(struct executor *ex, struct host *h);
-void list_move(struct executor *ex, struct host *h, enum host_list to);
-void breaker_move(struct executor *ex, struct host *h, enum breaker to);
-/* Somebody answered: it is not left alone.  `h` may be gone. */
-void host_answered(struct executor *ex, struct host *h);
-/* So many calls more had no answer. */
-void host_failed(struct executor *ex, struct host *h, uint32_t times);
-
-/* ---- host_path.c ---- */
-
-/* The path of `whole` that covers the place; NULL: none does. */
-struct host *path_find(const struct host *whole, struct assent_bytes place);
-/* A call to the place was answered; or it was not, and what lies behind the host is to blame. */
-void path_answered(struct executor *ex, struct host *whole, struct assent_bytes place);
-void path_failed(struct executor *ex, struct host *whole, struct assent_bytes place);
-/* The host itself is left alone: its paths are one with it again. */
-void paths_join(struct executor *ex, struct host *whole);
-/* An entry of a path goes. */
-void path_forget(struct host *h);
 
 #endif /* NODE_EXECUTOR_PRIVATE_H */

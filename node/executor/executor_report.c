@@ -8,7 +8,8 @@
  * due (there is nobody to wait for), `report_lazy_ms` after the first otherwise, and at once when there are
  * as many as a command takes.  While many calls are under way urgent ones wait for each other too, but only
  * until there are as many as calls that have not ended, and at most a fifth of that time, if none but
- * databases report all of it: each entry costs the processor that all are waiting for.
+ * databases report all of it: each entry costs the processor that all are waiting for.  The report of a
+ * quick call does not wait for slow calls, which would multiply the time of its transaction.
  *
  * A leader that dies with reports it has gathered has made calls nobody knows of; its successor makes them
  * again, as it does those that were under way, and the participant's guard makes of both one effect.
@@ -173,6 +174,8 @@ void reports_turn(struct executor *ex)
     if (ex->gathered == NULL)
         return;
     uint64_t now_ms = uv_now(ex->config.loop), under_way = ex->metrics.in_flight + ex->metrics.queued;
+    if (ex->gathered_quick && ex->schedule.slow_calls > 0)
+        under_way = ex->metrics.in_flight - ex->schedule.slow_calls;
     uint64_t due_ms = ex->gathered_ms + report_wait_ms(ex, under_way);
     if (under_way == 0 || ex->draining || now_ms >= due_ms)
         reports_flush(ex);
@@ -188,7 +191,9 @@ void call_report(struct call *c)
     if (ex->gathered == NULL) {
         ex->gathered_last = &ex->gathered;
         ex->gathered_ms = uv_now(ex->config.loop);
+        ex->gathered_quick = false;
     }
+    ex->gathered_quick = ex->gathered_quick || call_elapsed_us(c) <= SLOW_CALL_US;
     c->state = CALL_GATHERED;
     c->queue_next = NULL;
     *ex->gathered_last = c;

@@ -1,7 +1,4 @@
-/* Hosts: each has its share of slots and of memory, and those that can start a call take turns.
- *
- * A host that does not answer is left alone for a while.  So is a path of it, when the host answers and what
- * lies behind that path does not (host_path.c):
+/* Hosts, routes and flows (schedule.h), and their circuit breakers.
  *
  *   CLOSED ----- `breaker_failures` calls in a row without an answer -----> OPEN
  *      ^                                                                    |  ^
@@ -11,407 +8,372 @@
  *
  * CLOSED: calls are made.  OPEN: none are.  HALF_OPEN: one at a time.
  *
- * Work that is due beyond a host's share of the table (all of it while OPEN) is passed over; of it only the
- * time of the first piece is remembered, and a walk goes back there when there is room (executor.c).  So a
- * host with any amount of due work costs the memory of its share, and one that is OPEN its name. */
+ * Behind a gateway one service may be down while its neighbours work, so a failure counts for the route,
+ * unless the host did not take the request at all. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/codec/bytes.h"
 #include "common/mark.h"
 #include "node/executor/executor_private.h"
 
-#define HOSTS_IDLE_MAX  1024u /* hosts only remembered for their failures */
-#define SHARE           1024u /* pieces of one host in the table */
-#define SHARE_CROWDED   64u   /* when the table is half full */
-#define MANAGER_OPEN_MS 1000u /* a resource manager of Seata's is left alone so long at most */
-static_assert(SHARE + SHARE_CROWDED < KNOWN_MAX / 2, "a host leaves room for others");
+/* Routes of a host.  As many again are told apart by their first segment; the rest share one route. */
+#define ROUTES_MAX      64u
+#define IDLE_MAX        1024u  /* routes without work, kept for their breaker and window */
+#define IDLE_MS         60000u /* after which the window of such a route is out of date */
+#define MANAGER_OPEN_MS 1000u  /* longest pause for a resource manager of Seata's */
+/* A call to a database waits for a pooled connection within its time limit, so more would only time out. */
+#define DATABASE_CALLS  32u
+#define FLOWS_PER_ROUTE 2u /* on average, at `hosts_max` routes */
 
-/* ---- lists: a host is in one at most ---- */
+/* ---- the hash table ---- */
 
-void list_move(struct executor *ex, struct host *h, enum host_list to)
+static uint32_t hash_key(const struct entry *owner, struct assent_bytes key)
 {
-    if (h->list == to)
-        return;
-    struct host_ends *from = &ex->lists[h->list], *ends = &ex->lists[to];
-    if (h->list != HOSTS_NOWHERE) {
-        *(h->list_prev != NULL ? &h->list_prev->list_next : &from->first) = h->list_next;
-        *(h->list_next != NULL ? &h->list_next->list_prev : &from->last) = h->list_prev;
-        from->n--;
+    return hash_bytes(owner != NULL ? owner->hash : 2166136261u, key.base, key.size);
+}
+
+static void *entry_find(struct schedule *s, const struct entry *owner, struct assent_bytes key)
+{
+    const uint32_t hash = hash_key(owner, key);
+    struct entry *e = s->entries[hash % ENTRY_TABLE_SIZE];
+    while (e != NULL && (e->hash != hash || e->owner != owner || !bytes_equal(e->key, key)))
+        e = e->next;
+    return e;
+}
+
+/* A zeroed object of `size` bytes that begins with its entry. */
+static void *entry_add(struct schedule *s, struct entry *owner, struct assent_bytes key, size_t size)
+{
+    struct entry *e = calloc(1, size + key.size);
+    assert(e != NULL);
+    e->owner = owner;
+    e->key = (struct assent_bytes){memcpy((uint8_t *)e + size, key.base, key.size), key.size};
+    e->hash = hash_key(owner, key);
+    e->next = s->entries[e->hash % ENTRY_TABLE_SIZE];
+    s->entries[e->hash % ENTRY_TABLE_SIZE] = e;
+    if (owner != NULL)
+        owner->users++;
+    return e;
+}
+
+static void entry_free(struct schedule *s, struct entry *e)
+{
+    struct entry **at = &s->entries[e->hash % ENTRY_TABLE_SIZE];
+    assert(e->users == 0);
+    while (*at != e)
+        at = &(*at)->next;
+    *at = e->next;
+    if (e->owner != NULL)
+        e->owner->users--;
+    free(e);
+}
+
+/* ---- hosts and routes ---- */
+
+static void route_free(struct schedule *s, struct route *r)
+{
+    struct host *h = (struct host *)r->entry.owner;
+    TAILQ_REMOVE(&s->idle, r, idle_link);
+    TAILQ_REMOVE(&h->routes, r, link);
+    s->idle_n--;
+    s->routes_n--;
+    h->routes_n--;
+    entry_free(s, &r->entry);
+    if (h->entry.users == 0) {
+        TAILQ_REMOVE(&s->hosts, h, link);
+        entry_free(s, &h->entry);
     }
-    h->list = to;
-    h->list_prev = h->list_next = NULL;
-    if (to == HOSTS_NOWHERE)
-        return;
-    h->list_prev = ends->last;
-    *(ends->last != NULL ? &ends->last->list_next : &ends->first) = h;
-    ends->last = h;
-    ends->n++;
 }
 
-/* ---- finding ---- */
-
-/* Size of the "user:password@" at `at`: no part of the host's name, and places are shown to people. */
-static size_t user_size(struct assent_bytes url, size_t at)
+void hosts_forget_idle(struct executor *ex)
 {
-    size_t size = 0;
-    for (size_t i = at; i < url.size && strchr("/?#", url.base[i]) == NULL; i++)
-        if (url.base[i] == '@')
-            size = i + 1 - at;
-    return size;
+    while (!TAILQ_EMPTY(&ex->schedule.idle))
+        route_free(&ex->schedule, TAILQ_FIRST(&ex->schedule.idle));
 }
 
-void place_of(struct assent_bytes url, struct place *place)
+static struct host *host_add(struct executor *ex, struct assent_bytes name)
 {
-    const uint8_t *p = memmem(url.base, url.size, "://", 3);
-    size_t at = p != NULL ? (size_t)(p - url.base) + 3 : 0;
-    bool keeps = database_url(url);
-    size_t user = keeps ? 0 : user_size(url, at);
-    assert(url.size <= sizeof(place->text));
-    place->size = place->host_size = 0;
-    for (size_t i = 0; i < url.size && url.base[i] != '?' && url.base[i] != '#'; i++) {
-        char b = (char)url.base[i];
-        if (i >= at && i < at + user)
-            continue;
-        if (i >= at && b == '/' && place->host_size == 0)
-            place->host_size = place->size;
-        place->text[place->size++] =
-            place->host_size == 0 && !keeps && b >= 'A' && b <= 'Z' ? (char)(b - 'A' + 'a') : b;
-    }
-    if (place->host_size == 0) /* there is no path */
-        place->host_size = place->size;
-}
-
-static struct host **host_slot(struct executor *ex, const char *name, size_t size)
-{
-    struct host **slot = &ex->hosts[hash_bytes(2166136261u, name, size) & (HOST_TABLE_SIZE - 1)];
-    while (*slot != NULL && ((*slot)->name_size != size || memcmp((*slot)->name, name, size) != 0))
-        slot = &(*slot)->next;
-    return slot;
-}
-
-static void host_forget(struct executor *ex, struct host *h)
-{
-    assert(h->calling == 0 && h->queued == 0 && h->skipped_us == INT64_MAX && !h->ready && h->kin == 0);
-    struct host **slot = host_slot(ex, h->name, h->name_size);
-    assert(*slot == h);
-    *slot = h->next;
-    list_move(ex, h, HOSTS_NOWHERE);
-    ex->metrics.hosts--;
-    ex->metrics.hosts_half_open -= h->breaker == BREAKER_HALF_OPEN;
-    struct host *whole = h->whole;
-    if (whole != NULL)
-        path_forget(h);
-    free(h);
-    if (whole != NULL)
-        host_update(ex, whole);
-}
-
-struct host *host_named(struct executor *ex, const char *name, size_t size)
-{
-    return *host_slot(ex, name, size);
-}
-
-struct host *host_new(struct executor *ex, const char *name, size_t size)
-{
-    if (ex->metrics.hosts >= ex->config.hosts_max) {
-        if (ex->lists[HOSTS_IDLE].first == NULL)
-            return NULL;
-        host_forget(ex, ex->lists[HOSTS_IDLE].first);
-    }
-    struct host **slot = host_slot(ex, name, size);
-    assert(*slot == NULL);
-    struct host *h = calloc(1, sizeof(*h) + size);
-    assert(h != NULL);
-    h->skipped_us = INT64_MAX;
-    h->name_size = (uint32_t)size;
-    memcpy(h->name, name, size);
-    *slot = h;
-    ex->metrics.hosts++;
+    struct host *h = entry_add(&ex->schedule, NULL, name, sizeof(*h));
+    TAILQ_INIT(&h->routes);
+    TAILQ_INSERT_TAIL(&ex->schedule.hosts, h, link);
+    h->calls_max = ex->config.per_host_max;
+    if (h->calls_max == 0 && database_url(name))
+        h->calls_max = DATABASE_CALLS;
     return h;
 }
 
-struct host *host_get(struct executor *ex, const struct place *place)
+/* A new route is idle.  `h` NULL: the host is new too.  NULL: there are too many routes. */
+static struct route *route_add(struct executor *ex, struct host *h, struct assent_bytes host_name,
+                               struct assent_bytes key)
 {
-    struct host *whole = *host_slot(ex, place->text, place->host_size);
-    if (whole == NULL)
-        return host_new(ex, place->text, place->host_size);
-    struct host *path = path_find(whole, (struct assent_bytes){(const uint8_t *)place->text, place->size});
-    return path != NULL ? path : whole;
+    struct schedule *s = &ex->schedule;
+    if (s->routes_n >= ex->config.hosts_max && s->idle_n == 0)
+        return NULL;
+    h = h != NULL ? h : host_add(ex, host_name);
+    struct route *r = entry_add(s, &h->entry, key, sizeof(*r));
+    window_init(&r->window);
+    TAILQ_INSERT_TAIL(&h->routes, r, link);
+    TAILQ_INSERT_TAIL(&s->idle, r, idle_link);
+    h->routes_n++;
+    s->idle_n++;
+    if (++s->routes_n > ex->config.hosts_max)
+        route_free(s, TAILQ_FIRST(&s->idle));
+    return r;
 }
 
-bool hosts_full(const struct executor *ex)
+/* Forget an idle route of the host that has nothing worth remembering. */
+static bool route_evict(struct executor *ex, struct host *h)
 {
-    return ex->metrics.hosts >= ex->config.hosts_max && ex->lists[HOSTS_IDLE].first == NULL;
-}
-
-/* ---- shares ---- */
-
-static uint32_t host_share(const struct executor *ex, const struct host *h)
-{
-    uint32_t share = ex->known < KNOWN_MAX / 2 ? SHARE : SHARE_CROWDED;
-    if (h->breaker == BREAKER_OPEN)
-        return 0;
-    if (h->breaker == BREAKER_HALF_OPEN)
-        return 1;
-    return share > ex->config.per_host_max ? share : ex->config.per_host_max;
-}
-
-bool host_has_room(const struct executor *ex, const struct host *h)
-{
-    return h->calling + h->queued < host_share(ex, h);
-}
-
-/* The call that tries a host or a path again is one beyond the others: it waits for none of them. */
-bool host_has_slot(const struct executor *ex, const struct host *h)
-{
-    const struct host *whole = h->whole != NULL ? h->whole : h;
-    if (h->breaker == BREAKER_CLOSED)
-        return whole->all_calling < ex->config.per_host_max;
-    return h->breaker == BREAKER_HALF_OPEN && h->calling == 0;
-}
-
-void host_take_slot(struct host *h)
-{
-    h->calling++;
-    (h->whole != NULL ? h->whole : h)->all_calling++;
-}
-
-void host_give_slot(struct host *h)
-{
-    struct host *whole = h->whole != NULL ? h->whole : h;
-    assert(h->calling > 0 && whole->all_calling > 0);
-    h->calling--;
-    whole->all_calling--;
-}
-
-static void ready_update(struct executor *ex, struct host *h)
-{
-    bool ready = h->first != NULL && host_has_slot(ex, h);
-    if (ready && !h->ready) {
-        if (ex->ready == NULL) {
-            ex->ready = h->ready_prev = h->ready_next = h;
-        } else { /* behind all others */
-            h->ready_next = ex->ready;
-            h->ready_prev = ex->ready->ready_prev;
-            h->ready_prev->ready_next = h;
-            ex->ready->ready_prev = h;
+    const uint64_t now_ms = uv_now(ex->config.loop);
+    struct route *r;
+    TAILQ_FOREACH (r, &h->routes, link) {
+        const bool healthy = r->breaker.failures == 0 && !r->window.overloaded;
+        if (r->entry.users == 0 && (healthy || now_ms - r->idle_since_ms > IDLE_MS)) {
+            route_free(&ex->schedule, r);
+            return true;
         }
-    } else if (!ready && h->ready) {
-        if (ex->ready == h)
-            ex->ready = h->ready_next == h ? NULL : h->ready_next;
-        h->ready_prev->ready_next = h->ready_next;
-        h->ready_next->ready_prev = h->ready_prev;
     }
-    h->ready = ready;
+    return false;
 }
 
-void host_update(struct executor *ex, struct host *h)
+/* The key of a route is its pattern and a zero byte.  For short time limits their binary order of magnitude
+ * and the namespace follow. */
+static struct route *route_get(struct executor *ex, const struct place *place, struct assent_bytes ns,
+                               uint32_t timeout_ms)
 {
-    uint32_t has = h->calling + h->queued;
-    ready_update(ex, h);
-    if (h->whole != NULL || h->paths != NULL) { /* they share their slots */
-        struct host *whole = h->whole != NULL ? h->whole : h;
-        ready_update(ex, whole);
-        for (struct host *path = whole->paths; path != NULL; path = path->path_next)
-            ready_update(ex, path);
+    static const struct {
+        uint32_t segments, routes_max;
+    } levels[] = {{UINT32_MAX, ROUTES_MAX}, {1, 2 * ROUTES_MAX}, {0, UINT32_MAX}};
+    const struct assent_bytes name = {(const uint8_t *)place->text, place->host_size};
+    const bool impatient = timeout_ms < ex->config.timeout_ms;
+    struct host *h = entry_find(&ex->schedule, NULL, name);
+    char text[PLACE_PATTERN_BYTES_MAX + 2 + ASSENT_NAME_BYTES_MAX];
+    struct route *r = NULL;
+    for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
+        size_t size = place_write_pattern(place, levels[i].segments, text);
+        text[size++] = 0;
+        if (impatient) {
+            text[size++] = (char)__builtin_clz(timeout_ms);
+            memcpy(text + size, ns.base, ns.size);
+            size += ns.size;
+        }
+        const struct assent_bytes key = {(const uint8_t *)text, size};
+        if (h != NULL && (r = entry_find(&ex->schedule, &h->entry, key)) != NULL)
+            break;
+        if (h == NULL || h->routes_n < levels[i].routes_max || route_evict(ex, h)) {
+            r = route_add(ex, h, name, key);
+            break;
+        }
     }
-    if (h->merged && has == 0) {
-        host_forget(ex, h);
+    if (r != NULL)
+        r->impatient = impatient;
+    return r;
+}
+
+/* ---- flows ---- */
+
+static struct tenant *tenant_hold(struct schedule *s, struct entry *owner, struct assent_bytes ns)
+{
+    char text[1 + ASSENT_NAME_BYTES_MAX] = {1}; /* no host or route begins with this byte */
+    memcpy(text + 1, ns.base, ns.size);
+    const struct assent_bytes key = {(const uint8_t *)text, 1 + ns.size};
+    struct tenant *t = entry_find(s, owner, key);
+    t = t != NULL ? t : entry_add(s, owner, key, sizeof(*t));
+    t->entry.users++;
+    return t;
+}
+
+static void tenant_release(struct schedule *s, struct tenant *t)
+{
+    if (--t->entry.users == 0)
+        entry_free(s, &t->entry);
+}
+
+static struct flow *flow_add(struct executor *ex, struct route *r, struct assent_bytes key,
+                             struct assent_bytes ns)
+{
+    struct schedule *s = &ex->schedule;
+    if (r->entry.users == 0) {
+        TAILQ_REMOVE(&s->idle, r, idle_link);
+        s->idle_n--;
+        if (uv_now(ex->config.loop) - r->idle_since_ms > IDLE_MS)
+            window_init(&r->window);
+    }
+    struct flow *f = entry_add(s, &r->entry, key, sizeof(*f));
+    f->route = r;
+    f->host = (struct host *)r->entry.owner;
+    f->tenant = tenant_hold(s, NULL, ns);
+    f->host_tenant = tenant_hold(s, &f->host->entry, ns);
+    f->turn = s->starts;
+    for (int i = 0; i < PRIORITY_NR; i++)
+        f->queues[i].skipped_us = INT64_MAX;
+    f->list = FLOWS_ACTIVE;
+    TAILQ_INSERT_TAIL(&s->flows[FLOWS_ACTIVE], f, link);
+    s->flows_n++;
+    return f;
+}
+
+struct flow *flow_get(struct executor *ex, const struct place *place, const struct sm_work *work)
+{
+    struct schedule *s = &ex->schedule;
+    struct assent_bytes ns;
+    sm_work_xid(work, &ns);
+    ns = ns.size > 0 ? ns : bytes_of("");
+    assert(ns.size <= ASSENT_NAME_BYTES_MAX);
+    struct route *r = route_get(ex, place, ns, call_timeout_ms(ex, work));
+    if (r == NULL)
+        return NULL;
+    struct call_limit *limit =
+        call_limit_find(s, (struct assent_bytes){(const uint8_t *)place->text, place->size});
+    const uint32_t number = limit != NULL ? (uint32_t)(limit - s->limits) + 1 : 0;
+    uint8_t text[sizeof(number) + ASSENT_NAME_BYTES_MAX];
+    memcpy(text, &number, sizeof(number));
+    memcpy(text + sizeof(number), ns.base, ns.size);
+    const struct assent_bytes key = {text, sizeof(number) + ns.size};
+    struct flow *f = entry_find(s, &r->entry, key);
+    if (f == NULL && s->flows_n < FLOWS_PER_ROUTE * ex->config.hosts_max)
+        f = flow_add(ex, r, key, ns);
+    if (f != NULL)
+        f->limit = limit;
+    return f;
+}
+
+void flow_free(struct executor *ex, struct flow *f)
+{
+    struct schedule *s = &ex->schedule;
+    struct route *r = f->route;
+    tenant_release(s, f->tenant);
+    tenant_release(s, f->host_tenant);
+    entry_free(s, &f->entry);
+    s->flows_n--;
+    if (r->entry.users > 0)
         return;
-    }
-    if (h->breaker == BREAKER_OPEN || h->list == HOSTS_SEEKING)
+    r->idle_since_ms = uv_now(ex->config.loop);
+    TAILQ_INSERT_TAIL(&s->idle, r, idle_link);
+    if (++s->idle_n > IDLE_MAX)
+        route_free(s, TAILQ_FIRST(&s->idle));
+}
+
+bool flows_full(const struct executor *ex)
+{
+    const struct schedule *s = &ex->schedule;
+    return s->routes_n - s->idle_n >= ex->config.hosts_max ||
+           s->flows_n >= FLOWS_PER_ROUTE * ex->config.hosts_max;
+}
+
+/* ---- circuit breakers ---- */
+
+static enum breaker_state breaker_state(const struct executor *ex, const struct breaker *b)
+{
+    if (b->until_ms == 0)
+        return BREAKER_CLOSED;
+    return uv_now(ex->config.loop) < b->until_ms ? BREAKER_OPEN : BREAKER_HALF_OPEN;
+}
+
+enum breaker_state flow_breaker(const struct executor *ex, const struct flow *f)
+{
+    const enum breaker_state host = breaker_state(ex, &f->host->breaker);
+    const enum breaker_state route = breaker_state(ex, &f->route->breaker);
+    return MAX(host, route);
+}
+
+static void breaker_close(struct executor *ex, struct breaker *b)
+{
+    MARK_IF(BREAKER_CLOSES, b->until_ms != 0);
+    if (b->until_ms != 0)
+        ex->schedule.sleep_until_ms = 0;
+    *b = (struct breaker){0};
+}
+
+static void breaker_count_failure(struct executor *ex, const struct host *h, struct breaker *b)
+{
+    const enum breaker_state state = breaker_state(ex, b);
+    if (ex->config.breaker_failures == 0 || state == BREAKER_OPEN)
         return;
-    if (h->skipped_us != INT64_MAX) {
-        list_move(ex, h, has <= host_share(ex, h) / 4 ? HOSTS_HUNGRY : HOSTS_NOWHERE);
-    } else if (has > 0 || h->kin > 0) {
-        list_move(ex, h, HOSTS_NOWHERE);
-    } else if (h->failures > 0) {
-        list_move(ex, h, HOSTS_IDLE);
-        if (ex->lists[HOSTS_IDLE].n > HOSTS_IDLE_MAX)
-            host_forget(ex, ex->lists[HOSTS_IDLE].first);
-    } else {
-        host_forget(ex, h);
-    }
-}
-
-void host_skip(struct executor *ex, struct host *h, int64_t due_us, bool refill)
-{
-    if (due_us < h->skipped_us)
-        h->skipped_us = due_us;
-    if (refill && h->list == HOSTS_SEEKING) /* it has what it sought */
-        list_move(ex, h, HOSTS_NOWHERE);
-    host_update(ex, h);
-}
-
-int64_t hosts_seek(struct executor *ex)
-{
-    struct host *h;
-    int64_t from_us = INT64_MAX;
-    while ((h = ex->lists[HOSTS_HUNGRY].first) != NULL) {
-        if (h->skipped_us < from_us)
-            from_us = h->skipped_us;
-        h->skipped_us = INT64_MAX;
-        list_move(ex, h, HOSTS_SEEKING);
-    }
-    return from_us;
-}
-
-void hosts_sought(struct executor *ex)
-{
-    struct host *h;
-    while ((h = ex->lists[HOSTS_SEEKING].first) != NULL) {
-        list_move(ex, h, HOSTS_NOWHERE);
-        host_update(ex, h);
-    }
-}
-
-/* ---- the queue ---- */
-
-void host_push(struct executor *ex, struct host *h, struct call *c)
-{
-    c->host = h;
-    c->queue_next = NULL;
-    c->queue_prev = h->last;
-    *(h->last != NULL ? &h->last->queue_next : &h->first) = c;
-    h->last = c;
-    h->queued++;
-    ex->metrics.queued++;
-    host_update(ex, h);
-}
-
-void queue_remove(struct executor *ex, struct host *h, struct call *c)
-{
-    assert(c->state == CALL_QUEUED && c->host == h && h->queued > 0);
-    *(c->queue_prev != NULL ? &c->queue_prev->queue_next : &h->first) = c->queue_next;
-    *(c->queue_next != NULL ? &c->queue_next->queue_prev : &h->last) = c->queue_prev;
-    c->queue_next = c->queue_prev = NULL;
-    c->host = NULL;
-    h->queued--;
-    ex->metrics.queued--;
-}
-
-struct call *host_pop(struct executor *ex, struct host *h)
-{
-    struct call *c = h->first;
-    assert(c != NULL);
-    queue_remove(ex, h, c);
-    return c;
-}
-
-void host_drop(struct executor *ex, struct call *c)
-{
-    struct host *h = c->host;
-    queue_remove(ex, h, c);
-    host_update(ex, h);
-    call_free(c);
-}
-
-/* ---- the breaker ---- */
-
-void breaker_move(struct executor *ex, struct host *h, enum breaker to)
-{
-    ex->metrics.hosts_open -= h->breaker == BREAKER_OPEN;
-    ex->metrics.hosts_half_open -= h->breaker == BREAKER_HALF_OPEN;
-    h->breaker = to;
-    ex->metrics.hosts_open += to == BREAKER_OPEN;
-    ex->metrics.hosts_half_open += to == BREAKER_HALF_OPEN;
-}
-
-void queue_return(struct executor *ex, struct host *h)
-{
-    if (h->list == HOSTS_SEEKING && ex->refill_us < h->skipped_us)
-        h->skipped_us = ex->refill_us;
-    while (h->first != NULL) {
-        struct call *c = h->first;
-        if (c->due_us < h->skipped_us)
-            h->skipped_us = c->due_us;
-        queue_remove(ex, h, c);
-        call_free(c);
-    }
-}
-
-/* A resource manager that comes back has connected by itself, and expects its calls within a second. */
-static uint32_t open_ms(const struct executor *ex, const struct host *h)
-{
-    const uint32_t most = ex->config.breaker_open_ms;
-    const bool manager = manager_url((struct assent_bytes){(const uint8_t *)h->name, h->name_size});
-    return manager && most > MANAGER_OPEN_MS ? MANAGER_OPEN_MS : most;
-}
-
-static void breaker_open(struct executor *ex, struct host *h)
-{
-    MARK_IF(BREAKER_OPENS_AGAIN, h->breaker == BREAKER_HALF_OPEN);
+    if (state == BREAKER_CLOSED && ++b->failures < ex->config.breaker_failures)
+        return;
+    MARK_IF(BREAKER_OPENS_AGAIN, state == BREAKER_HALF_OPEN);
     MARK(BREAKER_OPENS);
-    breaker_move(ex, h, BREAKER_OPEN);
+    /* A resource manager that comes back has connected by itself, and expects its calls within a second. */
+    const uint32_t open_ms = ex->config.breaker_open_ms;
+    b->until_ms =
+        uv_now(ex->config.loop) + (manager_url(h->entry.key) ? MIN(open_ms, MANAGER_OPEN_MS) : open_ms);
     ex->metrics.breaker_opened++;
-    h->open_until_ms = uv_now(ex->config.loop) + open_ms(ex, h);
-    paths_join(ex, h);
-    queue_return(ex, h);
-    list_move(ex, h, HOSTS_OPEN);
-    ready_update(ex, h);
-    wake_in(ex, open_ms(ex, h));
-}
-
-void host_answered(struct executor *ex, struct host *h)
-{
-    h->failures = 0;
-    if (h->breaker == BREAKER_OPEN)
-        list_move(ex, h, HOSTS_NOWHERE);
-    MARK_IF(BREAKER_CLOSES, h->breaker != BREAKER_CLOSED);
-    breaker_move(ex, h, BREAKER_CLOSED);
-    host_update(ex, h);
-}
-
-void host_failed(struct executor *ex, struct host *h, uint32_t times)
-{
-    h->failures = times < UINT32_MAX - h->failures ? h->failures + times : UINT32_MAX;
-    if (h->breaker == BREAKER_HALF_OPEN ||
-        (h->breaker == BREAKER_CLOSED && h->failures >= ex->config.breaker_failures))
-        breaker_open(ex, h);
 }
 
 void host_judge(struct executor *ex, struct call *c, enum host_answer answer)
 {
-    struct host *whole = c->host->whole != NULL ? c->host->whole : c->host;
-    assert(c->host->calling > 0); /* else it might be forgotten here */
-    if (ex->config.breaker_failures == 0)
-        return;
-    if (answer == HOST_IS_GONE) {
-        host_failed(ex, whole, 1);
-        return;
+    struct host *h = c->flow->host;
+    struct route *r = c->flow->route;
+    const uint64_t now_ms = uv_now(ex->config.loop), took_us = call_elapsed_us(c);
+    const bool answered = answer == HOST_ANSWERS || answer == HOST_IS_BUSY;
+    /* Nine tenths of the limit count: timers are coarse, and a participant that was told it ends first. */
+    const bool timed_out = !answered && took_us >= (uint64_t)c->slot.timeout_ms * 900;
+
+    if (answer == HOST_ANSWERS && breaker_state(ex, &r->breaker) == BREAKER_HALF_OPEN)
+        window_init(&r->window); /* it was an outage, not overload */
+    if (timed_out)
+        window_count_timeout(&r->window, c->slot.answers);
+    else if (answer == HOST_ANSWERS)
+        window_count_answer(&r->window, r->calling, took_us, c->slot.timeout_ms, now_ms);
+    else if (answer != HOST_IS_GONE)
+        window_count_shed(&r->window, r->calling, now_ms);
+
+    if (answered) {
+        breaker_close(ex, &h->breaker);
+        breaker_close(ex, &r->breaker);
+    } else if (timed_out && r->impatient) {
+        breaker_count_failure(ex, h, &r->breaker);
+    } else if (answer == HOST_IS_GONE) {
+        breaker_count_failure(ex, h, &h->breaker);
+    } else {
+        if (h->breaker.until_ms != 0)
+            breaker_close(ex, &h->breaker);
+        breaker_count_failure(ex, h, &r->breaker);
     }
-    if (answer == HOST_ANSWERS || whole->breaker != BREAKER_CLOSED)
-        host_answered(ex, whole);
-    if (answer == HOST_ANSWERS)
-        path_answered(ex, whole, call_place(c));
-    else
-        path_failed(ex, whole, call_place(c));
 }
 
-void hosts_turn(struct executor *ex)
+/* ---- for metrics and operators ---- */
+
+static void count_breaker(const struct executor *ex, const struct breaker *b, struct executor_metrics *out)
 {
-    struct host *h; /* in the order in which they opened; a resource manager may wait for those before it */
-    uint64_t now_ms = uv_now(ex->config.loop);
-    while ((h = ex->lists[HOSTS_OPEN].first) != NULL && h->open_until_ms <= now_ms) {
-        breaker_move(ex, h, BREAKER_HALF_OPEN);
-        list_move(ex, h, HOSTS_NOWHERE);
-        host_update(ex, h);
-    }
-    if (h != NULL)
-        wake_in(ex, h->open_until_ms - now_ms);
+    out->hosts++;
+    out->hosts_open += breaker_state(ex, b) == BREAKER_OPEN;
+    out->hosts_half_open += breaker_state(ex, b) == BREAKER_HALF_OPEN;
 }
 
-void hosts_clear(struct executor *ex)
+void hosts_count(const struct executor *ex, struct executor_metrics *out)
 {
-    for (uint32_t i = 0; i < HOST_TABLE_SIZE; i++) {
-        struct host *next;
-        for (struct host *h = ex->hosts[i]; h != NULL; h = next) {
-            next = h->next;
-            free(h);
+    const struct host *h;
+    const struct route *r;
+    TAILQ_FOREACH (h, &ex->schedule.hosts, link) {
+        const uint32_t before = out->hosts;
+        TAILQ_FOREACH (r, &h->routes, link) {
+            if (r->breaker.failures > 0)
+                count_breaker(ex, &r->breaker, out);
+            out->routes_overloaded += h->calls_max == 0 && r->entry.users > 0 && r->window.overloaded;
         }
-        ex->hosts[i] = NULL;
+        if (out->hosts > before || h->calling + h->queued > 0 || h->breaker.failures > 0)
+            count_breaker(ex, &h->breaker, out);
     }
-    memset(ex->lists, 0, sizeof(ex->lists));
-    ex->ready = NULL;
-    ex->metrics.hosts = ex->metrics.hosts_open = ex->metrics.hosts_half_open = 0;
+}
+
+void host_describe(struct executor *ex, struct executor_participant *out)
+{
+    static const char *const names[] = {
+        [BREAKER_CLOSED] = "CLOSED", [BREAKER_OPEN] = "OPEN", [BREAKER_HALF_OPEN] = "HALF_OPEN"};
+    const struct host *h = entry_find(&ex->schedule, NULL, out->name);
+    enum breaker_state worst = BREAKER_CLOSED;
+    if (h != NULL) {
+        const struct route *r;
+        worst = breaker_state(ex, &h->breaker);
+        TAILQ_FOREACH (r, &h->routes, link)
+            if (breaker_state(ex, &r->breaker) > worst)
+                worst = breaker_state(ex, &r->breaker);
+        out->in_flight = h->calling;
+        out->queued = h->queued;
+    }
+    out->breaker = names[worst];
 }

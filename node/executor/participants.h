@@ -1,7 +1,7 @@
 /* How participants have answered, by host, since this node leads: for people who look for the slow one.
  *
  * A small table of a fixed size: of hosts that share a place the one that was called longest ago is
- * forgotten.  Whether a host is left alone is what host.c knows. */
+ * forgotten.  host.c has the circuit breakers. */
 #ifndef NODE_PARTICIPANTS_H
 #define NODE_PARTICIPANTS_H
 

@@ -218,6 +218,8 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     out->business_type = t->business_type;
     out->mode = bytes_of(txn_mode_name(t->mode));
     out->style = t->style;
+    out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
+                 (out->ordinal == 0 || t->pending == t->branches);
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
@@ -269,4 +271,29 @@ int64_t sm_next_work_us(const struct sm *sm)
     if (!store_first(sm_read(sm), STORE_WORK, &key, &value))
         return INT64_MAX;
     return row_due_us(key);
+}
+
+#define COUNT_STEPS_MAX 100000u /* a few milliseconds */
+
+/* Counts the due rows and the later ones side by side: the shorter run determines the other. */
+uint64_t sm_work_count_due(struct sm *sm, int64_t now_us)
+{
+    struct store_txn *store = sm_read(sm);
+    struct store_cursor due, later;
+    struct assent_bytes due_key, later_key, value;
+    uint64_t n = 0;
+    store_cursor_open(&due, store, STORE_WORK);
+    store_cursor_open(&later, store, STORE_WORK);
+    bool there = store_cursor_seek(&due, (struct assent_bytes){NULL, 0}, &due_key, &value) &&
+                 store_cursor_last(&later, &later_key, &value);
+    for (; there && n < COUNT_STEPS_MAX && row_due_us(due_key) <= now_us; n++) {
+        if (row_due_us(later_key) <= now_us) {
+            n = store_count(store, STORE_WORK) - n;
+            break;
+        }
+        there = store_cursor_next(&due, &due_key, &value) && store_cursor_prev(&later, &later_key, &value);
+    }
+    store_cursor_close(&due);
+    store_cursor_close(&later);
+    return n;
 }

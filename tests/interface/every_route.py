@@ -93,6 +93,9 @@ def transactions(c, url):
     c.getParticipants()
     c.getSettings()
     c.postSettings(retentionMs=3600000, **why)
+    c.postCallLimits(prefix="https://pay.example/charge", concurrency=20, ratePerSecond=100, **why)
+    c.getCallLimits()
+    c.postCallLimitsRemove(prefix="https://pay.example/charge", **why)
 
 
 def catalogue(c, url):

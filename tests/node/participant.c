@@ -215,14 +215,14 @@ static void act(struct link *l, const char *path, size_t path_size)
         send_text(l, "FAI", 3, false, false);
         l->dripping = true;
     } else if (IS("/flip")) {
-        answer(l, p->requests % 2 ? "503 Service Unavailable" : "200 OK", "", "");
+        answer(l, ++p->flips % 2 ? "503 Service Unavailable" : "200 OK", "", "");
     } else if ((rest = below(path, "/status/")) != NULL) {
         char status[8];
         snprintf(status, sizeof(status), "%.3s ?", rest);
         answer(l, status, "", "");
     } else if ((rest = below(path, "/rpc/")) != NULL) {
         answer_rpc(l, rest);
-    } else if (IS("/hold") && !p->releasing) {
+    } else if ((IS("/hold") || below(path, "/hold/") != NULL) && !p->releasing) {
         l->held = true;
         if (++p->held > p->held_max)
             p->held_max = p->held;

@@ -13,7 +13,7 @@
  *   /circle             307 to itself
  *   /down...            503
  *   /say                what `say` says
- *   /hold               no answer before participant_release()
+ *   /hold, /hold/...    no answer before participant_release()
  *   /close              closes the connection
  *   /garbage            bytes that are not HTTP
  *   /flood              200 with a body that never ends
@@ -47,6 +47,7 @@ struct participant {
     uv_tcp_t server; /* private from here on */
     struct link *links;
     bool releasing;
+    uint32_t flips;
 };
 
 void participant_open(struct participant *p, uv_loop_t *loop);

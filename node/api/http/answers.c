@@ -161,6 +161,8 @@ SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of
 /* ---- settings, the record, topics, the catalogue */
 
 SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"), MAYBE(BOOL, "presumeAbort"));
+SHAPE(call_limit, "CallLimit", TEXT("prefix"), UINT("concurrency"), UINT("ratePerSecond"));
+SHAPE(call_limits, "CallLimits", LIST("limits", call_limit));
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
       TEXT("subject"), WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), UINT("position"),
       UINT("link"), TEXT("previous"), TEXT("hash"), MAYBE(BOOL, "hidden"));
@@ -327,6 +329,8 @@ static const struct answer *const commands[COMMAND_NR] = {
     [COMMAND_TXN_ACT] = &standing,
     [COMMAND_TXN_ACT_MANY] = &acted_many,
     [COMMAND_SETTINGS_PUT] = &settings,
+    [COMMAND_CALL_LIMIT_PUT] = &call_limit,
+    [COMMAND_CALL_LIMIT_REMOVE] = &call_limit,
     [COMMAND_TOPIC_SUBSCRIBE] = &topic_changed,
     [COMMAND_TOPIC_UNSUBSCRIBE] = &topic_changed,
     [COMMAND_TOPIC_REMOVE] = &topic_removed,
@@ -370,6 +374,7 @@ static const struct {
     [QUERY_TXN_COUNTS] = {&counts},
     [QUERY_STATISTICS] = {&statistics},
     [QUERY_SETTINGS] = {&settings},
+    [QUERY_CALL_LIMITS] = {&call_limits},
     [QUERY_AUDIT] = {&acts},
     [QUERY_TOPICS] = {&topics, &topic},
     [QUERY_BUSINESS] = {&businesses, &business},

@@ -83,6 +83,11 @@ const struct route routes[] = {
     /* settings and the record of acts */
     {"GET", "/settings", ROUTE_QUERY, QUERY_SETTINGS, "Get the cluster settings."},
     {"POST", "/settings", ROUTE_COMMAND, COMMAND_SETTINGS_PUT, "Change the cluster settings."},
+    {"GET", "/call-limits", ROUTE_QUERY, QUERY_CALL_LIMITS, "List the limits on calls to URL prefixes."},
+    {"POST", "/call-limits", ROUTE_COMMAND, COMMAND_CALL_LIMIT_PUT,
+     "Limit the concurrency and rate of calls to a URL prefix."},
+    {"POST", "/call-limits/remove", ROUTE_COMMAND, COMMAND_CALL_LIMIT_REMOVE,
+     "Remove the limit of a prefix."},
     {"GET", "/audit", ROUTE_QUERY, QUERY_AUDIT, "Read the audit log."},
 
     /* topics */

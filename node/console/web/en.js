@@ -339,6 +339,8 @@ export const en = {
     "event.topic_subscribe": "Subscribe",
     "event.topic_unsubscribe": "Unsubscribe",
     "event.topic_remove": "Remove a topic",
+    "event.call_limit_put": "Set a call limit",
+    "event.call_limit_remove": "Remove a call limit",
     "event.business_put": "Define a type",
     "event.business_remove": "Remove a type",
     "event.resource_put": "Register a database",

@@ -332,6 +332,8 @@ export const zh = {
     "event.topic_subscribe": "订阅",
     "event.topic_unsubscribe": "取消订阅",
     "event.topic_remove": "移除主题",
+    "event.call_limit_put": "设置调用限制",
+    "event.call_limit_remove": "移除调用限制",
     "event.business_put": "定义类型",
     "event.business_remove": "移除类型",
     "event.resource_put": "注册数据库",

@@ -145,7 +145,7 @@ static void mistakes_get_a_sentence(void **state)
         {{"--tls-call-key-file", "/dev/null"}, "--tls-call-key-file needs --tls-call-cert-file too"},
         {{"--http-advertise", "my host:80"}, "--http-advertise takes host:port, not 'my host:80'"},
         {{"--cluster-name", ""}, "--cluster-name takes 1 to 128 bytes"},
-        {{"--branch-calls", "0"}, "--branch-calls takes a whole number from 1"},
+        {{"--branch-timeout-ms", "0"}, "--branch-timeout-ms takes a whole number from 1"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct config c;

@@ -151,7 +151,8 @@ static void no_breaker_when_it_is_turned_off(void **state)
 static void twenty_thousand_due_at_a_dead_host_hold_up_nobody(void **state)
 {
     struct world *w = *state;
-    world_executor(w, (struct executor_config){.breaker_failures = 5, .breaker_open_ms = 300});
+    world_executor(
+        w, (struct executor_config){.per_host_max = 32, .breaker_failures = 5, .breaker_open_ms = 300});
     executor_stop(w->ex);
     w->p.down = true;
     backlog(w, "dead", 100, "127.0.0.1", w->p.port, "/ok");
@@ -166,7 +167,7 @@ static void twenty_thousand_due_at_a_dead_host_hold_up_nobody(void **state)
         most = m.queued + m.in_flight > most ? m.queued + m.in_flight : most;
     }
     struct executor_metrics m = world_metrics(w);
-    assert_true(most <= 2 * 1024);
+    assert_true(most <= 8192 + 20 * BRANCHES + 32);
     assert_true(w->failures < 100); /* of 20,000: the rest has not been tried */
     assert_true(m.hosts <= 3);
     world_commit(w, "new", w->q.port, "/ok", ""); /* nor is what comes now held up */
@@ -183,18 +184,20 @@ static void twenty_thousand_due_at_a_dead_host_hold_up_nobody(void **state)
 static void a_hanging_host_keeps_its_share_and_no_more(void **state)
 {
     struct world *w = *state;
-    world_executor(w, (struct executor_config){.breaker_failures = 5, .timeout_ms = 60000});
+    world_executor(w,
+                   (struct executor_config){.per_host_max = 32, .breaker_failures = 5, .timeout_ms = 600000});
     executor_stop(w->ex);
-    backlog(w, "slow", 60, "127.0.0.1", w->p.port, "/hold");
+    backlog(w, "slow", 90, "127.0.0.1", w->p.port, "/hold");
     backlog(w, "live", 10, "127.0.0.1", w->q.port, "/ok");
     executor_start(w->ex);
     until(w, world_metrics(w).calls == 10 * BRANCHES && world_metrics(w).reporting == 0);
     struct executor_metrics m = world_metrics(w);
-    assert_int_equal(m.queued + m.in_flight, 1024);
+    assert_int_equal(m.queued, 8192);
+    assert_int_equal(executor_count_backlog(w->ex), 9000 - 32);
     assert_int_equal(w->p.held, 32);
     participant_release(&w->p);
     finish(w);
-    assert_int_equal(w->p.requests, 6000);
+    assert_int_equal(w->p.requests, 9000);
     world_assert_idle(w);
 }
 
@@ -247,7 +250,8 @@ static void more_hosts_than_fit_wait_for_their_turn(void **state)
 static void a_dead_service_does_not_hold_up_its_neighbour(void **state)
 {
     struct world *w = *state;
-    world_executor(w, (struct executor_config){.breaker_failures = 3, .breaker_open_ms = 1000000});
+    world_executor(
+        w, (struct executor_config){.per_host_max = 32, .breaker_failures = 3, .breaker_open_ms = 1000000});
     backlog(w, "dead", 20, "127.0.0.1", w->p.port, "/down/confirm");
     until(w, world_metrics(w).breaker_opened == 1);
     world_commit(w, "new", w->p.port, "/ok", "");
@@ -278,22 +282,21 @@ static void paths_with_ids_are_one_service(void **state)
     until(w, world_stands(w, "new", "COMMITTED"));
 }
 
-/* Room for the path that two become is not made by forgetting one of them, though they have
- * been idle for longest. */
-static void paths_become_one_where_hosts_are_full(void **state)
+/* Ids that do not look like ids: beyond 64 paths the first segment counts. */
+static void many_failing_paths_become_one(void **state)
 {
-    static const char *const paths[] = {"/down/a/b/1", "/down/a/b/2", "/down/c", "/down/d", "/down/e",
-                                        "/down/f",     "/down/g",     "/down/h", "/down/i", "/down/a/b/3"};
     struct world *w = *state;
-    char xid[40];
-    world_executor(w, (struct executor_config){.breaker_failures = 3, .hosts_max = 9}); /* and the host */
-    for (uint32_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    char path[40];
+    world_executor(w, (struct executor_config){.breaker_failures = 3, .breaker_open_ms = 1000000});
+    for (uint32_t i = 0; i < 64 + 3; i++) {
         assert_int_equal(world_metrics(w).breaker_opened, 0);
-        snprintf(xid, sizeof(xid), "t%u", i);
-        world_commit(w, xid, w->p.port, paths[i], "");
+        snprintf(path, sizeof(path), "/down/%c%c", 'a' + i / 26, 'a' + i % 26);
+        world_commit(w, path + 6, w->p.port, path, ",'retryBaseMs':1000000,'retryCapMs':1000000");
         until(w, w->failures == i + 1 && world_metrics(w).reporting == 0);
     }
     assert_int_equal(world_metrics(w).breaker_opened, 1);
+    world_commit(w, "new", w->p.port, "/ok", "");
+    until(w, world_stands(w, "new", "COMMITTED"));
 }
 
 /* The call that tries a dead path again needs no slot of those that hang. */
@@ -327,7 +330,7 @@ int main(void)
         T(more_hosts_than_fit_wait_for_their_turn),
         T(a_dead_service_does_not_hold_up_its_neighbour),
         T(paths_with_ids_are_one_service),
-        T(paths_become_one_where_hosts_are_full),
+        T(many_failing_paths_become_one),
         T(a_probe_does_not_wait_behind_calls_that_hang),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
