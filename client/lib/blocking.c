@@ -47,8 +47,11 @@ static void answered(void *data, const struct assent_reply *reply)
     struct posted *p = data;
     p->code = reply->code;
     p->first = reply->first;
-    if (p->reply != NULL && !reply_copy(p->reply, reply, p->client->async->body))
-        reply_from_code(p->reply, reply->code); /* the code is right; there was no memory for the data */
+    if (p->reply != NULL && !reply_copy(p->reply, reply, p->client->async->body)) {
+        if (p->code == ASSENT_OK)
+            p->code = reply_lost_code(p->request->query);
+        reply_from_code(p->reply, p->code);
+    }
     end(p);
 }
 

@@ -21,9 +21,8 @@ static inline int calls_run(struct assent_client *client, struct assent_request 
 /* Send `request` and close it, when only the code matters. */
 static inline int calls_done(struct assent_client *client, struct assent_request *request)
 {
-    struct assent_reply reply;
-    int rc = calls_run(client, request, &reply);
-    assent_reply_close(&reply);
+    int rc = request != NULL ? assent_call(client, request, 0, NULL) : ASSENT_NOMEM;
+    assent_request_close(request);
     return rc;
 }
 

@@ -250,7 +250,7 @@ static void session_ask(struct assent_async *c, struct codec_writer *w)
     c->session.state = SESSION_OPENING;
     c->session.open_id = client_next_id(c, ID_SLOT_OPEN);
     size_t mark = frame_open(w, FRAME_COMMAND, c->session.open_id, 1);
-    codec_bin(w, codec_written(&c->scratch));
+    codec_bin_written(w, &c->scratch);
     frame_close(w, mark);
 }
 
@@ -316,7 +316,7 @@ static void write_call(struct assent_async *c, struct call *call, struct codec_w
     call->id = client_next_id(c, call->slot);
     bool query = call->kind == CALL_QUERY;
     size_t mark = frame_open(w, query ? FRAME_QUERY : FRAME_COMMAND, call->id, query ? 2 : 1);
-    codec_bin(w, codec_written(&c->scratch));
+    codec_bin_written(w, &c->scratch);
     if (query)
         codec_bool(w, call->stale);
     frame_close(w, mark);
@@ -361,7 +361,7 @@ void client_pump(struct assent_async *c)
             write_commands(c, w);
         }
         write_queries(c, w, !ready);
-        if (codec_written(w).size == 0)
+        if (codec_written(w).size == 0 && !codec_writer_failed(w))
             break;
         if (!transport_flush(l->transport)) {
             l->event_ms = client_now(c); /* the reader will hear of it; if not, the timer leaves */
@@ -534,7 +534,7 @@ static void say_goodbye(struct assent_async *c)
     codec_writer_reset(&c->scratch);
     command_begin(&c->scratch, COMMAND_SESSION_CLOSE, &session, 0);
     size_t mark = frame_open(w, FRAME_COMMAND, client_next_id(c, ID_SLOT_PLAIN), 1);
-    codec_bin(w, codec_written(&c->scratch));
+    codec_bin_written(w, &c->scratch);
     frame_close(w, mark);
     (void)transport_flush(c->link.transport);
 }
@@ -625,7 +625,6 @@ static void client_init(struct assent_async *c)
         ring_init(&c->frames[i].calls);
     for (uint32_t i = c->options.inflight_max; i > 0; i--)
         c->free_slots[c->free_n++] = i - 1;
-    codec_writer_init(&c->scratch);
     c->link.event_ms = UINT64_MAX;
     c->link.why = ASSENT_UNREACHABLE;
     c->link.cursor = (uint32_t)(seed >> 20) % c->endpoints_n; /* spread clients over the nodes */
@@ -654,7 +653,8 @@ int assent_async_open_sized(struct assent_async **async, struct uv_loop_s *loop,
         c->slots = calloc(c->options.inflight_max, sizeof(struct call *));
         c->heap = calloc(c->options.inflight_max, sizeof(struct call *));
         c->free_slots = calloc(c->options.inflight_max, sizeof(uint32_t));
-        rc = c->slots == NULL || c->heap == NULL || c->free_slots == NULL ? ASSENT_NOMEM : ASSENT_OK;
+        if (c->slots == NULL || c->heap == NULL || c->free_slots == NULL || !codec_writer_open(&c->scratch))
+            rc = ASSENT_NOMEM;
     }
     if (rc != ASSENT_OK) {
         free(c->slots);
@@ -692,8 +692,13 @@ int assent_async_call(struct assent_async *c, const struct assent_request *reque
                         .cb = cb,
                         .data = data};
     memcpy(call.ns, request->scoped ? request->ns : c->ns, sizeof call.ns);
+    const int rc = request_error(request);
+    if (rc != ASSENT_OK)
+        return rc;
     codec_writer_reset(&c->scratch);
     call.args_n = request_encode(request, &c->scratch);
+    if (codec_writer_failed(&c->scratch))
+        return ASSENT_NOMEM;
     return call_start(c, &call, codec_written(&c->scratch), timeout_ms);
 }
 

@@ -105,10 +105,12 @@ static int run_stamp(struct assent_client *client, struct assent_request *r, con
                      struct assent_stamp *out)
 {
     struct assent_reply reply;
+    const bool query = r != NULL && r->query;
     int rc = calls_run(client, r, &reply);
     if (rc == ASSENT_OK && out != NULL) {
         rc = stamp_fill(out, assent_value_get(reply.data, key),
                         assent_value_uint(assent_value_get(reply.data, "epoch")));
+        rc = rc == ASSENT_NOMEM ? reply_lost_code(query) : rc;
     }
     assent_reply_close(&reply);
     return rc;

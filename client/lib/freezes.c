@@ -65,6 +65,8 @@ int assent_freeze(struct assent_client *client, const char *xid, const char *res
          ms = ms < LOOK_MS_MAX / 2 ? 2 * ms : LOOK_MS_MAX) {
         uv_sleep(ms);
         rc = calls_run(client, look(xid, resource), &reply);
+        if (rc == ASSENT_NOMEM)
+            rc = reply_lost_code(false); /* the request is queued, and may be granted */
         if (rc == ASSENT_OK)
             rc = judge(&reply, mode, &waits, token);
         assent_reply_close(&reply);

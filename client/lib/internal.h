@@ -9,6 +9,7 @@
 #include "client/lib/retry.h"
 #include "client/lib/transport.h"
 #include "common/codec/command.h"
+#include "common/codec/fallible.h"
 
 /* ---- lists: a ring through the members, its head a member too ---- */
 
@@ -49,6 +50,7 @@ struct request_field {
     uint32_t members;               /* of LIST, TEXTS, OBJECTS */
     struct assent_request *objects; /* of OBJECTS, in order */
     struct assent_request *last;
+    int error; /* why a typed call could not set it */
 };
 
 struct assent_request {
@@ -63,12 +65,14 @@ struct assent_request {
 
 struct assent_request *request_new(uint32_t type, bool query);
 /* Set the field at a position of command.h.  Our own code names only fields that exist.  NULL
- * texts and empty vectors are left out. */
+ * texts and empty vectors are left out.  After a failure the request cannot be sent. */
 void request_uint(struct assent_request *r, uint32_t i, uint64_t value);
 void request_bool(struct assent_request *r, uint32_t i, bool value);
 void request_text(struct assent_request *r, uint32_t i, const char *value);
 void request_json(struct assent_request *r, uint32_t i, const char *value);
 void request_vector(struct assent_request *r, uint32_t i, const struct assent_vector *v);
+/* Why one of the functions above has failed, here or in a nested object; ASSENT_OK: none has. */
+int request_error(const struct assent_request *r);
 /* Append the values up to the last one set; returns how many. */
 uint32_t request_encode(const struct assent_request *r, struct codec_writer *w);
 
@@ -81,8 +85,15 @@ bool reply_from_result(struct assent_reply *reply, const struct codec_node *list
 /* Fill `reply` with a code of the library's own, without an answer from a node. */
 void reply_from_code(struct assent_reply *reply, int code);
 /* Copy a reply into memory of its own.  `body` is the RESULT frame from which `from` was
- * filled, or empty.  False: memory is missing. */
+ * filled, or empty.  False: memory is missing, and `to` holds nothing to free. */
 bool reply_copy(struct assent_reply *to, const struct assent_reply *from, struct assent_bytes body);
+
+/* The code of a call that has succeeded, but whose result finds no memory.  ASSENT_NOMEM would say that a
+ * command has not run. */
+static inline int reply_lost_code(bool query)
+{
+    return query ? ASSENT_NOMEM : ASSENT_UNKNOWN_OUTCOME;
+}
 
 /* ---- calls (client.c) ---- */
 

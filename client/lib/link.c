@@ -5,6 +5,7 @@
  * node of the list.  internal.h has a drawing of the states.  They change in link_timer() and
  * in the four events of the transport. */
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -236,9 +237,10 @@ static void link_connect(struct assent_async *c)
     link_move(c, LINK_CONNECTING, client_now(c) + c->options.connect_timeout_ms);
     if (c->options.ca_file != NULL || c->options.cert_file != NULL)
         (void)options_read(c); /* certificates may have been exchanged */
+    errno = 0;
     l->transport = transport_open(c->loop, l->address, c->tls, &events);
     if (l->transport == NULL) {
-        link_failed(c, ASSENT_UNREACHABLE);
+        link_failed(c, errno == ENOMEM ? ASSENT_NOMEM : ASSENT_UNREACHABLE);
         return;
     }
     c->transports++;

@@ -1,4 +1,5 @@
 /* The options of a client: what programs of any age give, checked and copied. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -115,9 +116,10 @@ int options_read(struct assent_async *c)
     char err[256];
     if (o->ca_file == NULL && !o->tls)
         return ASSENT_OK;
+    errno = 0;
     struct tls_identity *fresh = tls_identity_read(&files, err, sizeof err);
     if (fresh == NULL)
-        return ASSENT_INVALID;
+        return errno == ENOMEM ? ASSENT_NOMEM : ASSENT_INVALID;
     tls_identity_unref(c->tls);
     c->tls = fresh;
     return ASSENT_OK;

@@ -92,7 +92,9 @@ static int keep(struct assent_request *r, uint32_t i, struct codec_writer *w, bo
     struct assent_bytes bytes = codec_written(w);
     size_t before = append ? f->size : 0;
     int rc = ASSENT_OK;
-    if (before + bytes.size > ASSENT_COMMAND_BYTES_MAX) {
+    if (codec_writer_failed(w)) {
+        rc = ASSENT_NOMEM;
+    } else if (before + bytes.size > ASSENT_COMMAND_BYTES_MAX) {
         rc = ASSENT_TOO_LARGE;
     } else {
         uint8_t *grown = realloc(f->bytes, before + bytes.size);
@@ -103,6 +105,7 @@ static int keep(struct assent_request *r, uint32_t i, struct codec_writer *w, bo
             f->bytes = grown;
             f->size = before + bytes.size;
             f->members = append ? f->members + 1 : 0;
+            f->error = ASSENT_OK;
         }
     }
     codec_writer_close(w);
@@ -135,9 +138,7 @@ static int position(const struct assent_request *r, const char *field, enum fiel
 #define SET(r, i, append, write)                                                                             \
     ({                                                                                                       \
         struct codec_writer w;                                                                               \
-        codec_writer_init(&w);                                                                               \
-        write;                                                                                               \
-        keep((r), (uint32_t)(i), &w, (append));                                                              \
+        codec_writer_open(&w) ? ((write), keep((r), (uint32_t)(i), &w, (append))) : ASSENT_NOMEM;            \
     })
 
 int assent_request_uint(struct assent_request *r, const char *field, uint64_t value)
@@ -205,40 +206,51 @@ struct assent_request *assent_request_add_object(struct assent_request *r, const
     return object;
 }
 
-/* Our own calls: the field exists and has that kind; out of memory shows as a missing
- * required field. */
+/* Our own calls: the field exists and has that kind.  The error is kept, because the cluster would
+ * run the command without a field that is optional. */
 
 void request_uint(struct assent_request *r, uint32_t i, uint64_t value)
 {
     assert(r->fields[i].kind == FIELD_UINT);
-    (void)SET(r, i, false, codec_uint(&w, value));
+    r->values[i].error = SET(r, i, false, codec_uint(&w, value));
 }
 
 void request_bool(struct assent_request *r, uint32_t i, bool value)
 {
     assert(r->fields[i].kind == FIELD_BOOL);
-    (void)SET(r, i, false, codec_bool(&w, value));
+    r->values[i].error = SET(r, i, false, codec_bool(&w, value));
 }
 
 void request_text(struct assent_request *r, uint32_t i, const char *value)
 {
     assert(r->fields[i].kind == FIELD_TEXT);
     if (value != NULL)
-        (void)SET(r, i, false, codec_text(&w, text_of(value)));
+        r->values[i].error = SET(r, i, false, codec_text(&w, text_of(value)));
 }
 
 void request_json(struct assent_request *r, uint32_t i, const char *value)
 {
     assert(r->fields[i].kind == FIELD_JSON);
     if (value != NULL)
-        (void)SET(r, i, false, codec_json(&w, text_of(value)));
+        r->values[i].error = SET(r, i, false, codec_json(&w, text_of(value)));
 }
 
 void request_vector(struct assent_request *r, uint32_t i, const struct assent_vector *v)
 {
     assert(r->fields[i].kind == FIELD_COUNTERS);
     if (v != NULL)
-        (void)SET(r, i, false, write_vector(&w, v));
+        r->values[i].error = SET(r, i, false, write_vector(&w, v));
+}
+
+int request_error(const struct assent_request *r)
+{
+    int rc = ASSENT_OK;
+    for (uint32_t i = 0; i < r->fields_n && rc == ASSENT_OK; i++) {
+        rc = r->values[i].error;
+        for (const struct assent_request *o = r->values[i].objects; o != NULL && rc == ASSENT_OK; o = o->next)
+            rc = request_error(o);
+    }
+    return rc;
 }
 
 /* ---- encoding ---- */

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "client/lib/retry.h"
+#include "common/codec/fallible.h"
 #include "common/tls/tls_channel.h"
 #include "common/tls/tls_identity.h"
 
@@ -183,7 +184,7 @@ static void connect_ended(struct transport *t, int status)
 
 /* ---- bytes ---- */
 
-/* Give up whole frames.  Returns false when the bytes are not frames. */
+/* Give up whole frames.  Returns false when the bytes are not frames, or memory runs out. */
 static bool take_frames(struct transport *t)
 {
     size_t done = 0;
@@ -245,7 +246,7 @@ static void unseal(struct transport *t, size_t size)
     }
     good = send_sealed(t) && good; /* also the alert that tells the node why */
     if (n < 0 || !good)
-        report_lost(t, n >= 0);
+        report_lost(t, n >= 0 && !codec_arena_failed(&t->arena));
     else if (!begun && tls_channel_ready(t->tls))
         t->events.connected(t->events.data);
     else
@@ -275,7 +276,7 @@ static void receive(struct transport *t)
     if (t->closing)
         return;
     if (!good)
-        report_lost(t, true);
+        report_lost(t, !codec_arena_failed(&t->arena));
     else
         t->events.turn(t->events.data);
 }
@@ -381,11 +382,9 @@ struct transport *transport_open(uv_loop_t *loop, const char *address, struct tl
     t->handles = 1;
     t->in = in;
     t->in_capacity = READ_BYTES_MIN;
-    codec_writer_init(&t->out);
-    codec_arena_init(&t->arena);
     if (tls != NULL)
         t->identity = tls_identity_ref(tls);
-    if (start(t, address) != 0) {
+    if (!codec_writer_open(&t->out) || !codec_arena_open(&t->arena) || start(t, address) != 0) {
         t->events.gone = nobody; /* the owner was never given it */
         transport_close(t);
         return NULL;
@@ -471,6 +470,8 @@ const char *transport_error(const struct transport *t)
 bool transport_flush(struct transport *t)
 {
     struct assent_bytes bytes = codec_written(&t->out);
+    if (codec_writer_failed(&t->out))
+        return false; /* and stays so: no later frame may overtake the lost ones */
     if (bytes.size == 0)
         return true;
     if (t->identity != NULL)

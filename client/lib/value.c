@@ -1,5 +1,4 @@
 /* Replies and the values in them: looking, copying, writing as JSON. */
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -215,9 +214,10 @@ bool reply_copy(struct assent_reply *to, const struct assent_reply *from, struct
     if (body.size == 0 && from->detail == assent_error_sentence(from->code))
         return true;
     struct reply_memory *m = malloc(sizeof *m + body.size);
-    if (m == NULL)
+    if (m == NULL || !codec_arena_open(&m->arena)) {
+        free(m);
         return false;
-    codec_arena_init(&m->arena);
+    }
     if (body.size > 0)
         memcpy(m->body, body.base, body.size);
     (void)snprintf(m->detail, sizeof m->detail, "%s", from->detail);
@@ -227,8 +227,10 @@ bool reply_copy(struct assent_reply *to, const struct assent_reply *from, struct
         enum frame_kind kind;
         uint64_t id;
         const struct codec_node *list;
-        bool same = frame_decode(&m->arena, (struct assent_bytes){m->body, body.size}, &kind, &id, &list);
-        assert(same); /* it was decoded before */
+        if (!frame_decode(&m->arena, (struct assent_bytes){m->body, body.size}, &kind, &id, &list)) {
+            assent_reply_close(to); /* it was decoded before, so only memory can be missing */
+            return false;
+        }
         to->data = value_of(codec_at(codec_at(list, 4), 1));
     }
     return true;

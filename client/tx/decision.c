@@ -62,11 +62,13 @@ bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, c
 {
     struct assent_request *request = assent_request_query("txn_list");
     struct assent_reply reply;
-    if (request == NULL)
+    /* Without its filters the list would hold the transactions of other applications. */
+    if (request == NULL || assent_request_text(request, "businessType", BUSINESS_TYPE) != ASSENT_OK ||
+        assent_request_text(request, "businessKey", m->app) != ASSENT_OK ||
+        assent_request_text(request, "status", "ACTIVE") != ASSENT_OK) {
+        assent_request_close(request);
         return false;
-    (void)assent_request_text(request, "businessType", BUSINESS_TYPE);
-    (void)assent_request_text(request, "businessKey", m->app);
-    (void)assent_request_text(request, "status", "ACTIVE");
+    }
     int rc = assent_call(m->client, request, LIST_MS, &reply);
     const struct assent_value *list = assent_value_get(reply.data, "transactions");
     for (uint32_t i = 0; rc == ASSENT_OK && i < assent_value_size(list); i++) {

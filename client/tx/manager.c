@@ -102,6 +102,8 @@ static void end(struct tx_manager *m)
 static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
 {
     struct assent_options options;
+    /* Every other failure writes its own reason. */
+    snprintf(detail, TX_DETAIL_BYTES, "%s", assent_error_sentence(ASSENT_NOMEM));
     char *text = read_text(detail);
     struct tx_manager *m = text != NULL ? calloc(1, sizeof *m) : NULL;
     bool good = m != NULL && assent_tx_config(m, text, detail);
@@ -124,6 +126,8 @@ static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
         if (!good)
             snprintf(detail, TX_DETAIL_BYTES, "nodes %.200s: %s", m->nodes, assent_error_sentence(rc));
     }
+    if (good)
+        detail[0] = '\0';
     if (!good && m != NULL) {
         end(m);
         m = NULL;

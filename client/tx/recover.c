@@ -139,7 +139,7 @@ void assent_tx_recover(struct tx_branches *b)
 {
     struct scan *before = malloc(sizeof *before), *now = malloc(sizeof *now);
     struct names *names = calloc(1, sizeof *names);
-    b->left = false;
+    b->left = true; /* without memory, try again later */
     if (before != NULL && now != NULL && names != NULL) {
         scan(b, before);
         b->left = !before->whole;

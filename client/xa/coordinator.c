@@ -88,9 +88,7 @@ int assent_xa_coordinator_begin(struct assent_client *client, const char *xid, u
                                 char detail[XA_DETAIL_BYTES])
 {
     struct assent_request *request = assent_request_command("txn_begin");
-    if (request == NULL)
-        return ASSENT_NOMEM;
-    int rc = assent_request_text(request, "xid", xid);
+    int rc = request != NULL ? assent_request_text(request, "xid", xid) : ASSENT_NOMEM;
     if (rc == ASSENT_OK)
         rc = assent_request_text(request, "mode", "XA");
     if (rc == ASSENT_OK)

@@ -22,6 +22,7 @@ struct place {
     struct xa_branch branch;
     XID *found; /* by the last scan */
     long n, at;
+    bool incomplete; /* memory ran out during the scan */
     struct place *next;
 };
 
@@ -322,8 +323,10 @@ static void keep(void *data, const char *gtrid, size_t gtrid_size, const char *b
     if (gtrid_size > MAXGTRIDSIZE || bqual_size > MAXBQUALSIZE)
         return;
     XID *more = realloc(p->found, (size_t)(p->n + 1) * sizeof *more);
-    if (more == NULL)
-        return; /* the next scan finds it */
+    if (more == NULL) {
+        p->incomplete = true;
+        return;
+    }
     p->found = more;
     XID *xid = &more[p->n++];
     *xid = (XID){
@@ -342,9 +345,14 @@ int assent_xa_switch_recover(XID *xids, long count, int rmid, long flags)
         return XAER_INVAL;
     if ((flags & TMSTARTRSCAN) != 0) {
         p->n = p->at = 0;
+        p->incomplete = false;
         int rc = p->kind->prepared(p->branch.conn, &why, keep, p);
         if (rc != ASSENT_OK)
             return said(&why, rc == ASSENT_UNREACHABLE ? XAER_RMFAIL : XAER_RMERR);
+    }
+    if (p->incomplete) { /* a branch that is not listed counts as finished */
+        snprintf(detail, sizeof detail, "%s", assent_error_sentence(ASSENT_NOMEM));
+        return XAER_RMERR;
     }
     long n = p->n - p->at < count ? p->n - p->at : count;
     if (n > 0)

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/fallible.h"
 #include "common/codec/unpack.h"
 
 /* A writer that once held a huge value gives its memory back at the next reset. */
@@ -18,22 +19,31 @@
 struct writer {
     msgpack_sbuffer out;
     msgpack_packer pack;
+    bool aborts, failed; /* when memory runs out */
 };
 
 static void out_of_memory(void)
 {
-    fputs("assent: out of memory while encoding\n", stderr);
+    fputs("assent: out of memory while encoding or decoding\n", stderr);
     abort();
+}
+
+bool codec_writer_open(struct codec_writer *w)
+{
+    struct writer *x = w->buffer = malloc(sizeof *x);
+    if (x == NULL)
+        return false;
+    msgpack_sbuffer_init(&x->out);
+    msgpack_packer_init(&x->pack, &x->out, msgpack_sbuffer_write);
+    x->aborts = x->failed = false;
+    return true;
 }
 
 void codec_writer_init(struct codec_writer *w)
 {
-    struct writer *x = malloc(sizeof *x);
-    if (x == NULL)
+    if (!codec_writer_open(w))
         out_of_memory();
-    msgpack_sbuffer_init(&x->out);
-    msgpack_packer_init(&x->pack, &x->out, msgpack_sbuffer_write);
-    w->buffer = x;
+    ((struct writer *)w->buffer)->aborts = true;
 }
 
 void codec_writer_close(struct codec_writer *w)
@@ -60,6 +70,12 @@ void codec_writer_reset(struct codec_writer *w)
         msgpack_sbuffer_init(&x->out);
     }
     msgpack_sbuffer_clear(&x->out);
+    x->failed = false;
+}
+
+bool codec_writer_failed(const struct codec_writer *w)
+{
+    return writer(w)->failed;
 }
 
 struct assent_bytes codec_written(const struct codec_writer *w)
@@ -84,16 +100,19 @@ void codec_patch_u32(struct codec_writer *w, size_t at, uint32_t v)
 }
 
 /* msgpack-c reports failure to grow by a non-zero return and nothing else can fail here. */
-static void packed(int rc)
+static void packed(struct writer *x, int rc)
 {
-    if (rc != 0)
+    if (rc == 0)
+        return;
+    if (x->aborts)
         out_of_memory();
+    x->failed = true;
 }
 
 static void body(struct writer *x, struct assent_bytes v)
 {
     if (v.size > 0)
-        packed(msgpack_sbuffer_write(&x->out, (const char *)v.base, v.size));
+        packed(x, msgpack_sbuffer_write(&x->out, (const char *)v.base, v.size));
 }
 
 /* One byte: most values, and the heads of short texts, are no longer. */
@@ -102,7 +121,7 @@ static void byte(struct writer *x, uint8_t b)
     if (x->out.size < x->out.alloc)
         x->out.data[x->out.size++] = (char)b;
     else
-        packed(msgpack_sbuffer_write(&x->out, (const char *)&b, 1));
+        packed(x, msgpack_sbuffer_write(&x->out, (const char *)&b, 1));
 }
 
 void codec_nil(struct codec_writer *w)
@@ -112,7 +131,7 @@ void codec_nil(struct codec_writer *w)
 
 void codec_bool(struct codec_writer *w, bool v)
 {
-    packed(v ? msgpack_pack_true(&writer(w)->pack) : msgpack_pack_false(&writer(w)->pack));
+    packed(writer(w), v ? msgpack_pack_true(&writer(w)->pack) : msgpack_pack_false(&writer(w)->pack));
 }
 
 void codec_uint(struct codec_writer *w, uint64_t v)
@@ -120,12 +139,12 @@ void codec_uint(struct codec_writer *w, uint64_t v)
     if (v < 0x80)
         byte(writer(w), (uint8_t)v);
     else
-        packed(msgpack_pack_uint64(&writer(w)->pack, v));
+        packed(writer(w), msgpack_pack_uint64(&writer(w)->pack, v));
 }
 
 void codec_int(struct codec_writer *w, int64_t v)
 {
-    packed(msgpack_pack_int64(&writer(w)->pack, v));
+    packed(writer(w), msgpack_pack_int64(&writer(w)->pack, v));
 }
 
 void codec_text(struct codec_writer *w, struct assent_bytes v)
@@ -133,7 +152,7 @@ void codec_text(struct codec_writer *w, struct assent_bytes v)
     if (v.size < 32)
         byte(writer(w), (uint8_t)(0xa0 | v.size));
     else
-        packed(msgpack_pack_str(&writer(w)->pack, v.size));
+        packed(writer(w), msgpack_pack_str(&writer(w)->pack, v.size));
     body(writer(w), v);
 }
 
@@ -144,24 +163,30 @@ void codec_cstr(struct codec_writer *w, const char *v)
 
 void codec_json(struct codec_writer *w, struct assent_bytes v)
 {
-    packed(msgpack_pack_ext(&writer(w)->pack, v.size, CODEC_EXT_JSON));
+    packed(writer(w), msgpack_pack_ext(&writer(w)->pack, v.size, CODEC_EXT_JSON));
     body(writer(w), v);
 }
 
 void codec_bin(struct codec_writer *w, struct assent_bytes v)
 {
-    packed(msgpack_pack_bin(&writer(w)->pack, v.size));
+    packed(writer(w), msgpack_pack_bin(&writer(w)->pack, v.size));
     body(writer(w), v);
+}
+
+void codec_bin_written(struct codec_writer *w, const struct codec_writer *from)
+{
+    packed(writer(w), codec_writer_failed(from));
+    codec_bin(w, codec_written(from));
 }
 
 void codec_list(struct codec_writer *w, uint32_t n)
 {
-    packed(msgpack_pack_array(&writer(w)->pack, n));
+    packed(writer(w), msgpack_pack_array(&writer(w)->pack, n));
 }
 
 void codec_map(struct codec_writer *w, uint32_t n)
 {
-    packed(msgpack_pack_map(&writer(w)->pack, n));
+    packed(writer(w), msgpack_pack_map(&writer(w)->pack, n));
 }
 
 void codec_raw(struct codec_writer *w, struct assent_bytes encoded)
@@ -334,14 +359,30 @@ size_t codec_skip(struct assent_bytes bytes)
 struct arena {
     msgpack_zone zone;
     msgpack_object root;
+    bool aborts, failed; /* when memory runs out */
 };
+
+bool codec_arena_open(struct codec_arena *a)
+{
+    struct arena *x = calloc(1, sizeof *x);
+    if (x != NULL && !msgpack_zone_init(&x->zone, MSGPACK_ZONE_CHUNK_SIZE)) {
+        free(x);
+        x = NULL;
+    }
+    a->zone = x;
+    return x != NULL;
+}
 
 void codec_arena_init(struct codec_arena *a)
 {
-    struct arena *x = calloc(1, sizeof *x);
-    if (x == NULL || !msgpack_zone_init(&x->zone, MSGPACK_ZONE_CHUNK_SIZE))
+    if (!codec_arena_open(a))
         out_of_memory();
-    a->zone = x;
+    ((struct arena *)a->zone)->aborts = true;
+}
+
+bool codec_arena_failed(const struct codec_arena *a)
+{
+    return ((const struct arena *)a->zone)->failed;
 }
 
 void codec_arena_close(struct codec_arena *a)
@@ -359,7 +400,11 @@ const struct codec_node *codec_parse(struct codec_arena *a, struct assent_bytes 
     struct arena *x = a->zone;
     assert(x != NULL);
     msgpack_zone_clear(&x->zone);
-    return unpack(&x->zone, bytes, &x->root) ? (const struct codec_node *)&x->root : NULL;
+    const int status = unpack(&x->zone, bytes, &x->root);
+    x->failed = status == ASSENT_NOMEM;
+    if (x->failed && x->aborts)
+        out_of_memory();
+    return status == ASSENT_OK ? (const struct codec_node *)&x->root : NULL;
 }
 
 static const msgpack_object *object(const struct codec_node *n)
@@ -416,7 +461,7 @@ void codec_value(struct codec_writer *w, const struct codec_node *n)
     if (n == NULL)
         codec_nil(w);
     else
-        packed(msgpack_pack_object(&writer(w)->pack, *object(n)));
+        packed(writer(w), msgpack_pack_object(&writer(w)->pack, *object(n)));
 }
 
 static const struct codec_node *node(const msgpack_object *o)

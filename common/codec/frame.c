@@ -5,6 +5,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/codec/fallible.h"
+
 /* Values that follow kind and id, one letter each: t text, T text or nil, u unsigned, b bool, B
  * bin, l list. */
 static const char *const shapes[] = {
@@ -28,6 +30,8 @@ size_t frame_open(struct codec_writer *w, enum frame_kind kind, uint64_t id, uin
 
 void frame_close(struct codec_writer *w, size_t mark)
 {
+    if (codec_writer_failed(w))
+        return;
     size_t body = codec_written(w).size - mark - FRAME_LENGTH_BYTES;
     assert(body > 0 && body <= ASSENT_FRAME_BYTES_MAX);
     codec_patch_u32(w, mark, (uint32_t)body);

@@ -6,7 +6,6 @@
 #include "common/codec/unpack.h"
 
 #include <endian.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/codec.h"
@@ -16,6 +15,7 @@ struct input {
     const uint8_t *at, *end;
     uint64_t due; /* values still to come in the containers that are open */
     uint32_t nodes, depth;
+    bool out_of_memory;
 };
 
 static size_t left(const struct input *in)
@@ -94,8 +94,10 @@ static bool members(struct input *in, uint64_t n, msgpack_object **out)
     if (n == 0)
         return true;
     msgpack_object *list = msgpack_zone_malloc(in->zone, n * sizeof *list);
-    if (list == NULL)
-        abort();
+    if (list == NULL) {
+        in->out_of_memory = true;
+        return false;
+    }
     in->due += n;
     in->depth++;
     for (uint64_t i = 0; i < n; i++) {
@@ -212,8 +214,10 @@ static bool large(struct input *in, uint8_t head, msgpack_object *out)
     return head >= 0x90 ? list_of(in, head & 0x0f, out) : map_of(in, head & 0x0f, out);
 }
 
-bool unpack(msgpack_zone *zone, struct assent_bytes bytes, msgpack_object *out)
+int unpack(msgpack_zone *zone, struct assent_bytes bytes, msgpack_object *out)
 {
     struct input in = {.zone = zone, .at = bytes.base, .end = bytes.base + bytes.size};
-    return value(&in, out) && in.at == in.end;
+    if (value(&in, out) && in.at == in.end)
+        return ASSENT_OK;
+    return in.out_of_memory ? ASSENT_NOMEM : ASSENT_MALFORMED;
 }

@@ -17,14 +17,17 @@
  *   ASSENT_OK               The call is done.  A command is committed by a majority.
  *   50 and above            The rules refuse it.  assent_error_retry() tells whether a later
  *                           try may succeed.
- *   ASSENT_BUSY, NO_LEADER, UNREACHABLE and others marked ASSENT_RETRY_LATER
+ *   ASSENT_BUSY, NO_LEADER, UNREACHABLE, NOMEM and others marked ASSENT_RETRY_LATER
  *                           Nothing happened.
  *   ASSENT_TIMEOUT          A query or a timestamp request got no answer in time.
- *   ASSENT_UNKNOWN_OUTCOME  Time ran out while a command was in progress: it may or may not
- *                           have run.  If you named what you create (xid, event id), ask for it
- *                           or repeat the call.
+ *   ASSENT_UNKNOWN_OUTCOME  Time or memory ran out while a command was in progress: it may or
+ *                           may not have run.  If you named what you create (xid, event id), ask
+ *                           for it or repeat the call.
  *   ASSENT_SESSION_EXPIRED  The cluster has dropped the session, so nobody can tell whether the
  *                           command ran.  The library never repeats such a command by itself.
+ *
+ * The library does not abort when memory runs out.  libuv does, if it cannot grow its table of
+ * descriptors or start the threads that resolve host names.
  *
  * Texts are UTF-8 and NUL-terminated, and the library copies them.  Times are microseconds
  * since 1970 unless a name ends in `_ms`.  An `out` pointer may be NULL if you do not need the
