@@ -174,6 +174,50 @@ static void connections_above_the_limit_are_refused(void **state)
     end_well();
 }
 
+static void await_livez(const struct cluster_node *node)
+{
+    static const char request[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    char first[512] = "";
+    for (int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS; strstr(first, " 200 ") == NULL;
+         usleep(20000)) {
+        assert_true(monotonic_ms() < until);
+        int fd = dial(node->http);
+        say(fd, request, sizeof(request) - 1);
+        (void)hung_up(fd, 5000, first, sizeof(first));
+        close(fd);
+    }
+}
+
+static void health_checks_are_answered_without_free_descriptors(void **state)
+{
+    static const char *const flags[] = {"--http-read-s", "600", NULL};
+    int fds[300];
+    struct rlimit before;
+    (void)state;
+    assert_int_equal(cluster_up_with(1, flags), 0);
+    const struct cluster_node *node = &c.nodes[0];
+    assert_int_equal(prlimit(node->pid, RLIMIT_NOFILE, NULL, &before), 0);
+
+    /* Clients want them all. */
+    assert_int_equal(prlimit(node->pid, RLIMIT_NOFILE, &(struct rlimit){128, before.rlim_max}, NULL), 0);
+    for (int i = 0; i < 300; i++)
+        fds[i] = dial(i % 2 == 0 ? node->http : node->rpc);
+    assert_true(hung_up(fds[298], CLUSTER_PATIENCE_MS, NULL, 0));
+    assert_true(hung_up(fds[299], CLUSTER_PATIENCE_MS, NULL, 0));
+    await_livez(node);
+    assert_true(cluster_log_gets(node, "descriptors_exhausted"));
+
+    /* Something else has taken the rest. */
+    assert_int_equal(prlimit(node->pid, RLIMIT_NOFILE, &(struct rlimit){80, before.rlim_max}, NULL), 0);
+    for (int i = 0; i < 30; i++)
+        await_livez(node);
+
+    for (int i = 0; i < 300; i++)
+        close(fds[i]);
+    assert_int_equal(cluster_tick(&c), 1);
+    passed = true;
+}
+
 static void what_is_too_large_is_refused(void **state)
 {
     static const char announced[] =
@@ -264,6 +308,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(slow_and_half_open_clients_are_cut_and_disturb_nobody),
         T(connections_above_the_limit_are_refused),
+        T(health_checks_are_answered_without_free_descriptors),
         T(what_is_too_large_is_refused),
         T(a_second_of_garbage_changes_nothing),
         T(a_second_node_of_one_id_gets_nowhere),
