@@ -2,6 +2,7 @@
 assent_test(test_entry format/test_entry.c LIBS assent_raftlog)
 assent_test(test_batch format/test_batch.c LIBS assent_raftlog)
 assent_test(test_writer storage/test_writer.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)
+assent_test(test_writer_journal storage/test_writer_journal.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)
 assent_test(test_disk storage/test_disk.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)
 assent_test(test_snapshot storage/test_snapshot.c LIBS assent_raftlog)
 assent_test(test_damage storage/test_damage.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)

@@ -1,5 +1,5 @@
 /* Tests of raftlog/storage/journal.c: what a commit asks of the disk.  What it leaves there is judged by
- * test_writer.c and the crash images. */
+ * test_writer_journal.c and the crash images. */
 #include "raftlog/storage/journal.h"
 
 #include <fcntl.h>
