@@ -108,7 +108,7 @@ void bench_print(const struct bench_options *o, const char *what, const struct b
 
 static const char usage[] =
     "usage: assent-bench http|native|tso|txn|backlog|listing|growth|failover|idle|transactions|databases|"
-    "compare|peers|all [options]\n"
+    "participants|compare|peers|all [options]\n"
     "  http      HTTP/1.1 keep-alive load on --endpoints (HTTP addresses)\n"
     "  native    pipelined commands on --endpoints (native addresses)\n"
     "  tso       strict timestamps through libassent on --endpoints (native addresses)\n"
@@ -123,6 +123,7 @@ static const char usage[] =
     "  databases     transfers between a PostgreSQL and a MariaDB of our own, beside their own two-phase "
     "commits;\n"
     "                what a dead application leaves; AT mode.  32 connections\n"
+    "  participants  sagas against slow, HTTPS, gRPC and overloaded participants; --than adds a baseline\n"
     "  compare   processor time of a saga beside that of another build, --than; 32 connections\n"
     "  peers     writes beside etcd's, and sagas beside those of DTM servers that run at --dtm\n"
     "  all       start a cluster and print the table of figures with targets, --runs each\n"
@@ -135,6 +136,7 @@ static const char usage[] =
     "  --op NAME          http: tick current sync sequence vector tso begin livez; native: tick current;\n"
     "                     txn: saga saga-concurrent saga-empty message message-prepared tcc xa dtm-saga\n"
     "                     databases: only pq my both bare type type-at library orphans at; default all\n"
+    "                     participants: only http https grpc backlog connections shedding instant\n"
     "                     compare: only saga or dtm-saga; peers: only etcd or dtm; default both\n"
     "  --count N          timestamps per call (tso); default 1\n"
     "  --duration S       seconds measured, default 5\n"
@@ -434,6 +436,8 @@ int main(int argc, char **argv)
     } else if (databases) {
         bench_head(&o, "transfers between a PostgreSQL and a MariaDB");
         rc = bench_databases(&o) ? 0 : 1;
+    } else if (strcmp(command, "participants") == 0) {
+        rc = bench_participants(&o) ? 0 : 1;
     } else if (strcmp(command, "compare") == 0) {
         if (o.than == NULL)
             bench_die("name the other build's assentd with --than");

@@ -30,6 +30,7 @@ struct bench_options {
     const char *op;               /* of http and native */
     const char *assentd;          /* program of local clusters */
     const char *than;             /* of compare: the other one */
+    const char *ca_file;          /* that local clusters trust in calls to participants; may be NULL */
     const struct bench_peer *dtm; /* of peers: `dtms` running servers of DTM */
     uint32_t dtms;
     uint32_t connections, pipeline, count, kills, runs;
@@ -154,6 +155,8 @@ pid_t participant_pid(const struct participant *p);
 /* Calls it has answered; those whose path begins with the number of `client`. */
 uint64_t participant_calls(const struct participant *p);
 uint32_t participant_calls_of(const struct participant *p, uint32_t client);
+/* Bytes of the first HTTP message in the terminated `text`; 0: it is not complete. */
+size_t bench_request_size(const char *text, size_t have);
 
 /* ---- transactions: from the first request to the answer that says COMMITTED ---- */
 
@@ -177,6 +180,8 @@ struct bench_cost {
 /* `participant`: a process that belongs to the load; 0: none. */
 void bench_cost_now(struct bench_cluster *c, int leader, const char *mode, pid_t participant,
                     struct bench_cost *out);
+/* The value of a line of a node's metrics; 0: there is none. */
+double bench_read_metric(const char *address, const char *name);
 /* Processor time of a process and its children. */
 double bench_used_us(pid_t pid);
 /* Fill the costs of each of `transactions` between two readings, but for `questions`. */
@@ -252,6 +257,8 @@ bool bench_compare(const struct bench_options *o);
 void bench_peer_take(const char *text, struct bench_peer *out);
 /* The same writes and sagas here, on etcd and on servers of DTM; false: likewise. */
 bool bench_peers(const struct bench_options *o);
+/* Participants that take time, use TLS or gRPC, or are overloaded; false: likewise. */
+bool bench_participants(const struct bench_options *o);
 /* The table of figures; false: a target was missed. */
 bool bench_all(const struct bench_options *o);
 /* Print only the rows of the table that are about transactions. */

@@ -254,7 +254,9 @@ static void exec_node(const struct bench_cluster *c, int i, const char *assentd)
                             c->nodes[i].native.text,
                             "--log-level",
                             "warning"};
-    bench_tls_flags(argv + 15);
+    uint32_t n = 15 + bench_tls_flags(argv + 15);
+    if (running_options->ca_file != NULL)
+        argv[n++] = "--tls-ca-file", argv[n] = running_options->ca_file;
     execv(assentd, (char **)(uintptr_t)argv);
     perror(assentd);
     _exit(127);

@@ -84,16 +84,27 @@ static double metric(const char *page, const char *line)
     return at != NULL ? strtod(at + strlen(name), NULL) : 0;
 }
 
+static const char *fetch_metrics(const char *address)
+{
+    static char page[256 * 1024];
+    if (bench_request(address, "GET", "/metrics", "", 10000, page, sizeof page) != 200)
+        bench_die("the leader gives no metrics");
+    return page;
+}
+
+double bench_read_metric(const char *address, const char *name)
+{
+    return metric(fetch_metrics(address), name);
+}
+
 void bench_cost_now(struct bench_cluster *c, int leader, const char *mode, pid_t participant,
                     struct bench_cost *out)
 {
-    static char page[256 * 1024];
     char committed[128];
     *out = (struct bench_cost){.load_us = used_us(getpid()), .participant_us = used_us(participant)};
     for (int i = 0; i < BENCH_NODES; i++)
         *(i == leader ? &out->leader_us : &out->followers_us) += used_us(c->nodes[i].pid);
-    if (bench_request(c->nodes[leader].http.text, "GET", "/metrics", "", 10000, page, sizeof page) != 200)
-        bench_die("the leader gives no metrics");
+    const char *page = fetch_metrics(c->nodes[leader].http.text);
     snprintf(committed, sizeof committed, "assent_transactions{mode=\"%s\",status=\"COMMITTED\"}", mode);
     take_machine(out);
     out->index = metric(page, "assent_raft_last_index");

@@ -49,15 +49,14 @@ static struct participant *all[8];
 
 /* ---- in the participant's process ---- */
 
-/* Bytes of the first request in `text`, 0 when it is not complete. */
-static size_t request_size(const char *text, size_t have)
+size_t bench_request_size(const char *text, size_t have)
 {
     const char *end = memmem(text, have, "\r\n\r\n", 4);
     if (end == NULL)
         return 0;
     size_t head = (size_t)(end - text) + 4, body = 0;
-    const char *length = memmem(text, head, "Content-Length: ", 16);
-    if (length != NULL)
+    const char *length = strcasestr(text, "Content-Length: ");
+    if (length != NULL && length < end)
         body = strtoul(length + 16, NULL, 10);
     return head + body <= have ? head + body : 0;
 }
@@ -80,7 +79,7 @@ static bool serve(struct shared *shared, int fd, struct link *l)
         return got < 0 && (errno == EAGAIN || errno == EINTR);
     l->have += (size_t)got;
     l->in[l->have] = '\0';
-    for (size_t size; (size = request_size(l->in, l->have)) > 0;) {
+    for (size_t size; (size = bench_request_size(l->in, l->have)) > 0;) {
         count(shared, l->in);
         if (send(fd, answer, sizeof answer - 1, MSG_NOSIGNAL) != (ssize_t)sizeof answer - 1)
             return false;
