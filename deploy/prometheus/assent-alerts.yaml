@@ -163,7 +163,7 @@ groups:
           summary: "Calls to participants that are due and wait for a slot: {{ $value }}."
           description: >-
             Participants are slower than transactions arrive. Look for the slowest on the page Participants of the
-            console, or raise branch-calls and branch-calls-per-host.
+            console, and check `assentctl limit list`, branch-calls and branch-calls-per-host.
           runbook: docs/how-to/troubleshooting.md#high-latency
       - alert: AssentOrphans
         expr: max by (job, namespace) (assent_database_orphans) > 0
