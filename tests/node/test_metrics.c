@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "node/api/http/http_metrics.h"
+#include "node/capacity.h"
 #include "node/metrics.h"
 #include "nodes.h"
 
@@ -76,6 +77,8 @@ static void the_page_is_well_formed_and_counts(void **state)
         "assent_apply_command_total{command=\"txn_act\"} 1\n",
         "assent_log_disk_commit_seconds_bucket{le=\"+Inf\"} 0\n",
         "assent_executor_calls_total 0\n",
+        "assent_executor_queued 0\n",
+        "assent_executor_queue_seconds_bucket{le=\"+Inf\"} 0\n",
         "assent_executor_hosts{breaker=\"half-open\"} 0\n",
         "assent_simulated_faults_total{fault=\"crash\"} 0\n",
         "assent_rpc_connections 0\n",
@@ -150,6 +153,33 @@ static void histograms_are_cumulative(void **state)
     text_close(&t);
 }
 
+static void calls_are_bounded_by_descriptors_and_memory(void **state)
+{
+    static const struct {
+        uint64_t files, memory_mb, configured;
+        uint32_t calls;
+        bool warns;
+    } rows[] = {
+        {1048576, 65536, 0, 16384, false}, {16384, 65536, 0, 10240, false},    {1024, 65536, 0, 256, true},
+        {1024, 65536, 200, 256, false},    {16384, 65536, 20000, 10240, true}, {65536, 512, 0, 2048, false},
+    };
+    (void)state;
+    assert_true(capacity_read_limits().memory > 0);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct config config = {
+            .http_connections = 4096, .rpc_connections = 1024, .branch_calls = rows[i].configured};
+        const struct capacity_limits limits = {rows[i].files, rows[i].memory_mb << 20};
+        char line[LOG_LINE_BYTES_MAX] = "";
+        FILE *file = tmpfile();
+        assert_non_null(file);
+        const struct log logger = {.fd = fileno(file), .level = LOG_WARNING};
+        assert_int_equal(capacity_compute(&config, limits, &logger), rows[i].calls);
+        rewind(file);
+        assert_int_equal(fgets(line, sizeof line, file) && strstr(line, "file_limit_low"), rows[i].warns);
+        fclose(file);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -157,6 +187,7 @@ int main(void)
         cmocka_unit_test(answers_are_counted_by_their_code),
         cmocka_unit_test(the_start_of_a_node_is_no_turn),
         cmocka_unit_test(histograms_are_cumulative),
+        cmocka_unit_test(calls_are_bounded_by_descriptors_and_memory),
     };
     return cmocka_run_group_tests(tests, nodes_start, nodes_stop);
 }
