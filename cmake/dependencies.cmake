@@ -14,7 +14,7 @@ macro(assent_require name)
 endmacro()
 
 foreach(module libuv lmdb libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2 libprotobuf-c
-        libxxhash nettle gnutls libjwt-gnutls)
+        libxxhash nettle gnutls libjwt-gnutls openssl libbrotlidec)
     string(TOUPPER ${module} name)
     string(REGEX REPLACE "[^A-Z0-9]" "_" name ${name})
     assent_require(${name} ${module})

@@ -70,6 +70,12 @@ add_library(assent_executor STATIC
     executor/call_limit.c
     executor/caller.c
     executor/caller_answer.c
+    executor/caller_curl.c
+    executor/caller_http2.c
+    executor/caller_response.c
+    executor/caller_route.c
+    executor/caller_trust.c
+    executor/decoder.c
     executor/executor.c
     executor/executor_call.c
     executor/executor_database.c
@@ -79,9 +85,6 @@ add_library(assent_executor STATIC
     executor/executor_report.c
     executor/host.c
     executor/jsonrpc.c
-    executor/lean.c
-    executor/lean_answer.c
-    executor/lean_request.c
     executor/networks.c
     executor/participants.c
     executor/place.c
@@ -90,10 +93,12 @@ add_library(assent_executor STATIC
     executor/signature.c
     executor/simulate.c
     executor/span_ids.c
+    executor/url.c
     executor/window.c)
 target_link_libraries(assent_executor PUBLIC assent_databases assent_statemachine PkgConfig::LIBUV
                       PRIVATE assent_grpc_wire assent_seal PkgConfig::LIBCURL PkgConfig::ZLIB PkgConfig::JANSSON
-                              PkgConfig::NETTLE PkgConfig::LIBXXHASH)
+                              PkgConfig::NETTLE PkgConfig::LIBXXHASH PkgConfig::LIBNGHTTP2 PkgConfig::OPENSSL
+                              PkgConfig::LIBBROTLIDEC PkgConfig::LIBZSTD Threads::Threads)
 
 add_subdirectory(databases/at)
 add_subdirectory(console)

@@ -279,7 +279,9 @@ static int open_executor(struct node *node, char *err, size_t err_size)
 {
     const struct config *c = node->config;
     if (!networks_open(&node->networks, c->call_allow.item, c->call_allow.n, c->call_deny.item,
-                       c->call_deny.n, err, err_size))
+                       c->call_deny.n, err, err_size) ||
+        !networks_set_proxy(node->networks, c->call_proxy, c->call_proxy_bypass.item, c->call_proxy_bypass.n,
+                            err, err_size))
         return ASSENT_INVALID;
     struct executor_config config = node_app_executor(node);
     if (!signature_open(&config.keys, c->branch_secret.item, c->branch_secret.n, err, err_size))

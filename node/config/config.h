@@ -38,7 +38,8 @@ struct config {
     char *host, *http_advertise, *rpc_advertise, *log_format, *log_level;
     bool insecure, join, count_outages;
     struct config_list branch_secret, simulate;
-    struct config_list call_allow, call_deny;
+    struct config_list call_allow, call_deny, call_proxy_bypass;
+    char *call_proxy;
     char *tls_ca_file, *tls_call_cert_file, *tls_call_key_file;
     char *tls_cert_file, *tls_key_file, *tls_client_ca_file, *tls_priority;
     char *peer_tls, *peer_ca_file, *rpc_tls; /* the modes: off, both, required */

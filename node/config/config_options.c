@@ -118,9 +118,11 @@ const struct option_def config_options[] = {
     {"branch-report-lazy-ms", UINT(branch_report_lazy_ms), "5", 0, 1000, "ms",
      "Maximum delay for batching call results that no client waits for. Under load, awaited results are "
      "delayed by up to a fifth of this, and those of databases by all of it. 0 disables batching."},
-    {"branch-calls", UINT(branch_calls), "256", 1, 4096, NULL, "Maximum concurrent participant calls."},
-    {"branch-calls-per-host", UINT(branch_calls_per_host), "32", 1, 1024, NULL,
-     "Maximum concurrent participant calls per host and port."},
+    {"branch-calls", UINT(branch_calls), "0", 0, 32768, NULL,
+     "Maximum concurrent participant calls. 0: as many as memory and file descriptors allow, up to 16384."},
+    {"branch-calls-per-host", UINT(branch_calls_per_host), "0", 0, 32768, NULL,
+     "Maximum concurrent participant calls per host and port. 0: an adaptive limit per path, and 32 per "
+     "database."},
     {"branch-timeout-ms", UINT(branch_timeout_ms), "10000", 1, 600000, "ms",
      "Default timeout of a participant call (for DTM clients: 3000)."},
     {"branch-breaker-failures", UINT(branch_breaker_failures), "5", 0, 1000000, NULL,
@@ -141,6 +143,11 @@ const struct option_def config_options[] = {
     {"call-deny", LIST(call_deny), NULL, 0, 0, "network",
      "Deny such calls to this network; repeatable. Link-local networks (169.254.0.0/16 and fe80::/10) are "
      "denied unless call-allow names them."},
+    {"call-proxy", TEXT(call_proxy), NULL, 0, 0, "URL",
+     "HTTP proxy for calls to branches, the alert URL and the spans URL, as "
+     "http://[USER:PASSWORD@]HOST:PORT."},
+    {"call-proxy-bypass", LIST(call_proxy_bypass), NULL, 0, 0, "domain|network",
+     "Call hosts in this domain or network without the proxy; repeatable."},
     {"branch-insecure", FLAG(branch_insecure), NULL, 0, 0, NULL,
      "Do not verify the certificates of HTTPS participants. Requires --insecure."},
     {"branch-secret", LIST(branch_secret), NULL, 0, 0, "url-prefix=file",

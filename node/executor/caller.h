@@ -1,9 +1,13 @@
-/* HTTP calls on the loop, keeping connections alive: the common ones directly (lean.h), all others by
- * libcurl's multi interface.
+/* HTTP and gRPC calls to other services.
  *
- * One caller serves any number of concurrent calls; how many is the business of who calls.  Compressed
- * answers (gzip) are decoded, and every bound is one on decoded bytes.  Of https the certificate and the name
- * are verified, unless the caller was opened otherwise.  All on the loop thread. */
+ * Every function here is called on the owner's loop, and every callback fires there.  Name resolution,
+ * connections, TLS and decompression run on an I/O thread that each caller starts, so the loop pays the same
+ * for a call whatever the participant does.  caller_private.h describes that thread.
+ *
+ * A caller sets no limit on concurrent calls.  It needs one descriptor per HTTP/1 call in flight and one per
+ * 100 HTTP/2 calls, and keeps idle connections up to `connections_max`.  Compressed responses are decoded,
+ * and every bound applies to decoded bytes.  The certificate and name of an https host are verified unless
+ * the configuration says otherwise. */
 #ifndef NODE_CALLER_H
 #define NODE_CALLER_H
 
@@ -14,8 +18,8 @@
 #include "assent/limits.h"
 #include "assent/types.h"
 
-#define CALLER_ERROR_BYTES_MAX 256
-#define CALLER_BODY_KEPT       512           /* bytes of an answer that are kept for the error text */
+#define CALLER_ERROR_BYTES_MAX 4224
+#define CALLER_BODY_KEPT       4100          /* bytes of an answer that are kept for the error text */
 #define CALLER_BODY_MAX        (1024 * 1024) /* bytes of an answer after which the call is cut off */
 #define CALLER_HEAD_MAX        (64 * 1024)   /* bytes of all status lines and headers after which it fails */
 /* Longest URL: a branch's, and what a style appends to it. */
@@ -24,17 +28,19 @@
 
 struct caller;
 struct caller_call;
+struct caller_response;
+struct caller_transfer;
 
 /* `status` is the HTTP status, 0 when there was no complete answer.  `error` is empty when the status is 2xx,
- * otherwise a short sentence in printable ASCII; borrowed until return. */
+ * otherwise a text as text_clean() makes it; borrowed until return. */
 typedef void (*caller_cb)(struct caller_call *call, int status, const char *error);
 
 struct caller_header {
     struct assent_bytes name, value;
 };
 
-/* Which redirects are followed, and how far; a loop ends with an error.  Headers that hold credentials do not
- * go to another host (redirect.h), nor is our certificate shown there. */
+/* Which redirects are followed, and how far; a loop ends with an error.  Another origin gets neither the
+ * user's headers (redirect.h) nor our certificate. */
 enum caller_redirects {
     CALLER_REDIRECTS_SAME, /* 307 and 308, which keep method and body, 5 of them; others are the answer */
     CALLER_REDIRECTS_ANY   /* all, 10 of them; 301, 302 and 303 turn a POST into a GET */
@@ -49,7 +55,9 @@ struct caller_request {
     bool get;            /* GET without a body; else POST */
     uint32_t keep_max;   /* bytes of an answer that is kept whole, for caller_answer(); 0: none is */
     enum caller_redirects redirects;
-    bool grpc; /* over HTTP/2, in clear text too; caller_grpc_status() tells what came of it */
+    /* Over HTTP/2, in clear text too, with the values of headers named *-bin in base64.  The reply is read to
+     * its end, whatever its size; caller_grpc_status() gives the result. */
+    bool grpc;
 };
 
 /* Words that are looked for in the whole answer, also across the pieces it arrives in. */
@@ -58,35 +66,10 @@ enum caller_word { CALLER_WORD_ONGOING, CALLER_WORD_FAILURE, CALLER_WORD_NR };
 
 /* One call under way.  Embed it; it must outlive `cb`. */
 struct caller_call {
-    void *data;    /* the caller's */
-    caller_cb cb;  /* private from here on */
-    void *easy;    /* CURL; NULL when it does not make the call */
-    void *lean;    /* a connection of lean.c; NULL when it does not make the call */
-    void *request; /* what libcurl borrows while the call is under way: struct asked of caller.c */
-    struct caller *caller;
-    enum caller_redirects redirects;
-    uint32_t redirected; /* so many were followed */
-    bool elsewhere;      /* one of them led to another host */
-    bool unconnected;    /* by gRPC: it takes a connection that is there, and opens none */
-    bool refused;        /* `rule` forbids the address that was tried last (networks.h) */
-    char rule[160];
-    uint64_t end_ms;  /* of its time, by uv_hrtime() */
-    bool unreachable; /* see caller_unreachable() */
-    bool sent;        /* see caller_sent() */
-    uint32_t keep_max;
-    uint64_t retry_after_s;
-    int grpc_status; /* -1: none came */
-    char grpc_message[CALLER_ERROR_BYTES_MAX];
-    bool has[CALLER_WORD_NR];
-    uint32_t seam_size; /* the last bytes of the answer seen, to find words across pieces */
-    char seam[2 * CALLER_WORD_BYTES_MAX];
-    uint32_t kept;     /* bytes in `body` */
-    uint32_t head;     /* bytes of heads seen */
-    uint64_t total;    /* bytes of the answer seen */
-    char message[256]; /* libcurl's own words */
-    char body[CALLER_BODY_KEPT];
-    char *whole; /* of `keep_max`; NULL: none */
-    size_t whole_room;
+    void *data;                             /* the caller's */
+    caller_cb cb;                           /* private from here on */
+    struct caller_transfer *transfer;       /* NULL: the call has ended */
+    const struct caller_response *response; /* during `cb` */
 };
 
 struct networks;
@@ -96,17 +79,20 @@ struct caller_config {
     const char *ca_file;
     /* PEM; what we show to hosts of https that ask for a certificate, and its key; NULL: nothing. */
     const char *cert_file, *key_file;
-    /* Where calls may go; borrowed until the caller is gone.  NULL: all but link-local addresses. */
+    /* Where calls may go, and the proxy.  NULL: directly, to all but link-local addresses. */
     const struct networks *networks;
     bool insecure; /* verify no certificate */
-    bool libcurl;  /* make all calls by libcurl */
     /* A connection is not used again when it is older, so that calls follow a name to its new addresses.  0:
      * CALLER_CONNECTION_S. */
     uint32_t connection_s;
+    /* With so many connections, busy or idle, each new one replaces an idle one if there is any.  0:
+     * CALLER_CONNECTIONS. */
+    uint32_t connections_max;
 };
+#define CALLER_CONNECTIONS  512
 #define CALLER_CONNECTION_S 60
 
-/* Copies `config` but for the networks.  Returns ASSENT_NOMEM when libcurl cannot start. */
+/* Copies `config`, and retains its networks.  ASSENT_NOMEM: libcurl or the thread cannot start. */
 int caller_open(struct caller **caller, uv_loop_t *loop, const struct caller_config *config);
 /* Calls under way are dropped without their callback.  `cb` fires later, when no handle is left; then the
  * caller is gone. */
@@ -120,6 +106,8 @@ int caller_start(struct caller *caller, struct caller_call *call, const struct c
 bool caller_answer_has(const struct caller_call *call, enum caller_word word);
 /* During `cb`: the whole answer; empty when it is larger than `keep_max`. */
 struct assent_bytes caller_answer(const struct caller_call *call);
+/* During `cb`: the size of the decoded answer, as far as it was read. */
+uint64_t caller_answer_size(const struct caller_call *call);
 /* During `cb`: there was no answer, or not in time, and the fault is not in what was asked for. */
 bool caller_unreachable(const struct caller_call *call);
 /* During `cb`: somebody took a request, or a part of it, whether he answered or not. */
@@ -130,9 +118,10 @@ uint64_t caller_retry_after_s(const struct caller_call *call);
 /* During `cb`, of a call by gRPC: its status (grpc_wire.h), and what was said with it; -1: the
  * answer has none. */
 int caller_grpc_status(const struct caller_call *call, const char **message);
-/* The beginning of the answer as a sentence in printable ASCII, as `error` has it. */
+/* The beginning of the answer as a text, as `error` has it. */
 void caller_answer_text(const struct caller_call *call, int status, char *out, size_t size);
-/* End a call at once: its connection is closed and its callback never fires. */
+/* End a call: its callback never fires, and `call` may be freed.  The request may still be sent, but the I/O
+ * thread cancels it before it begins any call that is started later. */
 void caller_drop(struct caller_call *call);
 
 #endif /* NODE_CALLER_H */

@@ -375,7 +375,9 @@ int executor_open(struct executor **out, const struct executor_config *config)
                                    .cert_file = config->cert_file,
                                    .key_file = config->key_file,
                                    .networks = config->networks,
-                                   .insecure = config->verify_nobody};
+                                   .insecure = config->verify_nobody,
+                                   .connections_max = config->in_flight_max != 0 ? config->in_flight_max
+                                                                                 : ex->config.capacity};
     int rv = caller_open(&ex->caller, config->loop, &caller);
     if (rv != ASSENT_OK) {
         signature_close(ex->config.keys);

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "node/executor/url.h"
+
 static bool same_part(CURLU *a, CURLU *b, CURLUPart part)
 {
     char *x = NULL, *y = NULL;
@@ -43,24 +45,18 @@ static CURLUcode resolve(char *url, size_t size, const char *location, bool *els
     return rv;
 }
 
-static bool named(struct assent_bytes name, const char *text)
+/* Users cannot set headers that begin with Assent-.  The others here describe the body or the call. */
+static bool may_leave_origin(struct assent_bytes name)
 {
-    return name.size == strlen(text) && strncasecmp((const char *)name.base, text, name.size) == 0;
-}
-
-static bool is_credential(struct assent_bytes name)
-{
-    static const char *const words[] = {"auth",  "cookie", "credential", "jwt",    "key",
-                                        "passw", "secret", "session",    "signat", "token"};
-    static const char *const others[] = {"Assent-Token", "Idempotency-Key"};
+    static const char own[] = "Assent-";
+    static const char *const others[] = {
+        "Content-Type",  "TE",     "grpc-timeout", "dtm-gid", "dtm-trans_type",
+        "dtm-branch_id", "dtm-op", "dtm-dtm"};
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
-        if (named(name, others[i]))
-            return false;
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-        for (size_t at = 0, size = strlen(words[i]); at + size <= name.size; at++)
-            if (strncasecmp((const char *)name.base + at, words[i], size) == 0)
-                return true;
-    return false;
+        if (header_is(name, others[i]))
+            return true;
+    return name.size >= strlen(own) && header_is((struct assent_bytes){name.base, strlen(own)}, own) &&
+           !header_is(name, "Assent-Signature");
 }
 
 bool redirect_follow(struct redirect *r, struct caller_request *request, int status, const char *location)
@@ -74,7 +70,7 @@ bool redirect_follow(struct redirect *r, struct caller_request *request, int sta
         return false;
     }
     for (uint32_t i = 0; i < request->n_headers; i++)
-        if (!r->elsewhere || !is_credential(request->headers[i].name))
+        if (!r->elsewhere || may_leave_origin(request->headers[i].name))
             r->headers[n++] = request->headers[i];
     request->url = (struct assent_bytes){(const uint8_t *)r->url, strlen(r->url)};
     request->headers = r->headers;

@@ -1,8 +1,7 @@
 /* A request after a redirect.
  *
- * Another host, port or scheme gets no credentials: no header whose name holds one of the words in
- * redirect.c, such as Authorization, Cookie, X-Api-Key or Assent-Signature.  Assent-Token is none, and
- * goes along. */
+ * Another origin (scheme, host and port) gets Content-Type and the headers that identify the call.  It gets
+ * no other header of the user's, since any may hold a secret, and no signature. */
 #ifndef NODE_REDIRECT_H
 #define NODE_REDIRECT_H
 

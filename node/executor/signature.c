@@ -2,7 +2,6 @@
 #include "node/executor/signature.h"
 
 #include <assert.h>
-#include <curl/curl.h>
 #include <errno.h>
 #include <nettle/hmac.h>
 #include <stdio.h>
@@ -11,6 +10,7 @@
 
 #include "assent/limits.h"
 #include "common/secret_file.h"
+#include "node/executor/url.h"
 
 struct key {
     char *prefix;
@@ -97,26 +97,6 @@ const char *const signature_headers[SIGNATURE_HEADERS] = {
     "Assent-Op",  "Assent-Token",     "Assent-Incarnation",
 };
 
-/* Path and query as libcurl sends them: without "/../", and "/" when there is no path; from malloc.
- * NULL: it is no URL. */
-static char *target_of(struct assent_bytes url)
-{
-    char *text = strndup((const char *)url.base, url.size), *path = NULL, *query = NULL, *target = NULL;
-    CURLU *parts = curl_url();
-    assert(text != NULL && parts != NULL);
-    if (curl_url_set(parts, CURLUPART_URL, text, CURLU_NON_SUPPORT_SCHEME) == CURLUE_OK &&
-        curl_url_get(parts, CURLUPART_PATH, &path, CURLU_URLENCODE) == CURLUE_OK) {
-        curl_url_get(parts, CURLUPART_QUERY, &query, 0);
-        int size = asprintf(&target, "%s%s%s", path, query != NULL ? "?" : "", query != NULL ? query : "");
-        assert(size > 0);
-    }
-    curl_free(path);
-    curl_free(query);
-    curl_url_cleanup(parts);
-    free(text);
-    return target;
-}
-
 static const struct key *key_of(const struct signature_keys *keys, struct assent_bytes url)
 {
     const struct key *best = NULL;
@@ -147,7 +127,7 @@ bool signature_make(const struct signature_keys *keys, const struct signature_ca
                     char out[SIGNATURE_BYTES_MAX])
 {
     const struct key *key = key_of(keys, call->url);
-    char *target = key != NULL ? target_of(call->url) : NULL;
+    char *target = key != NULL ? url_target(call->url) : NULL;
     if (target == NULL)
         return false;
     snprintf(out, SIGNATURE_BYTES_MAX, "t=%lld", (long long)now_ms);

@@ -18,10 +18,9 @@ assent_test(test_executor_soak executor/test_executor_soak.c LIBS executor_world
 assent_test(test_executor_database executor/test_executor_database.c LIBS executor_world assent_seal)
 assent_test(test_executor_manager executor/test_executor_manager.c LIBS executor_world)
 target_link_options(test_executor_database PRIVATE -Wl,--wrap=sm_work_load)
-
-# The short way of a call (node/executor/lean.h) against libcurl's, and the tests above without it.
-assent_test(test_lean executor/test_lean.c LIBS executor_world)
-foreach(test caller executor executor_report executor_call executor_host)
-    assent_test(test_${test}_libcurl executor/test_${test}.c executor/lean_off.c LIBS executor_world)
-endforeach()
+assent_test(test_caller_http1 executor/test_caller_http1.c LIBS executor_world LABEL threads)
+# Against grpc-go and Go's HTTP server.  Their first build takes minutes.
+assent_test(test_caller_go executor/test_caller_go.c LIBS executor_world assent_grpc_wire TIMEOUT 900 LABEL cluster)
+target_compile_definitions(test_caller_go PRIVATE
+    SOURCE="${CMAKE_SOURCE_DIR}/tests/dtm/go" PARTICIPANT="${CMAKE_CURRENT_BINARY_DIR}/go-participant")
 assent_test(test_executor_participants executor/test_executor_participants.c LIBS assent_executor)

@@ -20,6 +20,11 @@ struct caller {
     struct flight *flights;
 };
 
+struct caller_response {
+    bool unreachable;
+    const char *body;
+};
+
 /* One call on its way. */
 struct flight {
     struct flight *next; /* under way at its node */
@@ -118,11 +123,9 @@ static void flight_end(struct flight *f)
     char error[CALLER_ERROR_BYTES_MAX] = "";
     unlink_flight(f);
     f->call = NULL;
-    call->easy = NULL;
-    call->unreachable = f->status == 0;
-    size_t n = strlen(f->body);
-    memcpy(call->body, f->body, n);
-    call->kept = (uint32_t)n;
+    const struct caller_response response = {.unreachable = f->status == 0, .body = f->body};
+    call->transfer = NULL;
+    call->response = &response;
     if (f->status == 0)
         snprintf(error, sizeof error, "timed out");
     else if (f->status < 200 || f->status > 299)
@@ -195,7 +198,7 @@ int caller_start(struct caller *c, struct caller_call *call, const struct caller
         if (strcmp(o->xid, f->xid) == 0 && strcmp(o->branch, f->branch) == 0)
             cluster_fail(w->cluster, "node %u calls %s of %s/%s while its %s is under way", c->node->id,
                          f->op, f->xid, f->branch, o->op);
-    *call = (struct caller_call){.data = call->data, .cb = cb, .caller = c, .easy = f};
+    *call = (struct caller_call){.data = call->data, .cb = cb, .transfer = (void *)f};
     f->next = c->flights;
     c->flights = f;
     c->node->calls++;
@@ -215,10 +218,10 @@ int caller_start(struct caller *c, struct caller_call *call, const struct caller
 
 void caller_drop(struct caller_call *call)
 {
-    struct flight *f = call->easy;
+    struct flight *f = (void *)call->transfer;
     if (f == NULL)
         return;
-    call->easy = NULL;
+    call->transfer = NULL;
     f->call = NULL;
     unlink_flight(f);
 }
@@ -226,22 +229,23 @@ void caller_drop(struct caller_call *call)
 bool caller_answer_has(const struct caller_call *call, enum caller_word word)
 {
     const char *wanted = word == CALLER_WORD_ONGOING ? "ONGOING" : "FAILURE";
-    return memmem(call->body, call->kept, wanted, strlen(wanted)) != NULL;
+    return strstr(call->response->body, wanted) != NULL;
 }
 
 struct assent_bytes caller_answer(const struct caller_call *call)
 {
-    return (struct assent_bytes){(const uint8_t *)call->body, call->kept};
+    return text(call->response->body);
 }
 
 bool caller_unreachable(const struct caller_call *call)
 {
-    return call->unreachable;
+    return call->response->unreachable;
 }
 
 uint64_t caller_retry_after_s(const struct caller_call *call)
 {
-    return call->retry_after_s;
+    (void)call;
+    return 0;
 }
 
 /* Participants of the simulator speak HTTP. */
@@ -254,12 +258,13 @@ int caller_grpc_status(const struct caller_call *call, const char **message)
 
 bool caller_sent(const struct caller_call *call)
 {
-    return call->sent;
+    (void)call;
+    return false;
 }
 
 void caller_answer_text(const struct caller_call *call, int status, char *out, size_t size)
 {
-    snprintf(out, size, "HTTP %d: %.*s", status, (int)call->kept, call->body);
+    snprintf(out, size, "HTTP %d: %s", status, call->response->body);
 }
 
 /* ---- branches that are databases: the same participants, xa://pN for http://pN ---- */

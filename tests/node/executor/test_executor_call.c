@@ -353,9 +353,10 @@ static struct signature_keys *keys_of(struct world *w)
 }
 
 /* Also when the first redirect stays at the host. */
-static void credentials_do_not_follow_a_redirect_elsewhere(void **state)
+static void user_headers_do_not_follow_a_redirect_elsewhere(void **state)
 {
-    static const char *const gone[] = {"Bearer", "Cookie", "X-Api-Key", "x-amz-security-token", "Signature"};
+    static const char *const gone[] = {"Bearer",    "Cookie",      "X-Api-Key", "x-amz-security-token",
+                                       "Signature", "Idempotency", "X-Own"};
     struct world *w = *state;
     char path[40];
     static char location[60];
@@ -375,8 +376,7 @@ static void credentials_do_not_follow_a_redirect_elsewhere(void **state)
         assert_non_null(strstr(w->p.last, "\r\nX-Api-Key: k\r\n"));
         assert_non_null(strstr(w->p.last, "\r\nAssent-Signature: t="));
         assert_memory_equal(w->q.last, "POST /ok HTTP/1.1\r\n", 19);
-        assert_non_null(strstr(w->q.last, "\r\nX-Own: 1\r\n"));
-        assert_non_null(strstr(w->q.last, "\r\nIdempotency-Key: i\r\n"));
+        assert_non_null(strstr(w->q.last, "\r\nContent-Type: application/json\r\n"));
         assert_non_null(strstr(w->q.last, "\r\nAssent-Token: "));
         assert_non_null(strstr(w->q.last, "\r\n\r\n{\"n\":1}"));
         for (size_t k = 0; k < sizeof(gone) / sizeof(gone[0]); k++)
@@ -387,8 +387,13 @@ static void credentials_do_not_follow_a_redirect_elsewhere(void **state)
 /* The participant computes what the request says: the target may differ from the URL. */
 static void a_signature_fits_the_request(void **state)
 {
-    static const char *const paths[] = {"/ok",        "/ok?a=b/../c", "/x/../ok",
-                                        "/./ok#part", "/ok?",         "/status/200/%7e"};
+    static const char *const paths[] = {"/ok",
+                                        "/ok?a=b/../c",
+                                        "/x/../ok",
+                                        "/./ok#part",
+                                        "/ok?",
+                                        "/status/200/%7e",
+                                        "/status/200/支付?商品=书"};
     struct world *w = *state;
     char xid[2] = "a";
     struct signature_keys *keys = keys_of(w);
@@ -610,7 +615,7 @@ int main(void)
                                         teardown_networks),
         cmocka_unit_test_setup_teardown(a_redirect_to_a_refused_address_is_not_followed, world_setup,
                                         teardown_networks),
-        T(credentials_do_not_follow_a_redirect_elsewhere),
+        T(user_headers_do_not_follow_a_redirect_elsewhere),
         T(a_signature_fits_the_request),
         T(pieces_of_an_answer),
         T(the_time_limit_of_dtm_is_three_seconds),

@@ -152,12 +152,80 @@ static void what_is_no_network_is_refused(void **state)
     }
 }
 
+static void add_address(struct networks_addresses *list, const char *text)
+{
+    union networks_address at = {.any.sa_family = strchr(text, ':') != NULL ? AF_INET6 : AF_INET};
+    void *bytes = at.any.sa_family == AF_INET ? (void *)&at.v4.sin_addr : (void *)&at.v6.sin6_addr;
+    assert_int_equal(inet_pton(at.any.sa_family, text, bytes), 1);
+    networks_add_address(list, &at.any);
+}
+
+static void a_proxy_is_given_only_what_the_rules_permit(void **state)
+{
+    static const struct {
+        const char *deny[RULES_MAX], *host, *addresses[2];
+        unsigned way, n;
+    } rows[] = {
+        {{0}, "a.test", {0}, NETWORKS_PROXY_BY_NAME, 0},
+        {{0}, "a.test", {"192.0.2.1"}, NETWORKS_PROXY_BY_NAME, 1},
+        {{0}, "a.test", {"169.254.0.1"}, NETWORKS_REFUSED, 0},
+        {{0}, "a.test", {"169.254.0.1", "192.0.2.1"}, NETWORKS_PROXY_BY_ADDRESS, 1},
+        {{0}, "[fe80::1]", {0}, NETWORKS_UNRESOLVED, 0},
+        {{0}, "a.test", {"10.1.0.1"}, NETWORKS_DIRECT, 1},
+        {{"10.0.0.0/8"}, "a.test", {0}, NETWORKS_UNRESOLVED, 0},
+        {{"10.0.0.0/8"}, "a.test", {"10.1.0.1"}, NETWORKS_REFUSED, 0},
+        {{"10.0.0.0/8"}, "a.test", {"2001:db8::1", "192.0.2.1"}, NETWORKS_PROXY_BY_ADDRESS, 2},
+        {{"10.0.0.0/8"}, "192.0.2.1", {"192.0.2.1"}, NETWORKS_PROXY_BY_NAME, 1},
+    };
+    char network[] = "10.1.0.0/16", domain[] = "*.Corp.test", *bypass[] = {network, domain}, err[256];
+    (void)state;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct networks *n = open_rules((const char *[]){NULL}, rows[i].deny);
+        struct networks_addresses found = {0};
+        struct networks_route route;
+        assert_false(networks_has_proxy_for(n, rows[i].host));
+        assert_true(networks_set_proxy(n, "http://proxy.test:3128", bypass, 2, err, sizeof(err)));
+        assert_true(networks_has_proxy_for(n, rows[i].host) && networks_has_proxy_for(n, "acorp.test"));
+        assert_false(networks_has_proxy_for(n, "corp.test") || networks_has_proxy_for(n, "a.corp.test."));
+        for (size_t k = 0; k < 2 && rows[i].addresses[k] != NULL; k++)
+            add_address(&found, rows[i].addresses[k]);
+        networks_find_route(n, rows[i].host, &found, &route);
+        assert_int_equal(route.way, rows[i].way);
+        assert_int_equal(route.addresses.n, rows[i].n);
+        assert_true(rows[i].n == 0 || route.addresses.item[0].any.sa_family == AF_INET);
+        networks_close(n);
+    }
+}
+
+static void bad_proxy_options_are_refused(void **state)
+{
+    static const char *const rows[][3] = {
+        {"http://ann:secret@proxy.test", NULL, "--call-proxy takes"},
+        {"socks5://proxy.test:1080", NULL, "--call-proxy takes"},
+        {"proxy.test:3128", NULL, "--call-proxy takes"},
+        {NULL, "corp.test", "needs --call-proxy"},
+        {"http://proxy.test:80", "10.0.0.1/8", "--call-proxy-bypass takes"},
+        {"http://proxy.test:80", "10.0.0", "--call-proxy-bypass takes"},
+        {"http://proxy.test:80", "corp.test:80", "--call-proxy-bypass takes"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct networks *n = open_rules((const char *[]){NULL}, (const char *[]){NULL});
+        char err[256], *bypass = (char *)(uintptr_t)rows[i][1];
+        assert_false(networks_set_proxy(n, rows[i][0], &bypass, bypass != NULL, err, sizeof(err)));
+        assert_true(strstr(err, rows[i][2]) != NULL && strstr(err, "secret") == NULL);
+        networks_close(n);
+    }
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_narrowest_network_decides),
         cmocka_unit_test(a_refusal_names_its_rule),
         cmocka_unit_test(what_is_no_network_is_refused),
+        cmocka_unit_test(a_proxy_is_given_only_what_the_rules_permit),
+        cmocka_unit_test(bad_proxy_options_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
