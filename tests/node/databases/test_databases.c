@@ -514,8 +514,11 @@ static void a_killed_server_keeps_branches_and_decisions(void **state)
 static void sessions_end(void)
 {
     if (!world_mysql) {
-        world_run(PG("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'guard'",
-                     "kill user root@localhost"));
+        if (world_postgresql) /* with a timeout, it returns when the session has ended */
+            world_exec(
+                "select count(pg_terminate_backend(pid, 15000)) from pg_stat_activity "
+                "where usename = 'guard' and backend_type = 'client backend' and pid <> pg_backend_pid()");
+        world_run(PG("select pg_terminate_backend(pg_backend_pid())", "kill user root@localhost"));
         return;
     }
     const struct got got = *world_run("select id from information_schema.processlist where user = 'root' "

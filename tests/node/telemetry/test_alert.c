@@ -73,9 +73,10 @@ static void the_third_failure_in_a_row_is_the_first_alert(void **state)
 {
     (void)state;
     struct alerts *al = h.node[0].alerts;
+    alerts_to("/hold"); /* the next alert waits for this one's response */
     commit("x", "/fail");
-    harness_until(&h, al->sent >= 1);
-    assert_has(hook.last, "POST /ok");
+    harness_until(&h, hook.held == 1);
+    assert_has(hook.last, "POST /hold");
     assert_has(hook.last, "Content-Type: application/json");
     assert_has(hook.last, "{\"gid\":\"x\",\"status\":\"submitted\",\"branch\":\"http://127.0.0.1:");
     assert_has(hook.last, "/fail\",\"error\":\"");
@@ -83,7 +84,9 @@ static void the_third_failure_in_a_row_is_the_first_alert(void **state)
     assert_has(hook.last, "\"retry_count\":3,\"alert\":\"failing\"");
     assert_has(hook.last,
                "\"namespace\":\"team\",\"branchName\":\"b\",\"mode\":\"TCC\",\"businessType\":\"pay\"");
-    harness_until(&h, al->sent >= 2);
+    participant_release(&hook);
+    hook.releasing = false;
+    harness_until(&h, al->sent == 1 && hook.held == 1);
     assert_has(hook.last, "\"retry_count\":4");
     assert_int_equal(h.node[1].alerts->sent, 0); /* it does not lead */
     assert_int_equal(h.node[1].alerts->queued, 0);
@@ -95,7 +98,7 @@ static void two_failures_and_a_wish_are_none(void **state)
     commit("x", "/once"); /* one failure, then success */
     post("/api/v1/transaction/begin", "{\"xid\":\"y\"}");
     post("/api/v1/transaction/rollback", "{\"xid\":\"y\",\"reason\":\"the customer left\"}");
-    harness_settle(&h);
+    harness_until(&h, stands("x", "\"COMMITTED"));
     harness_settle(&h);
     assert_int_equal(hook.requests, 0);
     assert_int_equal(h.node[0].alerts->queued, 0);
@@ -117,9 +120,9 @@ static void a_wish_after_a_failure_is_no_final_failure(void **state)
     assert_has(hook.last, "\"alert\":\"failing\"");
     post("/api/v1/transaction/rollback", "{\"xid\":\"s\",\"reason\":\"timeout of the customer\"}");
     harness_until(&h, stands("s", "ROLLED_BACK"));
-    harness_settle(&h);
+    harness_until(&h, al->queued == 0); /* alerts are sent in order, so the last one has arrived */
     assert_null(strstr(hook.last, "rolled_back"));
-    assert_int_equal(al->queued, 0);
+    assert_int_equal(al->dropped + al->failed, 0);
 }
 
 /* Out of stock is no matter for an operator. */
