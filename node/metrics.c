@@ -193,6 +193,9 @@ static void put_state(struct node *node, struct text *out)
     counter(out, "apply_replies_repeated_total", "Retries answered from the stored reply.",
             m.replies_repeated);
     counter(out, "apply_timers_fired_total", "Timers that fired.", m.timers_fired);
+    counter(out, "timestamp_events_total", "Timestamp events recorded.", m.timestamp_events);
+    counter(out, "clock_conflicts_total",
+            "Object writes and synced events that were concurrent with a known update.", m.clock_conflicts);
     gauge(out, "state_bytes", "Size of the state store.", m.store_bytes);
     gauge(out, "state_used_bytes", "Size of the rows in the state store.", node->room.used);
     gauge(out, "state_limit_bytes", "State size at which new transactions are refused (state-map-gb).",

@@ -18,6 +18,7 @@ add_library(assent_statemachine STATIC
     clocks/registry.c
     clocks/sequence.c
     clocks/timestamp.c
+    clocks/event_vectors.c
     clocks/tso.c
     clocks/vector.c
     clocks/version.c

@@ -460,6 +460,16 @@ static int execute_once(struct sm *sm, struct apply *a)
     return code;
 }
 
+void apply_count_timestamp_event(struct apply *a)
+{
+    a->sm->metrics.timestamp_events++;
+}
+
+void apply_count_conflict(struct apply *a)
+{
+    a->sm->metrics.clock_conflicts++;
+}
+
 static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c)
 {
     struct command command;

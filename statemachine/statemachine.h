@@ -405,6 +405,7 @@ int sm_image_check(const char *path, uint64_t offset, struct sm_image *out, char
 /* Counts for metrics. */
 struct sm_metrics {
     uint64_t commands, refusals, replies_repeated, timers_fired;
+    uint64_t timestamp_events, clock_conflicts;
     uint64_t store_bytes;
     uint64_t command_count[128]; /* by command type */
 };

@@ -47,4 +47,8 @@ void wall_span(const struct wall *w, int64_t from_us, int64_t to_us, int64_t *fi
 /* A pair of a map: the key, and the elapsed time as wall time. */
 void wall_pair(const struct wall *w, struct codec_writer *out, const char *key, int64_t elapsed_us);
 
+/* A wall time from 1970 on in ISO 8601: "2026-01-31T08:15:00.123456Z". */
+#define WALL_TEXT_BYTES 64
+void wall_format(int64_t wall_us, char out[WALL_TEXT_BYTES]);
+
 #endif /* STATEMACHINE_WALL_H */

@@ -267,6 +267,8 @@ static int check_fields(const struct check *c, const struct field *fields, const
             if (is_missing(f, list))
                 return fail(c, ASSENT_INVALID, f, f->unless == 0 ? "is missing" : "is missing, and so is %s",
                             fields[f->unless].name);
+            if ((f->flags & FIELD_DEFAULTED) != 0 && *c->level < LEVEL_EVENT_VECTORS)
+                *c->level = LEVEL_EVENT_VECTORS;
             continue;
         }
         if (c->from == SOURCE_CLIENT && (f->flags & FIELD_INTERNAL))

@@ -123,15 +123,16 @@ enum field_kind {
 
 enum {
     FIELD_REQUIRED = 1,
-    FIELD_NAME = 2,     /* TEXT: a name: 1.. bytes, no control characters.  LIST: of such names */
-    FIELD_INTERNAL = 4, /* never from a door */
-    FIELD_VOLATILE = 8, /* may differ when the same request is repeated: no part of its fingerprint */
-    FIELD_SCOPED = 16,  /* TEXT: names something of the command's namespace; decoding puts it in front */
-    FIELD_BODY = 32,    /* JSON: a text or bytes are taken too, and sent as they are */
-    FIELD_SEVERAL = 64, /* TEXT with `words`: takes several of them, with commas between */
-    FIELD_WANTED = 128, /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
-    FIELD_SECRET = 256, /* doors may seal it (node/seal/): nothing here looks into it */
-    FIELD_LONG = 512    /* TEXT: more than FIELD_SHORT_BYTES_MAX needs LEVEL_LONG_ERRORS */
+    FIELD_NAME = 2,        /* TEXT: a name: 1.. bytes, no control characters.  LIST: of such names */
+    FIELD_INTERNAL = 4,    /* never from a door */
+    FIELD_VOLATILE = 8,    /* may differ when the same request is repeated: no part of its fingerprint */
+    FIELD_SCOPED = 16,     /* TEXT: names something of the command's namespace; decoding puts it in front */
+    FIELD_BODY = 32,       /* JSON: a text or bytes are taken too, and sent as they are */
+    FIELD_SEVERAL = 64,    /* TEXT with `words`: takes several of them, with commas between */
+    FIELD_WANTED = 128,    /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
+    FIELD_SECRET = 256,    /* doors may seal it (node/seal/): nothing here looks into it */
+    FIELD_LONG = 512,      /* TEXT: more than FIELD_SHORT_BYTES_MAX needs LEVEL_LONG_ERRORS */
+    FIELD_DEFAULTED = 1024 /* required below LEVEL_EVENT_VECTORS, which gives it a default */
 };
 #define FIELD_SHORT_BYTES_MAX 1024
 /* What a sealed text begins with. */
@@ -151,6 +152,7 @@ struct field {
     /* TEXT: what it may say, "TCC XA AT", spelled as in the log; NULL: anything.  Doors take upper and lower
      * case (command_respell), and the functions refuse what is none of them. */
     const char *words;
+    const char *alias; /* a second name of the field in HTTP requests, or NULL */
 };
 
 /* Name for logs and metrics ("txn_begin") and fields; NULL for a number that is not in use. */
@@ -213,7 +215,9 @@ enum {
     TIMESTAMP_SYNC_BUSINESS,
     TIMESTAMP_SYNC_DATA,
     TIMESTAMP_SYNC_TIME_US,
-    TIMESTAMP_SYNC_LAMPORT
+    TIMESTAMP_SYNC_LAMPORT,
+    TIMESTAMP_SYNC_VECTOR_CLOCK,
+    TIMESTAMP_SYNC_VERSION_VECTOR
 };
 enum {
     TXN_BEGIN_XID,

@@ -52,6 +52,7 @@ enum {
     LEVEL_INCARNATIONS = 8,     /* a transaction whose xid may recur has an incarnation */
     LEVEL_LONG_ERRORS = 8,      /* errors and reasons of more than 256 bytes are stored whole */
     LEVEL_SEALED_BOUND = 8,     /* sealed texts are bound to their namespace */
+    LEVEL_EVENT_VECTORS = 8,    /* events have vectors; clocks and objects have a default name */
     LEVEL_NEWEST = 8
 };
 

@@ -5,6 +5,7 @@
 
 #include "assent/clock.h"
 #include "common/codec/codec.h"
+#include "statemachine/store/row.h"
 
 /* A vector with its own room. */
 struct counters {
@@ -31,6 +32,27 @@ static inline void counters_write(struct codec_writer *out, const char *key, con
     for (uint32_t i = 0; i < v->n; i++) {
         codec_text(out, v->entries[i].member);
         codec_uint(out, v->entries[i].count);
+    }
+}
+
+static inline void row_put_vector(struct row_writer *row, const struct assent_vector *v)
+{
+    row_put_u32(row, v->n);
+    for (uint32_t i = 0; i < v->n; i++) {
+        row_put_bytes(row, v->entries[i].member);
+        row_put_u64(row, v->entries[i].count);
+    }
+}
+
+/* `room` has ASSENT_VECTOR_MEMBERS_MAX entries; the names borrow from the row. */
+static inline void row_take_vector(struct assent_bytes *row, struct assent_vector *v,
+                                   struct assent_counter *room)
+{
+    *v = (struct assent_vector){room, row_take_u32(row), ASSENT_VECTOR_MEMBERS_MAX};
+    assert(v->n <= v->capacity);
+    for (uint32_t i = 0; i < v->n; i++) {
+        room[i].member = row_take_bytes(row);
+        room[i].count = row_take_u64(row);
     }
 }
 

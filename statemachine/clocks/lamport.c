@@ -5,9 +5,9 @@
 #include "statemachine/store/row.h"
 
 /* The clock a call without a name means; timestamp events are stamped by it too. */
-static const char default_name[] = "default";
+static const char default_name[] = CLOCK_DEFAULT_NAME;
 
-static struct assent_bytes clock_name(struct apply *a, uint32_t field)
+struct assent_bytes read_clock_name(struct apply *a, uint32_t field)
 {
     struct assent_bytes name = arg_bytes(a->command, field);
     return name.size > 0 ? name
@@ -55,7 +55,7 @@ void lamport_default_set(struct store_txn *txn, uint64_t value)
 
 int lamport_tick(struct apply *a)
 {
-    struct assent_bytes clock = clock_name(a, LAMPORT_TICK_CLOCK);
+    struct assent_bytes clock = read_clock_name(a, LAMPORT_TICK_CLOCK);
     uint64_t count = arg_uint(a->command, LAMPORT_TICK_COUNT, 1);
     if (count == 0)
         return refuse(a, ASSENT_INVALID, "count must be at least 1");
@@ -70,7 +70,7 @@ int lamport_tick(struct apply *a)
 
 int lamport_sync(struct apply *a)
 {
-    struct assent_bytes clock = clock_name(a, LAMPORT_SYNC_CLOCK);
+    struct assent_bytes clock = read_clock_name(a, LAMPORT_SYNC_CLOCK);
     uint64_t value = load(a->txn, clock);
     uint64_t received = PLANTED(LAMPORT_DEAF) ? 0 : arg_uint(a->command, LAMPORT_SYNC_RECEIVED, 0);
     if (!assent_lamport_sync(&value, received) || value > COUNTER_MAX)
@@ -82,6 +82,6 @@ int lamport_sync(struct apply *a)
 /* A clock that nobody has ticked is at 0. */
 int query_lamport(struct apply *a)
 {
-    struct assent_bytes clock = clock_name(a, QUERY_LAMPORT_CLOCK);
+    struct assent_bytes clock = read_clock_name(a, QUERY_LAMPORT_CLOCK);
     return reply(a, clock, load(a->txn, clock), NULL);
 }

@@ -2,7 +2,7 @@
 #include "statemachine/clocks/object.h"
 
 #include "common/planted.h"
-#include "statemachine/store/row.h"
+#include "statemachine/clocks/counters.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {
     [OBJECT_SIBLINGS] = "siblings",
@@ -39,23 +39,6 @@ static struct dot take_dot(struct assent_bytes *row)
     return (struct dot){node, row_take_u64(row)};
 }
 
-static void put_vector(struct row_writer *row, const struct assent_vector *v)
-{
-    row_put_u32(row, v->n);
-    for (uint32_t i = 0; i < v->n; i++)
-        put_dot(row, (struct dot){v->entries[i].member, v->entries[i].count});
-}
-
-static void take_vector(struct assent_bytes *row, struct assent_vector *v, struct assent_counter *room)
-{
-    *v = (struct assent_vector){room, row_take_u32(row), ASSENT_VECTOR_MEMBERS_MAX};
-    assert(v->n <= v->capacity);
-    for (uint32_t i = 0; i < v->n; i++) {
-        struct dot entry = take_dot(row);
-        room[i] = (struct assent_counter){entry.node, entry.counter};
-    }
-}
-
 void object_load(struct object *o, struct store_txn *txn, struct assent_bytes name)
 {
     struct assent_bytes stored;
@@ -73,7 +56,7 @@ void object_load(struct object *o, struct store_txn *txn, struct assent_bytes na
     o->resolution = (enum object_resolution)row_take_u8(&row);
     o->history = row_take_u32(&row);
     o->recorded = row_take_u32(&row);
-    take_vector(&row, &o->seen, o->seen_room);
+    row_take_vector(&row, &o->seen, o->seen_room);
     o->apart_n = row_take_u32(&row);
     assert(o->resolution < OBJECT_RESOLUTION_NR && o->apart_n <= OBJECT_APART_MAX);
     for (uint32_t i = 0; i < o->apart_n; i++)
@@ -96,7 +79,7 @@ void object_save(const struct object *o, struct store_txn *txn)
     row_put_u8(&row, (uint8_t)o->resolution);
     row_put_u32(&row, o->history);
     row_put_u32(&row, o->recorded);
-    put_vector(&row, &o->seen);
+    row_put_vector(&row, &o->seen);
     row_put_u32(&row, o->apart_n);
     for (uint32_t i = 0; i < o->apart_n; i++)
         put_dot(&row, o->apart[i]);
@@ -194,7 +177,7 @@ static void record_put(struct apply *a, const struct object *o, enum object_op o
     row_put_u8(&row, (uint8_t)op);
     row_put_u64(&row, (uint64_t)a->now_us);
     put_dot(&row, dot);
-    put_vector(&row, past);
+    row_put_vector(&row, past);
     store_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 0), row_written(&row));
     if (value.size > 0)
         store_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 1), value);
@@ -211,7 +194,7 @@ void object_record(const struct object *o, struct store_txn *txn, uint64_t posit
     out->op = (enum object_op)row_take_u8(&row);
     out->time_us = (int64_t)row_take_u64(&row);
     out->dot = take_dot(&row);
-    take_vector(&row, &out->past, out->past_room);
+    row_take_vector(&row, &out->past, out->past_room);
 }
 
 struct assent_bytes object_value(const struct object *o, struct store_txn *txn, uint64_t position)
@@ -396,6 +379,8 @@ int object_write(struct apply *a, struct object *o, enum object_op op, struct do
     assert(size <= UINT32_MAX);
     o->siblings[o->siblings_n++] = (struct sibling){dot, a->position, (uint32_t)size};
     /* Nothing is refused from here on. */
+    if (kept > 0)
+        apply_count_conflict(a);
     record_put(a, o, op, dot, past, value);
     o->recorded++;
     object_settle(o, a->txn);

@@ -3,10 +3,10 @@
  *
  * An event created here happens at its place in the log.  An event synced from another node
  * happened there at some time before it arrived, so its place in the log is only the latest it
- * can have been: what orders it against others is the Lamport stamp and the wall time it
- * brought along.  timestamp_order() says which reason it used and whether it proves anything.
+ * can have been: what orders it against others is the Lamport stamp, the vectors
+ * (event_vectors.h) and the wall time it brought along.  timestamp_order() says which reason it used and whether it proves anything.
  *
- * Rows: STORE_EVENTS       id, 0                  position, times, stamps, node, type, business
+ * Rows: STORE_EVENTS       id, 0                  position, times, stamps, node, type, business, vectors
  *       STORE_EVENTS       id, 1                  the data, if any
  *       STORE_EVENT_INDEX  by, value, time_us     the id: by time alone, by node, by type, by business
  * Log time is unique and ordered like the log, so it also names the place in a listing. */
@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "statemachine/apply.h"
+#include "statemachine/clocks/event_vectors.h"
 #include "statemachine/store/row.h"
 
 /* Rows of events kept (an event takes one, with data two); beyond, the oldest events go.  Tests
@@ -37,7 +38,8 @@ struct event {
     uint64_t origin_lamport; /* of a synced event: what it brought, 0: none; else lamport */
     bool synced;
     struct assent_bytes node, type, business;
-    uint8_t row[ROW_BYTES_MAX]; /* private: the names borrow from it */
+    struct event_vectors vectors; /* of a loaded event: valid until the store is written */
+    uint8_t row[ROW_BYTES_MAX];   /* private: the names borrow from it */
 };
 
 enum index_by { BY_TIME = 0, BY_NODE = 1, BY_TYPE = 2, BY_BUSINESS = 3 };
@@ -66,9 +68,8 @@ static bool event_load(struct event *e, struct store_txn *txn, struct assent_byt
     struct assent_bytes stored;
     if (!store_get(txn, STORE_EVENTS, event_key(&key, id, 0), &stored))
         return false;
-    assert(stored.size <= sizeof e->row);
-    memcpy(e->row, stored.base, stored.size);
-    struct assent_bytes row = {e->row, stored.size};
+    struct assent_bytes row = {e->row, stored.size < sizeof e->row ? stored.size : sizeof e->row};
+    memcpy(e->row, stored.base, row.size);
     e->id = id;
     e->position = row_take_u64(&row);
     e->time_us = (int64_t)row_take_u64(&row);
@@ -79,6 +80,8 @@ static bool event_load(struct event *e, struct store_txn *txn, struct assent_byt
     e->node = row_take_bytes(&row);
     e->type = row_take_bytes(&row);
     e->business = row_take_bytes(&row);
+    row_take(&stored, (size_t)(row.base - e->row));
+    e->vectors = event_vectors_decode(stored, e->synced);
     return true;
 }
 
@@ -106,9 +109,10 @@ static struct assent_bytes index_value(const struct event *e, enum index_by by)
     return (struct assent_bytes){NULL, 0};
 }
 
-static void event_put(const struct event *e, struct store_txn *txn, struct assent_bytes data)
+static void event_put(const struct event *e, struct store_txn *txn, struct assent_bytes data,
+                      struct assent_bytes vectors)
 {
-    uint8_t bytes[ROW_BYTES_MAX];
+    uint8_t bytes[ROW_BYTES_MAX + EVENT_VECTORS_BYTES_MAX];
     struct row_writer row = {bytes, 0, sizeof bytes};
     struct store_key key;
     row_put_u64(&row, e->position);
@@ -120,6 +124,7 @@ static void event_put(const struct event *e, struct store_txn *txn, struct assen
     row_put_bytes(&row, e->node);
     row_put_bytes(&row, e->type);
     row_put_bytes(&row, e->business);
+    row_put(&row, vectors.base, vectors.size);
     store_put(txn, STORE_EVENTS, event_key(&key, e->id, 0), row_written(&row));
     if (data.size > 0)
         store_put(txn, STORE_EVENTS, event_key(&key, e->id, 1), data);
@@ -170,7 +175,8 @@ static void write_name(struct codec_writer *out, const char *key, struct assent_
 
 static void write_event(struct apply *a, const struct event *e)
 {
-    codec_map(a->out, 11);
+    const bool vectors = a->level >= LEVEL_EVENT_VECTORS;
+    codec_map(a->out, 11u + (vectors ? 5u : 0u) + (vectors && e->synced ? 2u : 0u));
     codec_pair_text(a->out, "eventId", e->id);
     codec_pair_text(a->out, "node", e->node);
     write_name(a->out, "type", e->type);
@@ -182,6 +188,19 @@ static void write_event(struct apply *a, const struct event *e)
     codec_pair_bool(a->out, "synced", e->synced);
     codec_pair_int(a->out, "originTimeUs", e->origin_time_us);
     codec_pair_uint(a->out, "originLamport", e->origin_lamport);
+    if (!vectors)
+        return;
+    char created[WALL_TEXT_BYTES];
+    wall_format(e->time_us, created);
+    codec_pair_cstr(a->out, "createdAt", created);
+    codec_pair_text(a->out, "nodeId", e->node);
+    codec_pair_uint(a->out, "lamportTimestamp", e->lamport);
+    event_vector_write(a->out, "vectorClock", e->vectors.merged[EVENT_CLOCK]);
+    event_vector_write(a->out, "versionVector", e->vectors.merged[EVENT_VERSION]);
+    if (e->synced) {
+        event_vector_write(a->out, "originVectorClock", e->vectors.origin[EVENT_CLOCK]);
+        event_vector_write(a->out, "originVersionVector", e->vectors.origin[EVENT_VERSION]);
+    }
 }
 
 /* ---- commands ---- */
@@ -191,71 +210,103 @@ static bool same(struct assent_bytes a, struct assent_bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.base, b.base, a.size) == 0);
 }
 
-/* The time of the newest event; 0: there is none. */
-static int64_t newest_us(struct store_txn *txn)
+/* Leaves `e` as it is when there is no event. */
+static void load_newest(struct event *e, struct store_txn *txn)
 {
     struct store_cursor cursor;
     struct store_key end;
-    struct assent_bytes key, value, nothing;
-    uint64_t time_us = 0;
-    uint8_t by;
+    struct assent_bytes key, id;
     key_init(&end);
     key_u8(&end, BY_TIME + 1);
     store_cursor_open(&cursor, txn, STORE_EVENT_INDEX);
-    if (store_cursor_before(&cursor, key_bytes(&end), &key, &value)) {
-        bool whole = key_take_u8(&key, &by) && key_take_text(&key, &nothing) && key_take_u64(&key, &time_us);
-        assert(whole && by == BY_TIME);
+    if (store_cursor_before(&cursor, key_bytes(&end), &key, &id)) {
+        bool loaded = event_load(e, txn, id);
+        assert(loaded);
     }
     store_cursor_close(&cursor);
-    return (int64_t)time_us;
 }
 
-/* Store the event, unless the same one is there already: then the answer is that one. */
+/* Make the vectors of `e`, which follows `previous`; they borrow from `out`. */
+static int make_vectors(struct apply *a, struct event *e, const struct event_vectors *previous,
+                        struct row_writer *out)
+{
+    if (a->level < LEVEL_EVENT_VECTORS)
+        return ASSENT_OK;
+    int rc =
+        e->synced ? event_vectors_merge(a, previous, out) : event_vectors_tick(a, previous, e->node, out);
+    if (rc == ASSENT_OK)
+        e->vectors = event_vectors_decode(row_written(out), e->synced);
+    return rc;
+}
+
+/* An event of this id is stored: the answer is that one, if it has the same content. */
+static int repeat_event(struct apply *a, struct event *e, const struct event *there, struct assent_bytes data,
+                        struct row_writer *vectors)
+{
+    bool equal = same(there->node, e->node) && same(there->type, e->type) &&
+                 same(there->business, e->business) && there->synced == e->synced &&
+                 same(event_data(a->txn, e->id), data);
+    if (equal && e->synced) {
+        int rc = make_vectors(a, e, &(struct event_vectors){0}, vectors);
+        if (rc != ASSENT_OK)
+            return rc;
+        equal =
+            there->origin_lamport == e->origin_lamport &&
+            (there->origin_time_us == e->origin_time_us || !arg_present(a->command, TIMESTAMP_SYNC_TIME_US));
+        for (int i = 0; i < EVENT_VECTOR_NR; i++)
+            equal = equal && same(there->vectors.origin[i], e->vectors.origin[i]);
+    }
+    if (!equal)
+        return refuse(a, ASSENT_EXISTS, "an event of this id exists with other content");
+    write_event(a, there);
+    return ASSENT_OK;
+}
+
 static int create(struct apply *a, struct event *e, struct assent_bytes data)
 {
-    struct event there;
+    struct event there, newest = {.time_us = 0};
+    uint8_t bytes[EVENT_VECTORS_BYTES_MAX];
+    struct row_writer vectors = {bytes, 0, sizeof bytes};
     uint64_t lamport = lamport_default(a->txn);
-    if (event_load(&there, a->txn, e->id)) {
-        bool equal = same(there.node, e->node) && same(there.type, e->type) &&
-                     same(there.business, e->business) && there.synced == e->synced &&
-                     same(event_data(a->txn, e->id), data);
-        if (e->synced) {
-            equal = equal && there.origin_time_us == e->origin_time_us &&
-                    there.origin_lamport == e->origin_lamport;
-        }
-        if (!equal)
-            return refuse(a, ASSENT_EXISTS, "an event of this id exists with other content");
-        write_event(a, &there);
-        return ASSENT_OK;
-    }
+    if (event_load(&there, a->txn, e->id))
+        return repeat_event(a, e, &there, data, &vectors);
     if (!assent_lamport_sync(&lamport, e->synced ? e->origin_lamport : 0) || lamport > COUNTER_MAX)
         return ASSENT_OVERFLOW;
+    load_newest(&newest, a->txn);
+    int rc = make_vectors(a, e, &newest.vectors, &vectors);
+    if (rc != ASSENT_OK)
+        return rc;
+    enum assent_order order;
+    if (event_vector_compare(e->vectors.origin[EVENT_VERSION], newest.vectors.merged[EVENT_VERSION],
+                             &order) &&
+        order == ASSENT_CONCURRENT)
+        apply_count_conflict(a);
+    apply_count_timestamp_event(a);
     e->position = a->position;
-    int64_t last_us = newest_us(a->txn);
-    e->time_us = a->wall_us > last_us ? a->wall_us : last_us + 1;
+    e->time_us = a->wall_us > newest.time_us ? a->wall_us : newest.time_us + 1;
     e->lamport = lamport;
     if (!e->synced) {
         e->origin_time_us = a->wall_us;
         e->origin_lamport = lamport;
     }
     lamport_default_set(a->txn, lamport);
-    event_put(e, a->txn, data);
+    event_put(e, a->txn, data, row_written(&vectors));
     while (store_count(a->txn, STORE_EVENTS) > TIMESTAMP_ROWS_MAX && remove_oldest(a->txn)) {
     }
     write_event(a, e);
     return ASSENT_OK;
 }
 
-int timestamp_event(struct apply *a)
+/* Record the event of a TIMESTAMP_EVENT or TIMESTAMP_SYNC, whose first five fields are the same. */
+static int record_event(struct apply *a, struct event e)
 {
+    static_assert((int)TIMESTAMP_EVENT_DATA == (int)TIMESTAMP_SYNC_DATA, "both commands begin alike");
     const struct command *c = a->command;
     char made[48];
-    struct event e = {
-        .id = arg_bytes(c, TIMESTAMP_EVENT_EVENT_ID),
-        .node = arg_bytes(c, TIMESTAMP_EVENT_NODE),
-        .type = arg_bytes(c, TIMESTAMP_EVENT_TYPE),
-        .business = arg_bytes(c, TIMESTAMP_EVENT_BUSINESS),
-    };
+    e.id = arg_bytes(c, TIMESTAMP_EVENT_EVENT_ID);
+    e.node = read_clock_name(a, TIMESTAMP_EVENT_NODE);
+    e.type = arg_bytes(c, TIMESTAMP_EVENT_TYPE);
+    e.business = arg_bytes(c, TIMESTAMP_EVENT_BUSINESS);
     if (e.id.size == 0) { /* the token is unique; somebody may have given its text as an id, though */
         struct store_key key;
         struct assent_bytes there;
@@ -269,19 +320,18 @@ int timestamp_event(struct apply *a)
     return create(a, &e, arg_bytes(c, TIMESTAMP_EVENT_DATA));
 }
 
+int timestamp_event(struct apply *a)
+{
+    return record_event(a, (struct event){.synced = false});
+}
+
 int timestamp_sync(struct apply *a)
 {
     const struct command *c = a->command;
-    struct event e = {
-        .id = arg_bytes(c, TIMESTAMP_SYNC_EVENT_ID),
-        .node = arg_bytes(c, TIMESTAMP_SYNC_NODE),
-        .type = arg_bytes(c, TIMESTAMP_SYNC_TYPE),
-        .business = arg_bytes(c, TIMESTAMP_SYNC_BUSINESS),
-        .origin_time_us = (int64_t)arg_uint(c, TIMESTAMP_SYNC_TIME_US, 0),
-        .origin_lamport = arg_uint(c, TIMESTAMP_SYNC_LAMPORT, 0),
-        .synced = true,
-    };
-    return create(a, &e, arg_bytes(c, TIMESTAMP_SYNC_DATA));
+    return record_event(a, (struct event){.origin_time_us = (int64_t)arg_uint(c, TIMESTAMP_SYNC_TIME_US,
+                                                                              (uint64_t)a->wall_us),
+                                          .origin_lamport = arg_uint(c, TIMESTAMP_SYNC_LAMPORT, 0),
+                                          .synced = true});
 }
 
 /* ---- order of two events ---- */
@@ -307,6 +357,14 @@ static struct verdict timestamp_order(const struct event *a, const struct event 
         return (struct verdict){order_of(a->position, b->position), "LOG", true,
                                 "the later one was created here when the other was in the log already"};
     }
+    enum assent_order by_vector;
+    if (event_vector_compare(a->vectors.origin[EVENT_CLOCK], b->vectors.origin[EVENT_CLOCK], &by_vector) &&
+        by_vector != ASSENT_EQUAL) {
+        return (struct verdict){by_vector, "VECTOR", true,
+                                by_vector == ASSENT_CONCURRENT
+                                    ? "neither vector clock includes the other"
+                                    : "the vector clock of the later one includes the other's"};
+    }
     bool stamps = a->origin_lamport > 0 && b->origin_lamport > 0;
     enum assent_order by_stamp = order_of(a->origin_lamport, b->origin_lamport);
     if (a->synced && b->synced && same(a->node, b->node)) {
@@ -328,6 +386,48 @@ static struct verdict timestamp_order(const struct event *a, const struct event 
                             "only the order of arrival tells them apart"};
 }
 
+/* The stamp that the event brought, or else the one that it got here. */
+static uint64_t choose_stamp(const struct event *e)
+{
+    return e->origin_lamport > 0 ? e->origin_lamport : e->lamport;
+}
+
+static void write_stamps(struct codec_writer *out, const char *key, const struct event *e)
+{
+    codec_cstr(out, key);
+    codec_map(out, 5);
+    codec_pair_text(out, "eventId", e->id);
+    codec_pair_text(out, "nodeId", e->node);
+    codec_pair_uint(out, "lamportTime", choose_stamp(e));
+    event_vector_write(out, "vectorClock", e->vectors.origin[EVENT_CLOCK]);
+    event_vector_write(out, "versionVector", e->vectors.origin[EVENT_VERSION]);
+}
+
+/* Opens the reply, with space for `more` pairs.  A relation is absent unless both events have its vector. */
+static void write_relations(struct codec_writer *out, const struct event *x, const struct event *y,
+                            uint32_t more)
+{
+    enum assent_order by_stamp = order_of(choose_stamp(x), choose_stamp(y)), by_clock = ASSENT_EQUAL,
+                      by_version = ASSENT_EQUAL;
+    const bool clocks =
+        event_vector_compare(x->vectors.origin[EVENT_CLOCK], y->vectors.origin[EVENT_CLOCK], &by_clock);
+    const bool versions =
+        event_vector_compare(x->vectors.origin[EVENT_VERSION], y->vectors.origin[EVENT_VERSION], &by_version);
+    if (by_stamp == ASSENT_EQUAL && !same(x->node, y->node))
+        by_stamp = ASSENT_CONCURRENT;
+    codec_map(out, more + 3 + clocks + versions);
+    codec_pair_cstr(out, "lamportRelation", assent_order_name(by_stamp));
+    if (clocks)
+        codec_pair_cstr(out, "vectorClockRelation", assent_order_name(by_clock));
+    if (versions)
+        codec_pair_cstr(out, "versionVectorRelation", assent_version_order_name(by_version));
+    codec_pair_bool(out, "hasConflict", (versions ? by_version : by_clock) == ASSENT_CONCURRENT);
+    codec_cstr(out, "details");
+    codec_map(out, 2);
+    write_stamps(out, "event1", x);
+    write_stamps(out, "event2", y);
+}
+
 int query_timestamp_compare(struct apply *a)
 {
     struct event x, y;
@@ -340,7 +440,7 @@ int query_timestamp_compare(struct apply *a)
         }
     }
     struct verdict v = timestamp_order(&x, &y);
-    codec_map(a->out, 8);
+    write_relations(a->out, &x, &y, 8);
     codec_pair_text(a->out, "eventId1", x.id);
     codec_pair_text(a->out, "eventId2", y.id);
     codec_pair_cstr(a->out, "order", assent_order_name(v.order));
@@ -446,6 +546,8 @@ int query_timestamp_events(struct apply *a)
         if (matches(&l, &e)) {
             ids[n++] = value;
             bytes += event_data(a->txn, value).size + 1024;
+            for (int i = 0; i < EVENT_VECTOR_NR; i++)
+                bytes += e.vectors.merged[i].size + e.vectors.origin[i].size;
         }
         scanned++;
         last_us = time_us;

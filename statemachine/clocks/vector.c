@@ -199,21 +199,20 @@ static int call_with_stamp(struct apply *a, uint32_t stamp_field, uint32_t epoch
 int vector_tick(struct apply *a)
 {
     struct domain d;
-    domain_load(&d, a->txn, arg_bytes(a->command, VECTOR_TICK_CLOCK));
+    domain_load(&d, a->txn, read_clock_name(a, VECTOR_TICK_CLOCK));
     return call_run(a, &d, arg_bytes(a->command, VECTOR_TICK_NODE), NULL, CALL_TICK | CALL_MAY_JOIN);
 }
 
 int vector_sync(struct apply *a)
 {
-    return call_with_stamp(a, VECTOR_SYNC_RECEIVED, VECTOR_SYNC_EPOCH,
-                           arg_bytes(a->command, VECTOR_SYNC_CLOCK), arg_bytes(a->command, VECTOR_SYNC_NODE),
-                           CALL_TICK | CALL_MAY_JOIN);
+    return call_with_stamp(a, VECTOR_SYNC_RECEIVED, VECTOR_SYNC_EPOCH, read_clock_name(a, VECTOR_SYNC_CLOCK),
+                           arg_bytes(a->command, VECTOR_SYNC_NODE), CALL_TICK | CALL_MAY_JOIN);
 }
 
 int vector_observe(struct apply *a)
 {
     return call_with_stamp(a, VECTOR_OBSERVE_SEEN, VECTOR_OBSERVE_EPOCH,
-                           arg_bytes(a->command, VECTOR_OBSERVE_CLOCK),
+                           read_clock_name(a, VECTOR_OBSERVE_CLOCK),
                            arg_bytes(a->command, VECTOR_OBSERVE_NODE), 0);
 }
 
@@ -221,7 +220,7 @@ int vector_observe(struct apply *a)
 int vector_join(struct apply *a)
 {
     struct domain d;
-    domain_load(&d, a->txn, arg_bytes(a->command, VECTOR_JOIN_CLOCK));
+    domain_load(&d, a->txn, read_clock_name(a, VECTOR_JOIN_CLOCK));
     return call_run(a, &d, arg_bytes(a->command, VECTOR_JOIN_NODE), NULL, CALL_MAY_JOIN | CALL_JOIN);
 }
 
@@ -243,7 +242,7 @@ int vector_retire(struct apply *a)
 {
     struct domain d;
     struct assent_bytes node = arg_bytes(a->command, VECTOR_RETIRE_NODE);
-    domain_load(&d, a->txn, arg_bytes(a->command, VECTOR_RETIRE_CLOCK));
+    domain_load(&d, a->txn, read_clock_name(a, VECTOR_RETIRE_CLOCK));
     int32_t place = domain_find(&d, node);
     if (place < 0) {
         uint64_t epoch, final;
@@ -309,7 +308,7 @@ int query_vector(struct apply *a)
     struct domain_counts counts;
     struct counters s;
     struct assent_bytes node = arg_bytes(a->command, QUERY_VECTOR_NODE);
-    domain_load(&d, a->txn, arg_bytes(a->command, QUERY_VECTOR_CLOCK));
+    domain_load(&d, a->txn, read_clock_name(a, QUERY_VECTOR_CLOCK));
     if (!d.exists)
         return unknown_clock(a, d.clock);
     int rc = counts_for(a, &d, node, &counts);

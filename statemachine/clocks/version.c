@@ -125,7 +125,7 @@ int version_increment(struct apply *a)
     struct counters context;
     struct record last;
     struct assent_bytes node = arg_bytes(a->command, VERSION_INCREMENT_NODE);
-    object_load(&o, a->txn, arg_bytes(a->command, VERSION_INCREMENT_OBJECT));
+    object_load(&o, a->txn, read_clock_name(a, VERSION_INCREMENT_OBJECT));
     if (arg_present(a->command, VERSION_INCREMENT_CONTEXT)) {
         int rc = version_read(a, VERSION_INCREMENT_CONTEXT, &context);
         if (rc != ASSENT_OK)
@@ -143,7 +143,7 @@ int version_resolve(struct apply *a)
     struct object o;
     struct counters context;
     bool all = !arg_present(a->command, VERSION_RESOLVE_CONTEXT);
-    object_load(&o, a->txn, arg_bytes(a->command, VERSION_RESOLVE_OBJECT));
+    object_load(&o, a->txn, read_clock_name(a, VERSION_RESOLVE_OBJECT));
     if (o.siblings_n == 0)
         return refuse(a, ASSENT_NOT_FOUND, "the object has no value to resolve");
     if (all) {
@@ -204,7 +204,7 @@ int version_merge(struct apply *a)
     struct object o;
     struct counters past;
     struct dot dot;
-    object_load(&o, a->txn, arg_bytes(a->command, VERSION_MERGE_OBJECT));
+    object_load(&o, a->txn, read_clock_name(a, VERSION_MERGE_OBJECT));
     int rc = version_read(a, VERSION_MERGE_VERSION, &past);
     if (rc == ASSENT_OK)
         rc = merge_dot(a, &past, &dot);
@@ -222,7 +222,7 @@ int version_declare(struct apply *a)
 {
     struct object o;
     const struct command *c = a->command;
-    object_load(&o, a->txn, arg_bytes(c, VERSION_DECLARE_OBJECT));
+    object_load(&o, a->txn, read_clock_name(a, VERSION_DECLARE_OBJECT));
     if (arg_present(c, VERSION_DECLARE_RESOLUTION)) {
         int resolution = object_resolution_by_name(arg_bytes(c, VERSION_DECLARE_RESOLUTION));
         if (resolution < 0)
@@ -240,7 +240,7 @@ int version_declare(struct apply *a)
 
 static int object_find(struct apply *a, uint32_t field, struct object *o)
 {
-    object_load(o, a->txn, arg_bytes(a->command, field));
+    object_load(o, a->txn, read_clock_name(a, field));
     return o->exists ? ASSENT_OK : refuse(a, ASSENT_NOT_FOUND, "no such object");
 }
 

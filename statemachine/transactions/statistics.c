@@ -4,6 +4,10 @@
  * Rows outlive the transactions they count.  Business types are the applications' words, so
  * their number is bounded: beyond it, what has no row of its own is counted under "*". */
 #include "statemachine/transactions/statistics.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "statemachine/transactions/txn_index.h"
 
 #define ROWS_MAX  4096
@@ -140,7 +144,33 @@ static bool mine(struct assent_bytes ns, struct assent_bytes key, enum txn_mode 
     return bytes_equal(its, ns);
 }
 
-static void put_rows(struct apply *a, const struct row *sums, const struct codec_writer *rows, uint32_t n)
+static void put_hundredths(struct codec_writer *out, const char *key, uint64_t hundredths)
+{
+    char number[32];
+    snprintf(number, sizeof number, "%" PRIu64 ".%02" PRIu64, hundredths / 100, hundredths % 100);
+    codec_pair_json(out, key, bytes_of(number));
+}
+
+enum { SUMMARY_PAIRS = 6 };
+
+/* The figures of one mode; `by_type` holds `n` pairs of business type and finished transactions. */
+static void put_summary(struct codec_writer *out, const struct row *r, uint64_t unfinished,
+                        const struct codec_writer *by_type, uint32_t n)
+{
+    uint64_t failed = r->rolled_back + r->stopped, ended = r->committed + failed;
+    codec_pair_uint(out, "totalTransactions", ended + unfinished);
+    codec_pair_uint(out, "successfulTransactions", r->committed);
+    codec_pair_uint(out, "failedTransactions", failed);
+    put_hundredths(out, "successRate", ended > 0 ? (r->committed * 10000 + ended / 2) / ended : 0);
+    put_hundredths(out, "averageExecutionTime", r->timed > 0 ? r->sum_us / r->timed / 10 : 0);
+    codec_cstr(out, "transactionsByType");
+    codec_map(out, n);
+    codec_raw(out, codec_written(by_type));
+}
+
+/* `by_type` is NULL unless one mode was asked for. */
+static void put_rows(struct apply *a, const struct row *sums, const struct codec_writer *rows,
+                     const struct codec_writer *by_type, uint32_t n)
 {
     struct row all = {0};
     uint64_t open = 0;
@@ -151,8 +181,10 @@ static void put_rows(struct apply *a, const struct row *sums, const struct codec
         open += more;
         modes += more > 0 || sums[mode].timed > 0;
     }
-    codec_map(a->out, COUNT_PAIRS + 2);
+    codec_map(a->out, COUNT_PAIRS + 2 + (by_type != NULL ? SUMMARY_PAIRS : 0));
     put_counts(a->out, &all, open);
+    if (by_type != NULL)
+        put_summary(a->out, &all, open, by_type, n);
     codec_cstr(a->out, "modes");
     codec_list(a->out, modes);
     for (unsigned mode = 1; mode < TXN_MODE_NR; mode++) {
@@ -177,7 +209,7 @@ int query_statistics(struct apply *a)
     struct assent_bytes word = arg_bytes(a->command, QUERY_STATISTICS_MODE);
     enum txn_mode mode, want_mode = txn_mode_by_name(word);
     struct row sums[TXN_MODE_NR] = {{0}};
-    struct codec_writer rows;
+    struct codec_writer rows, by_type;
     struct store_cursor cursor;
     struct store_key from;
     uint32_t n = 0;
@@ -186,6 +218,7 @@ int query_statistics(struct apply *a)
     key_init(&from);
     key_text(&from, ns);
     codec_writer_init(&rows);
+    codec_writer_init(&by_type);
     store_cursor_open(&cursor, a->txn, STORE_STATISTICS);
     for (bool there = store_cursor_seek(&cursor, key_bytes(&from), &key, &value);
          there && mine(ns, key, &mode, &type); there = store_cursor_next(&cursor, &key, &value)) {
@@ -197,10 +230,13 @@ int query_statistics(struct apply *a)
         codec_pair_cstr(&rows, "mode", txn_mode_name(mode));
         codec_pair_text(&rows, "businessType", type);
         put_counts(&rows, &r, 0);
+        codec_text(&by_type, type);
+        codec_uint(&by_type, r.committed + r.rolled_back + r.stopped);
         n++;
     }
     store_cursor_close(&cursor);
-    put_rows(a, sums, &rows, n);
+    put_rows(a, sums, &rows, want_mode != 0 ? &by_type : NULL, n);
+    codec_writer_close(&by_type);
     codec_writer_close(&rows);
     return ASSENT_OK;
 }

@@ -368,6 +368,22 @@ def both_languages_and_themes_are_there(w: World) -> None:
     w.no_complaint()
 
 
+def the_space_time_diagram_follows_the_vector_clocks(w: World) -> None:
+    arrivals = [("shipped", "depot", {"shop": 1, "bank": 1, "depot": 1}), ("mailed", "shop", {"shop": 2}),
+                ("paid", "bank", {"shop": 1, "bank": 1}), ("ordered", "shop", {"shop": 1})]
+    for event, node, clock in arrivals:
+        w.api("POST", "/timestamp/sync", {"eventId": event, "sourceNodeId": node, "vectorClock": clock})
+    w.open("#/clocks")
+    w.text(".spacetime", "ordered")
+    order = [e.text for e in w.browser.find_elements(By.CSS_SELECTOR, ".spacetime .event text")]
+    assert order == ["ordered", "mailed", "paid", "shipped"], order
+    assert len(w.browser.find_elements(By.CSS_SELECTOR, ".spacetime line.before")) == 2
+    for event in ("mailed", "shipped"):
+        w.click(f".spacetime .event[aria-label^={event}] circle", "")
+    w.text(".note.good", "mailed and shipped are concurrent")
+    w.no_complaint()
+
+
 def every_page_opens_on_a_phone(w: World) -> None:
     w.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
                               {"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": True})
@@ -407,7 +423,7 @@ TESTS = [
     a_transfer_goes_on_when_its_leader_is_killed, every_page_opens_on_a_phone, who_logs_in_may_do_what_the_role_allows,
     the_list_is_live_and_goes_on_when_the_leader_dies, the_page_waits_for_its_node,
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
-    transactions_in_doubt_are_announced_and_settled,
+    transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
 ]
 
 

@@ -173,6 +173,11 @@ def clocks(c):
     c.postTimestampEvent(eventId="e1", node="m1", type="t", data={"a": 1})
     c.postTimestampSync(eventId="e2", node="m2", timeUs=1, lamport=5)
     c.getTimestampCompare(eventId1="e1", eventId2="e2")
+    here = c.postTimestampEvent(eventType="t", businessType="b", eventData={"a": 1}).data
+    there = c.postTimestampSync(sourceNodeId="m2", lamportTimestamp=9, vectorClock={"m2": 2}, versionVector={"m2": 1}).data
+    assert (here["type"], here["business"], here["data"]) == ("t", "b", {"a": 1}), here
+    assert (there["nodeId"], there["lamportTimestamp"]) == ("m2", 10), there
+    assert c.getTimestampCompare(eventId1=here["eventId"], eventId2=there["eventId"]).data["hasConflict"]
     second_page(c.getTimestampEvents)
     c.postTso(count=5)
     c.postSequenceName(name="s", count=2)
@@ -195,7 +200,7 @@ def the_cluster(c, spare):
     c.postClusterTransfer(expect=(400,))  # there is nobody else
     c.postClusterMembersIdPromote(id=9, expect=(404,))
     c.postClusterMembersIdDemote(id=9, expect=(404,))
-    for plain in ("Livez", "Readyz", "Metrics", "ApiActuatorHealth", "ApiActuatorMetrics", "ApiActuatorInfo",
+    for plain in ("Livez", "Readyz", "Metrics", "ApiHealth", "ApiActuatorHealth", "ApiActuatorMetrics", "ApiActuatorInfo",
                   "OpenapiJson", "ApiOpenapiJson", "ApiOpenapiDtmJson"):
         c.operations["get" + plain]()
     c.postClusterMembers(id=2, address=spare)

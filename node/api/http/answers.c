@@ -156,7 +156,10 @@ SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MA
         UINT("committedPerMille"), UINT("averageMs"), UINT("longestMs")
 SHAPE(of_mode, "ModeStatistics", WORD("mode", MODES), TOTALS);
 SHAPE(of_type, "BusinessStatistics", WORD("mode", MODES), TEXT("businessType"), TOTALS);
-SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of_type));
+SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of_type),
+      MAYBE(UINT, "totalTransactions"), MAYBE(UINT, "successfulTransactions"),
+      MAYBE(UINT, "failedTransactions"), MAYBE(NUMBER, "successRate"), MAYBE(NUMBER, "averageExecutionTime"),
+      MAYBE(COUNTS, "transactionsByType"));
 
 /* ---- settings, the record, topics, the catalogue */
 
@@ -245,13 +248,26 @@ SHAPE(past, "PastVersion", WRITE, WORD("operation", "increment merge resolve"), 
 SHAPE(history, "VersionHistory", TEXT("object"), UINT("recorded"), BOOL("truncated"), LIST("history", past));
 SHAPE(version_order, "VersionOrder", WORD("order", "EQUAL OLDER NEWER CONCURRENT"));
 
+#define EVENT_VECTOR(n)                                                                                      \
+    {                                                                                                        \
+        n, ANSWER_COUNTS, ANSWER_MAYBE | ANSWER_NULL                                                         \
+    }
 SHAPE(event, "TimestampEvent", TEXT("eventId"), TEXT("node"), OR_NULL(TEXT, "type"),
       OR_NULL(TEXT, "business"), JSON("data"), TIME("timeUs"), UINT("lamport"), UINT("position"),
-      BOOL("synced"), TIME("originTimeUs"), UINT("originLamport"));
+      BOOL("synced"), TIME("originTimeUs"), UINT("originLamport"), MAYBE(TEXT, "nodeId"),
+      MAYBE(UINT, "lamportTimestamp"), MAYBE(TEXT, "createdAt"), EVENT_VECTOR("vectorClock"),
+      EVENT_VECTOR("versionVector"), EVENT_VECTOR("originVectorClock"), EVENT_VECTOR("originVersionVector"));
 SHAPE(events, "TimestampEventPage", LIST("events", event), NEXT);
+SHAPE(event_stamps, "TimestampStamps", TEXT("eventId"), TEXT("nodeId"), UINT("lamportTime"),
+      OR_NULL(COUNTS, "vectorClock"), OR_NULL(COUNTS, "versionVector"));
+SHAPE(event_pair, "TimestampPair", {"event1", ANSWER_OBJECT, 0, NULL, &event_stamps},
+      {"event2", ANSWER_OBJECT, 0, NULL, &event_stamps});
 SHAPE(event_order, "TimestampOrder", TEXT("eventId1"), TEXT("eventId2"), WORD("order", ORDERS),
-      WORD("basis", "SAME LOG LAMPORT TIME"), BOOL("certain"), TEXT("why"), INT("timeDifferenceUs"),
-      INT("lamportDifference"));
+      WORD("basis", "SAME LOG LAMPORT TIME VECTOR"), BOOL("certain"), TEXT("why"), INT("timeDifferenceUs"),
+      INT("lamportDifference"), WORD("lamportRelation", ORDERS),
+      {"vectorClockRelation", ANSWER_TEXT, ANSWER_MAYBE, ORDERS},
+      {"versionVectorRelation", ANSWER_TEXT, ANSWER_MAYBE, "EQUAL OLDER NEWER CONCURRENT"},
+      BOOL("hasConflict"), {"details", ANSWER_OBJECT, 0, NULL, &event_pair});
 
 SHAPE(tso, "Timestamps", UINT("timestamp"), UINT("first"), UINT("count"), UINT("physicalMs"),
       UINT("logical"));

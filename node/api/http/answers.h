@@ -9,6 +9,7 @@ enum answer_kind {
     ANSWER_BOOL,
     ANSWER_UINT,
     ANSWER_INT,     /* may be negative */
+    ANSWER_NUMBER,  /* may have a fraction */
     ANSWER_TIME,    /* microseconds since 1970; 0: not yet, or never */
     ANSWER_TEXT,    /* with `words`: one of them */
     ANSWER_JSON,    /* any JSON value */

@@ -74,7 +74,9 @@ static bool name_is(const char *name, const char *bytes, size_t size)
 static int field_by_name(const struct field *fields, const char *name, size_t size)
 {
     for (int i = 0; fields[i].name != NULL; i++)
-        if ((fields[i].flags & FIELD_INTERNAL) == 0 && name_is(fields[i].name, name, size))
+        if ((fields[i].flags & FIELD_INTERNAL) == 0 &&
+            (name_is(fields[i].name, name, size) ||
+             (fields[i].alias != NULL && name_is(fields[i].alias, name, size))))
             return i;
     return -1;
 }

@@ -318,6 +318,12 @@ void openapi_object(struct text *out, const struct field *fields,
         openapi_comma(out, &first);
         text_printf(out, "\"%s\":", f->name);
         (is_needed(f, route) ? openapi_field : put_optional)(out, f, place);
+        if (f->alias != NULL) {
+            text_printf(out, ",\"%s\":", f->alias);
+            put_optional(out, f, place);
+            out->size -= strlen("}");
+            text_printf(out, ",\"title\":\"Another name for %s; give one of the two\"}", f->name);
+        }
     }
     text_char(out, '}');
     for (const struct field *f = fields; f->name != NULL; f++) {
@@ -339,6 +345,7 @@ static void put_answer_field(struct text *out, const struct answer_field *f)
         [ANSWER_BOOL] = "\"type\":\"boolean\"",
         [ANSWER_UINT] = "\"type\":\"integer\",\"format\":\"int64\",\"minimum\":0",
         [ANSWER_INT] = "\"type\":\"integer\",\"format\":\"int64\"",
+        [ANSWER_NUMBER] = "\"type\":\"number\"",
         [ANSWER_TIME] = "\"type\":\"integer\",\"format\":\"int64\"",
         [ANSWER_TEXT] = "\"type\":\"string\"",
         [ANSWER_JSON] = "\"description\":\"any JSON value\"",

@@ -241,6 +241,8 @@ const struct route routes[] = {
      FOR_ANY(VIEWER)},
     {"GET", "/api/actuator/health", ROUTE_PLAIN, SPECIAL_HEALTH,
      "Health in the format of Spring Boot Actuator.", .root = true, EVERYBODY},
+    {"GET", "/api/health", ROUTE_PLAIN, SPECIAL_HEALTH, "The same as /api/actuator/health.", .root = true,
+     EVERYBODY},
     {"GET", "/api/actuator/metrics", ROUTE_PLAIN, SPECIAL_ACTUATOR_METRICS,
      "Metrics in Prometheus text format.", .root = true, FOR_ANY(VIEWER)},
     {"GET", "/api/actuator/info", ROUTE_PLAIN, SPECIAL_INFO, "Name, version and uptime.", .root = true,

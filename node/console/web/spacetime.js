@@ -8,28 +8,51 @@ const STEP = 78,
     LEFT = 116,
     TOP = 30;
 
+/** Counters above 2^53 arrive as raw JSON. */
+const readCounter = (/** @type {any} */ counter) => BigInt(JSON.stringify(counter));
+
 /**
- * Who certainly happened before whom, without what follows from the rest.  An event made here came
- * after all that the log held; one that was brought along came after earlier ones of its own node.
- * @param {any[]} events in order of the log
+ * Did `a` certainly happen before `b`?  The rules are those of /timestamp/compare.
+ * @param {any} a
+ * @param {any} b
+ */
+function precedes(a, b) {
+    const later = a.position < b.position ? b : a;
+    if (a === b || !later.synced) return a.position < b.position;
+    const [x, y] = [a, b].map((e) => (e.synced ? e.originVectorClock : e.vectorClock));
+    if (x && y) {
+        const covers = (/** @type {any} */ v, /** @type {any} */ w) =>
+            Object.keys(w).every((node) => Object.hasOwn(v, node) && readCounter(v[node]) >= readCounter(w[node]));
+        if (!covers(x, y) || !covers(y, x)) return covers(y, x);
+    }
+    const oneNode = a.synced && b.synced && a.node === b.node;
+    return oneNode && a.originLamport > 0 && a.originLamport < b.originLamport;
+}
+
+/**
+ * The pairs of events that follow each other directly.
+ * @param {any[]} events
  * @returns {[any, any][]}
  */
 export function arrows(events) {
-    /** @type {[any, any][]} */
-    const out = [];
-    /** @type {any[]} what nothing follows yet */
-    let open = [];
-    for (const e of events) {
-        if (!e.synced) {
-            open.forEach((before) => out.push([before, e]));
-            open = [e];
-            continue;
-        }
-        const own = open.filter((o) => o.synced && o.node === e.node && o.originLamport < e.originLamport);
-        own.forEach((before) => out.push([before, e]));
-        open = [...open.filter((o) => !own.includes(o)), e];
-    }
-    return out;
+    const past = new Map(events.map((b) => [b, events.filter((a) => precedes(a, b))]));
+    return [...past].flatMap(([b, before]) =>
+        before
+            .filter((a) => !before.some((between) => past.get(between)?.includes(a)))
+            .map((a) => /** @type {[any, any]} */ ([a, b])),
+    );
+}
+
+/**
+ * In the order of the log, but an event that arrived late comes before those that it precedes.
+ * @param {any[]} list
+ */
+function sortByCausality(list) {
+    const rest = [...list].sort((a, b) => a.position - b.position);
+    return list.map(() => {
+        const free = rest.findIndex((b) => !rest.some((a) => precedes(a, b)));
+        return rest.splice(Math.max(free, 0), 1)[0];
+    });
 }
 
 /**
@@ -38,7 +61,7 @@ export function arrows(events) {
  * @param {(id: string) => void} choose
  */
 export function spacetime(list, chosen, choose) {
-    const events = [...list].sort((a, b) => a.position - b.position);
+    const events = sortByCausality(list);
     const nodes = [...new Set(events.map((e) => e.node))].sort();
     const x = new Map(events.map((e, i) => [e, LEFT + 26 + i * STEP]));
     /** @param {any} e */
@@ -118,7 +141,8 @@ export function spacetime(list, chosen, choose) {
                     h(
                         "title",
                         null,
-                        `${e.eventId}\n${e.type ?? ""}\n${precisely(e.timeUs)}\nLamport ${e.lamport}`,
+                        `${e.eventId}\n${e.type ?? ""}\n${precisely(e.timeUs)}\nLamport ${e.lamport}\n`,
+                        JSON.stringify((e.synced ? e.originVectorClock : e.vectorClock) ?? undefined) ?? "",
                     ),
                     h("circle", { cx: x.get(e), cy: y(e), r: 8 }),
                     h(

@@ -55,6 +55,7 @@ static const struct {
     {COMMAND_TIMESTAMP_EVENT, "{'eventId':'e','node':'n','type':'t','business':'b','data':{}}"},
     {COMMAND_TIMESTAMP_SYNC,
      "{'eventId':'e','node':'n','type':'t','business':'b','data':{},'timeUs':1700000000000000,'lamport':9}"},
+    {COMMAND_TIMESTAMP_SYNC, "{'vectorClock':{'a':1},'versionVector':{'b':2}}"},
     {COMMAND_TXN_BEGIN,
      "{'xid':'x','mode':'tcc','businessType':'bt','businessKey':'bk','timeoutMs':60000,'retryBaseMs':100,"
      "'retryCapMs':10000,'owner':'o','traceparent':'00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',"

@@ -247,6 +247,11 @@ static void what_ended_is_counted_by_mode_and_type(void **state)
     ask(h, QUERY_STATISTICS, "{'mode':'XA'}");
     assert_int_equal(sm_uint(h, "total"), 1);
     assert_int_equal(sm_count(h, "types"), 1);
+    ask(h, QUERY_STATISTICS, "{'mode':'TCC'}");
+    assert_non_null(
+        strstr(sm_json(h),
+               "\"totalTransactions\":3,\"successfulTransactions\":1,\"failedTransactions\":1,"
+               "\"successRate\":50.0,\"averageExecutionTime\":3004.0,\"transactionsByType\":{\"pay\":2}"));
     ask(h, QUERY_STATISTICS, "{'businessType':'pay'}");
     assert_int_equal(sm_uint(h, "total"), 2);
     assert_int_equal(sm_ask(h, QUERY_STATISTICS, "{'mode':'none'}"), ASSENT_INVALID);
