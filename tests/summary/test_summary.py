@@ -45,7 +45,8 @@ class Summary(unittest.TestCase):
 
     def test_an_allowed_skip_needs_both_its_test_and_its_reason(self):
         reason = "this machine has no IPv6 loopback address"
-        for name, given, status in [("test_lean", reason, 0), ("test_lean", "another reason", 1), ("other", reason, 1)]:
+        for name, given, status in [("test_caller_http1", reason, 0), ("test_caller_http1", "another reason", 1),
+                                    ("other", reason, 1)]:
             result = summarize(shell_test(f"echo 'SKIPPED: {given}'", name=name), "true")
             self.assertEqual(result[0], status)
             self.assertIn(f"{given} {name}", result[1])
