@@ -53,6 +53,7 @@ add_library(assent_statemachine STATIC
     transactions/nest_query.c
     transactions/operate.c
     transactions/phase_two.c
+    transactions/result.c
     transactions/retry.c
     transactions/saga.c
     transactions/saga_plan.c

@@ -162,7 +162,7 @@ void audit_put(struct apply *a, const struct audit *e)
                     .act = e->act,
                     .branch = e->branch,
                     .reason = e->reason,
-                    .subject = txn_shortened(e->subject, AUDIT_SUBJECT_BYTES_MAX)};
+                    .subject = text_cut(e->subject, AUDIT_SUBJECT_BYTES_MAX)};
     uint8_t room[128 + 2 * CHAIN_HASH_BYTES + NAMESPACE_BYTES_MAX + STORED_XID_BYTES_MAX +
                  2 * ASSENT_NAME_BYTES_MAX + ACT_BYTES_MAX + AUDIT_REASON_BYTES_MAX +
                  AUDIT_SUBJECT_BYTES_MAX];

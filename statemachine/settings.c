@@ -72,7 +72,7 @@ int settings_put(struct apply *a)
         presume = on ? ", presumeAbort true" : ", presumeAbort false";
     }
     char text[AUDIT_REASON_BYTES_MAX + 128];
-    why = txn_shortened(why, AUDIT_REASON_BYTES_MAX - 100);
+    why = text_cut(why, AUDIT_REASON_BYTES_MAX - 100);
     snprintf(text, sizeof(text), "retentionMs %llu, auditRetentionMs %llu%s: %.*s",
              (unsigned long long)s.retention_ms, (unsigned long long)s.audit_retention_ms, presume,
              (int)why.size, (const char *)why.base);

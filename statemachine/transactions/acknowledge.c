@@ -17,6 +17,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/timer.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/work.h"
@@ -132,11 +133,15 @@ int branch_acknowledge(struct apply *a)
     if (p.status != BRANCH_EXECUTING && p.status != BRANCH_ACCEPTED)
         return refuse(a, ASSENT_CONFLICT, "the step is %s", branch_status_name(p.status));
     if (!success)
-        p.error =
-            txn_shortened(error.size > 0 ? error : bytes_of("acknowledged as failed"), TXN_ERROR_BYTES_MAX);
+        p.error = txn_cut_error(a, error.size > 0 ? error : bytes_of("acknowledged as failed"));
     if (p.error.size > 0)
         memcpy(kept, p.error.base, p.error.size);
     p.error.base = kept;
+    if (success && plan.keep_result) {
+        const struct assent_bytes value = arg_bytes(c, ACKNOWLEDGE_RESULT);
+        result_offer(a, xid,
+                     &(struct sm_result){name, value.size > 0 ? SM_RESULT_JSON : SM_RESULT_EMPTY, value});
+    }
     acknowledged(a, xid, &t, i, name, &p, success);
     txn_save(a, xid, &t);
     return answer(a, xid, &t, name, &p);

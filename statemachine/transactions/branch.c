@@ -17,6 +17,7 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/suspend.h"
@@ -362,7 +363,7 @@ static int branch_report_one(struct apply *a, const struct report *r)
         p.ongoing += ongoing;
     }
     if (!well || heuristic) {
-        t.error = txn_shortened(r->error, TXN_ERROR_BYTES_MAX);
+        t.error = txn_cut_error(a, r->error);
         call_event(a, xid, &t, r, whole ? (struct assent_bytes){NULL, 0} : plan.url[r->op]);
     }
     if (whole)
@@ -402,11 +403,25 @@ static struct report report_take(const struct codec_node *args)
     return r;
 }
 
+/* Store the response that a report brings, whether or not the report is stale.  True: stored. */
+static bool store_result(struct apply *a, const struct codec_node *args, const struct report *r)
+{
+    const struct sm_result result = {
+        .branch = r->branch,
+        .kind = (enum sm_result_kind)codec_as_uint(codec_at(args, BRANCH_REPORT_RESULT_KIND)),
+        .value = codec_as_bytes(codec_at(args, BRANCH_REPORT_RESULT)),
+    };
+    return r->outcome == SM_OUTCOME_SUCCESS && (r->op == SM_OP_ACTION || r->op == SM_OP_TRY) &&
+           result_offer(a, r->xid, &result);
+}
+
 /* Take the result of a call of the executor. */
 int branch_report(struct apply *a)
 {
     struct report r = report_take(a->command->args);
-    return branch_report_one(a, &r);
+    const bool stored = store_result(a, a->command->args, &r);
+    const int rv = branch_report_one(a, &r);
+    return stored ? ASSENT_OK : rv; /* a refusal changes nothing */
 }
 
 /* The application has committed its branches at databases itself: as if each had been called. */
@@ -446,6 +461,7 @@ int branch_reports(struct apply *a)
     uint64_t counted = 0;
     for (uint32_t i = 0; i < codec_size(list); i++) {
         struct report r = report_take(codec_at(list, i));
+        store_result(a, codec_at(list, i), &r);
         counted += branch_report_one(a, &r) == ASSENT_OK;
     }
     codec_map(a->out, 1);

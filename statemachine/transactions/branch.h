@@ -5,6 +5,7 @@
  *   BRANCHES  xid 0 PROGRESS ordinal   attempts and outcome; absent until the first report
  *   BRANCHES  xid 0 NAME name          -> ordinal
  *   BRANCHES  xid 0 EDGES ordinal      of a concurrent saga: steps before it, steps after it
+ *   BRANCHES  xid 0 RESULT ordinal     the response to its action or try (result.h)
  *
  * Ordinals keep the order of registration, which a saga's actions and compensations walk.  A
  * decision writes the head and one row of work per branch that has something to call, and no
@@ -35,7 +36,13 @@ enum branch_status {
 const char *branch_status_name(enum branch_status status);
 
 /* Rows of a branch; numbers are stored and never reused. */
-enum { BRANCH_KEY_PLAN = 1, BRANCH_KEY_PROGRESS = 2, BRANCH_KEY_NAME = 3, BRANCH_KEY_EDGES = 4 };
+enum {
+    BRANCH_KEY_PLAN = 1,
+    BRANCH_KEY_PROGRESS = 2,
+    BRANCH_KEY_NAME = 3,
+    BRANCH_KEY_EDGES = 4,
+    BRANCH_KEY_RESULT = 5
+};
 void branch_key(struct store_key *k, struct assent_bytes xid, uint8_t kind, uint32_t ordinal);
 
 /* ---- what to call: branch_plan.c ---- */
@@ -58,6 +65,10 @@ struct branch_plan {
     struct assent_bytes statements; /* as stored: walk with sm_work_statement() */
     const struct codec_node *statement_list;                      /* as in the command */
     char database_url[sizeof("xa://") + RESOURCE_NAME_BYTES_MAX]; /* private: database.h */
+
+    bool keep_result;                     /* these three: result.h */
+    struct assent_bytes sources;          /* useResults as stored */
+    const struct codec_node *source_list; /* as in the command */
 };
 /* The fields of enum branch_option, which begin at `at` of `args`. */
 int branch_options_parse(struct apply *a, const struct codec_node *args, uint32_t at, struct branch_plan *p);

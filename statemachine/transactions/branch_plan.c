@@ -6,6 +6,7 @@
 
 #include "common/codec/text.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/txn_incarnation.h"
 
@@ -123,6 +124,8 @@ int branch_parse(struct apply *a, const struct codec_node *args, uint32_t skip, 
         rv = branch_plan_check(a, args, TXN_BRANCH_OPTIONS - skip, p);
     if (rv == ASSENT_OK)
         rv = database_urls_check(a, p);
+    if (rv == ASSENT_OK)
+        rv = result_parse_options(a, args, TXN_BRANCH_KEEP_RESULT - skip, p);
     return rv == ASSENT_OK ? seata_parse(a, args, skip, p) : rv;
 }
 
@@ -161,7 +164,8 @@ int branch_plan_check(struct apply *a, const struct codec_node *args, uint32_t o
 /* ---- the plan in the store ---- */
 
 enum { PLAN_FORMAT = 2 };
-#define PLAN_BUSINESS_DATA 0x40 /* in the protocol's byte */
+#define PLAN_BUSINESS_DATA 0x40 /* these two: in the protocol's byte */
+#define PLAN_KEEP_RESULT   0x20
 /* Bytes of the options that follow the payload. */
 #define PLAN_OPTIONS (1 + RETRY_ALL_BYTES + 4)
 
@@ -213,11 +217,12 @@ bool branch_has(const struct branch_plan *p, int op)
     return op == (int)p->forward || op == (int)p->forward + 1 || (op == SM_OP_TRY && p->url[op].size > 0);
 }
 
-/* What a try executes at a database ends the row, if there is any. */
-static size_t plan_statements_size(const struct branch_plan *p)
+/* The row ends with what a try executes at a database, then the names of `useResults`; empty parts at its
+ * end are left out. */
+static size_t plan_statements_size(const struct branch_plan *p, size_t sources)
 {
     size_t size = p->statement_list != NULL ? statements_size(p->statement_list) : p->statements.size;
-    return size > 0 ? 4 + size : 0;
+    return size > 0 || sources > 0 ? 4 + size : 0;
 }
 
 static void plan_statements_put(struct row_writer *w, const struct branch_plan *p)
@@ -235,9 +240,9 @@ static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t 
 {
     bool stored = p->header_map == NULL; /* the plan was loaded, or it has none */
     size_t headers = stored ? p->headers.size : headers_size(p->header_map), n_ops = 0;
-    size_t statements = plan_statements_size(p);
+    size_t sources = result_sources_size(p), statements = plan_statements_size(p, sources);
     size_t room = 1 + 8 + 4 + row_bytes_size(p->name) + 1 + 4 + headers + row_bytes_size(p->payload) +
-                  PLAN_OPTIONS + statements;
+                  PLAN_OPTIONS + statements + sources;
     for (int op = SM_OP_CONFIRM; op < SM_OP_NR; op++) {
         room += branch_has(p, op) ? 1 + row_bytes_size(p->url[op]) : 0;
         n_ops += branch_has(p, op);
@@ -264,11 +269,12 @@ static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t 
     }
     row_put_bytes(&w, p->payload);
     row_put_u8(&w, (uint8_t)((p->protocol_given ? 0x80 : 0) | (p->business_data ? PLAN_BUSINESS_DATA : 0) |
-                             (int)p->protocol));
+                             (p->keep_result ? PLAN_KEEP_RESULT : 0) | (int)p->protocol));
     retry_put(&w, &p->retry, RETRY_ALL);
     row_put_u32(&w, p->acknowledge_ms);
     if (statements > 0)
         plan_statements_put(&w, p);
+    result_put_sources(&w, p);
     assert(w.size == room);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
@@ -303,12 +309,13 @@ bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t
     uint8_t protocol = row_take_u8(&r);
     p->protocol_given = (protocol & 0x80) != 0;
     p->business_data = (protocol & PLAN_BUSINESS_DATA) != 0;
-    p->protocol = (enum sm_protocol)(protocol & 0x3f);
+    p->keep_result = (protocol & PLAN_KEEP_RESULT) != 0;
+    p->protocol = (enum sm_protocol)(protocol & 0x1f);
     retry_take(&r, &p->retry, RETRY_ALL);
     p->acknowledge_ms = row_take_u32(&r);
     if (r.size > 0)
         p->statements = row_take_bytes(&r);
-    assert(r.size == 0);
+    p->sources = r;
     return true;
 }
 
@@ -398,7 +405,8 @@ bool branch_same(struct apply *a, struct assent_bytes xid, const struct txn *t, 
            bytes_equal(there.url[SM_OP_TRY], p->url[SM_OP_TRY]) && there.protocol == p->protocol &&
            there.protocol_given == p->protocol_given && there.acknowledge_ms == p->acknowledge_ms &&
            policy_same(a, t, &there, p) && bytes_equal(there.payload, p->payload) &&
-           statements_same(there.statements, p->statement_list) &&
+           statements_same(there.statements, p->statement_list) && there.keep_result == p->keep_result &&
+           result_sources_same(there.sources, p->source_list) &&
            branch_headers_same(there.headers, p->header_map);
 }
 
@@ -421,6 +429,7 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
         name_key(&k, xid, plan->name);
         store_put(a->txn, STORE_BRANCHES, key_bytes(&k), row_written(&w));
     }
+    t->keeps_results = t->keeps_results || plan->keep_result;
     if (plan->url[plan->forward].size > 0)
         t->confirmable++;
     if (plan->url[plan->forward + 1].size > 0)

@@ -17,7 +17,7 @@ void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_suspend(a, xid, t, reason);
         return;
     }
-    txn_because(t, reason);
+    txn_because(a, t, reason);
     txn_save(a, xid, t);
 }
 

@@ -119,6 +119,9 @@ static int parse_step(struct apply *a, uint32_t i, char name[12], struct branch_
         codec_as_uint(codec_at(args, SAGA_STEP_ACKNOWLEDGE_MS)) > 0)
         return refuse(a, ASSENT_INVALID,
                       "steps: a message never goes back, so no compensateUrl, after or acknowledgeMs");
+    if (codec_size(codec_at(args, SAGA_STEP_USE_RESULTS)) > 0)
+        return refuse(a, ASSENT_INVALID, "useResults: the deliveries of a message are independent");
+    s->keep_result = codec_as_bool(codec_at(args, SAGA_STEP_KEEP_RESULT));
     s->url[SM_OP_ACTION] = codec_as_bytes(codec_at(args, SAGA_STEP_ACTION_URL));
     if (topic_url(s->url[SM_OP_ACTION], topic))
         s->url[SM_OP_ACTION] = (struct assent_bytes){NULL, 0};
@@ -367,10 +370,8 @@ void message_query_report(struct apply *a, struct assent_bytes xid, struct txn *
         MARK(QUERY_TAKES_BACK);
         char reason[TXN_ERROR_BYTES_MAX + 16];
         snprintf(reason, sizeof(reason), "query: %.*s", (int)t->error.size, (const char *)t->error.base);
-        t->reason = txn_shortened(bytes_of(reason), TXN_REASON_BYTES_MAX);
+        txn_because(a, t, bytes_of(reason));
         txn_decide(a, xid, t, TXN_ROLLING_BACK);
-        txn_save(a, xid, t);
-        return; /* `reason` ends here */
     } else {
         txn_whole_again(a, xid, t, r, 0);
     }

@@ -22,7 +22,7 @@ static void write_node(const struct apply *a, struct codec_writer *out, const st
     codec_pair_cstr(out, "mode", txn_mode_name(t->mode));
     codec_pair_text(out, "businessType", t->business_type);
     codec_pair_text(out, "businessKey", t->business_key);
-    codec_pair_text(out, "reason", t->reason);
+    codec_pair_text(out, "reason", text_cut(t->reason, TXN_LISTED_BYTES_MAX));
     codec_pair_uint(out, "branchCount", t->branches);
     codec_pair_uint(out, "pendingCount", t->pending);
     codec_pair_uint(out, "nestedCount", t->children);

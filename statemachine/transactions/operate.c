@@ -157,8 +157,8 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
 /* Do it and put it on record, or refuse and change nothing. */
 static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)
 {
-    char text[ACT_NR + ASSENT_NAME_BYTES_MAX + TXN_REASON_BYTES_MAX + 32];
-    struct assent_bytes why = txn_shortened(o->why, TXN_REASON_BYTES_MAX);
+    char text[ACT_NR + ASSENT_NAME_BYTES_MAX + AUDIT_REASON_BYTES_MAX + 32];
+    struct assent_bytes why = txn_cut_error(a, o->why);
     int rv = act_check(a, t, o->act);
     if (rv != ASSENT_OK)
         return rv;
@@ -174,7 +174,7 @@ static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, cons
                           .subject = o->decision,
                           .before = t->status};
     if (settles ? t->outcome == TXN_OUTCOME_IN_DOUBT : acts[o->act].why || t->status == TXN_SUSPENDED)
-        txn_because(t, bytes_of(text));
+        txn_because(a, t, bytes_of(text));
     rv = act_perform(a, xid, t, o, bytes_of(text));
     if (rv != ASSENT_OK)
         return rv;

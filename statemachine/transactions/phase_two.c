@@ -12,8 +12,8 @@
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
  * (branch_progress_load()), save those whose turn came later. */
-#include "common/mark.h"
 #include "statemachine/transactions/phase_two.h"
+#include "common/mark.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/work.h"
 
@@ -168,7 +168,7 @@ void phase_two_report(struct apply *a, struct assent_bytes xid, struct txn *t, u
         p->next_due_us = a->now_us + branch_wait_us(t, plan, ordinal, p);
         p->error = r->error;
     }
-    p->error = txn_shortened(p->error, TXN_ERROR_BYTES_MAX);
+    p->error = txn_cut_error(a, p->error);
     /* A database of Seata's says so when it cannot take back what others have changed since. */
     const bool refused = r->outcome == SM_OUTCOME_FAILURE && seata_url_is(plan->url[r->op]);
     if (p->next_due_us != 0 && (refused || branch_given_up(plan, p))) {

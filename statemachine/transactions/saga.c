@@ -368,7 +368,7 @@ void saga_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct a
     if (t->deadline_us != 0)
         timer_clear(a->txn, t->deadline_us, TIMER_TXN, xid);
     txn_move(t, TXN_ROLLING_BACK);
-    txn_because(t, reason);
+    txn_because(a, t, reason);
     t->token = a->token;
     t->decided_us = a->now_us;
     t->finished_us = 0;
@@ -439,13 +439,32 @@ void saga_step_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t
     txn_save(a, xid, t);
 }
 
-/* Why a step's failure turns the saga back, as its clients know it. */
-static void failure_reason(const struct txn *t, struct assent_bytes name, struct assent_bytes url,
-                           struct assent_bytes error, char *out, size_t size)
+/* What the participant itself said: without the status that the executor puts in front ("HTTP 409: ",
+ * "gRPC 10 ABORTED: "), and without the word that DTM appends. */
+static struct assent_bytes strip_status(struct assent_bytes error)
 {
-    if (t->style == SM_STYLE_DTM) /* the end of the address would push out what the branch said */
-        snprintf(out, size, "url:%.*s return failed: %.*s FAILURE", url.size < 100 ? (int)url.size : 100,
-                 (const char *)url.base, (int)error.size, (const char *)error.base);
+    static const char word[] = " FAILURE";
+    const size_t word_size = sizeof(word) - 1;
+    if (error.size > 5 && (memcmp(error.base, "HTTP ", 5) == 0 || memcmp(error.base, "gRPC ", 5) == 0)) {
+        const uint8_t *colon = memmem(error.base, error.size, ": ", 2);
+        row_take(&error, colon != NULL ? (size_t)(colon - error.base) + 2 : error.size);
+    }
+    if (error.size >= word_size && memcmp(error.base + error.size - word_size, word, word_size) == 0)
+        error.size -= word_size;
+    return error;
+}
+
+/* Why a step's failure turns the saga back, as its clients know it. */
+static void failure_reason(const struct apply *a, const struct txn *t, struct assent_bytes name,
+                           struct assent_bytes url, struct assent_bytes error, char *out, size_t size)
+{
+    if (t->style == SM_STYLE_DTM && a->level >= LEVEL_LONG_ERRORS)
+        error = strip_status(error);
+    else if (url.size > 100) /* the end of the address would push out what the branch said */
+        url.size = 100;
+    if (t->style == SM_STYLE_DTM)
+        snprintf(out, size, "url:%.*s return failed: %.*s FAILURE", (int)url.size, (const char *)url.base,
+                 (int)error.size, (const char *)error.base);
     else
         snprintf(out, size, "step %.*s: %.*s", (int)name.size, (const char *)name.base, (int)error.size,
                  (const char *)error.base);
@@ -455,10 +474,10 @@ void saga_step_failed(struct apply *a, struct assent_bytes xid, struct txn *t, u
                       struct assent_bytes name, struct branch_progress *p, bool acknowledged)
 {
     struct branch_plan plan;
-    char reason[ASSENT_NAME_BYTES_MAX + TXN_ERROR_BYTES_MAX + 256];
+    char reason[TXN_REASON_BYTES_MAX];
     bool there = branch_plan_load(a->txn, xid, i, &plan);
     assert(there);
-    failure_reason(t, name, plan.url[SM_OP_ACTION], p->error, reason, sizeof(reason));
+    failure_reason(a, t, name, plan.url[SM_OP_ACTION], p->error, reason, sizeof(reason));
     branch_move(p, BRANCH_FAILED);
     branch_event(a, xid, t, name, p->status);
     p->action = SM_OUTCOME_FAILURE;
@@ -527,7 +546,7 @@ void saga_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32
 {
     enum sm_outcome outcome = r->outcome;
     enum sm_op op = r->op;
-    struct assent_bytes error = txn_shortened(r->error, TXN_ERROR_BYTES_MAX);
+    struct assent_bytes error = txn_cut_error(a, r->error);
     struct assent_bytes name = r->branch; /* plan->name, not borrowed */
     uint8_t kept[TXN_ERROR_BYTES_MAX];
     assert(bytes_equal(name, plan->name));

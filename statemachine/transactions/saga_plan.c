@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/txn_begin.h"
 
@@ -44,7 +45,8 @@ static int parse_step(struct apply *a, struct saga_plan *p, uint32_t i)
     s->url[SM_OP_ACTION] = codec_as_bytes(codec_at(args, SAGA_STEP_ACTION_URL));
     s->url[SM_OP_COMPENSATE] = codec_as_bytes(codec_at(args, SAGA_STEP_COMPENSATE_URL));
     s->acknowledge_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_ACKNOWLEDGE_MS));
-    return branch_plan_check(a, args, SAGA_STEP_OPTIONS, s);
+    int rv = branch_plan_check(a, args, SAGA_STEP_OPTIONS, s);
+    return rv == ASSENT_OK ? result_parse_options(a, args, SAGA_STEP_KEEP_RESULT, s) : rv;
 }
 
 /* Every step named exists, none is named by itself; count them. */
@@ -126,6 +128,8 @@ int saga_plan_parse(struct apply *a, struct txn *t, struct saga_plan *p)
         rv = txn_names_check(a, p->steps, p->n);
     if (rv == ASSENT_OK)
         rv = check_edges(a, t, p);
+    if (rv == ASSENT_OK)
+        rv = result_check_sources(a, t, p->steps, p->n);
     t->saga.edges = t->saga.concurrent && p->edges > 0;
     if (rv != ASSENT_OK || !t->saga.edges)
         return rv;

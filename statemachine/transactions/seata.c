@@ -2,6 +2,7 @@
 #include "statemachine/transactions/seata.h"
 
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/result.h"
 
 const struct retry_policy seata_retry = {.base_ms = 1000, .cap_ms = 1000, .factor = 100};
 
@@ -139,10 +140,15 @@ int branch_change(struct apply *a)
         return txn_decided(a, &t);
     if (!branch_load(a->txn, xid, name, &ordinal, &plan))
         return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)name.size, (const char *)name.base);
+    const struct sm_result result = {name, SM_RESULT_JSON, arg_bytes(c, BRANCH_CHANGE_RESULT)};
+    if (result.value.size > 0 && !plan.keep_result)
+        return refuse(a, ASSENT_INVALID, "result: the branch was registered without keepResult");
     if (arg_present(c, BRANCH_CHANGE_PAYLOAD))
         plan.payload = arg_bytes(c, BRANCH_CHANGE_PAYLOAD);
     change(&t, &plan, arg_bool(c, BRANCH_CHANGE_OVER, false));
     branch_plan_change(a, xid, ordinal, &plan);
+    if (result.value.size > 0)
+        result_put(a->txn, xid, ordinal, &result);
     txn_save(a, xid, &t);
     codec_map(a->out, 3);
     codec_pair_text(a->out, "xid", scoped_name(xid, NULL));

@@ -16,13 +16,13 @@
  *
  * A decision keeps its token: participants see the same one before and after.  What was not
  * decided gets a new one, larger than that of any call made before. */
+#include "statemachine/transactions/suspend.h"
 #include "common/mark.h"
 #include "statemachine/audit.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga.h"
-#include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
@@ -92,7 +92,7 @@ static void suspend_record(struct apply *a, struct assent_bytes xid, const struc
         return;
     struct audit entry = {.by = bytes_of(AUDIT_BY_CLUSTER),
                           .act = bytes_of("suspend"),
-                          .reason = t->reason,
+                          .reason = text_cut(t->reason, AUDIT_REASON_BYTES_MAX),
                           .xid = xid,
                           .before = t->suspended_from,
                           .after = t->status};
@@ -104,7 +104,7 @@ void txn_suspend(struct apply *a, struct assent_bytes xid, struct txn *t, struct
     MARK(SUSPENDED);
     quiet(a, xid, t);
     t->suspended_from = t->status;
-    txn_because(t, reason);
+    txn_because(a, t, reason);
     txn_move(t, TXN_SUSPENDED);
     txn_save(a, xid, t);
     suspend_record(a, xid, t);

@@ -177,7 +177,7 @@ void try_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_
          success = r->outcome == SM_OUTCOME_SUCCESS ||
                    (PLANTED(REFUSED_TRY_COUNTS) && r->outcome == SM_OUTCOME_FAILURE);
     uint8_t kept[TXN_ERROR_BYTES_MAX];
-    struct assent_bytes error = success ? p->error : txn_shortened(r->error, TXN_ERROR_BYTES_MAX);
+    struct assent_bytes error = success ? p->error : txn_cut_error(a, r->error);
     assert(error.size <= sizeof(kept));
     if (error.size > 0) /* the last error stays to be read */
         memcpy(kept, error.base, error.size);

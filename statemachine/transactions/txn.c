@@ -31,6 +31,7 @@
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/statistics.h"
@@ -157,7 +158,8 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
 
 static uint32_t answer_pairs(const struct txn *t)
 {
-    return 13u + txn_incarnation_pairs(t) + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE);
+    return 13u + txn_incarnation_pairs(t) + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE) +
+           result_status_pairs(t);
 }
 
 static void write_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -180,6 +182,7 @@ static void write_answer(struct apply *a, struct assent_bytes xid, const struct 
         codec_pair_uint(a->out, "globalStatus", seata_status(a->txn, xid, t));
     if (t->outcome != TXN_OUTCOME_NONE)
         codec_pair_cstr(a->out, "outcome", txn_outcome_name(t->outcome));
+    result_show_status(a, xid, t);
 }
 
 int txn_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -394,15 +397,6 @@ int txn_commit(struct apply *a)
     return txn_answer(a, xid, &t);
 }
 
-struct assent_bytes txn_shortened(struct assent_bytes text, size_t max)
-{
-    if (text.size <= max)
-        return text;
-    while (max > 0 && (text.base[max] & 0xc0) == 0x80) /* not inside a UTF-8 sequence */
-        max--;
-    return (struct assent_bytes){text.base, max};
-}
-
 void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes reason)
 {
     doubt_clear(t); /* of a nested one: the transaction around it has been settled */
@@ -410,14 +404,19 @@ void txn_back(struct apply *a, struct assent_bytes xid, struct txn *t, struct as
         saga_back(a, xid, t, reason);
         return;
     }
-    txn_because(t, reason);
+    txn_because(a, t, reason);
     txn_decide(a, xid, t, TXN_ROLLING_BACK);
     txn_save(a, xid, t);
 }
 
-void txn_because(struct txn *t, struct assent_bytes reason)
+struct assent_bytes txn_cut_error(const struct apply *a, struct assent_bytes error)
 {
-    reason = txn_shortened(reason, TXN_REASON_BYTES_MAX);
+    return text_cut(error, a->level >= LEVEL_LONG_ERRORS ? TXN_ERROR_BYTES_MAX : TXN_TEXT_BYTES_OLD);
+}
+
+void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reason)
+{
+    reason = text_cut(reason, a->level >= LEVEL_LONG_ERRORS ? TXN_REASON_BYTES_MAX : TXN_TEXT_BYTES_OLD);
     if (reason.size > 0)
         memmove(t->why, reason.base, reason.size);
     t->reason = (struct assent_bytes){t->why, reason.size};

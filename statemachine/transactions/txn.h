@@ -31,6 +31,7 @@
 #ifndef STATEMACHINE_TXN_H
 #define STATEMACHINE_TXN_H
 
+#include "common/codec/text.h"
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 #include "statemachine/transactions/retry.h"
@@ -83,11 +84,14 @@ enum txn_mode txn_mode_by_name(struct assent_bytes name);
 
 #define TXN_TIMEOUT_MS_DEFAULT 60000u
 #define TXN_TIMEOUT_MS_MAX     (30ull * 24 * 3600 * 1000) /* 30 days; a longer one wants 0: never */
-#define TXN_REASON_BYTES_MAX   256                        /* why it was rolled back */
-#define TXN_ERROR_BYTES_MAX    256                        /* why the last call failed */
-#define TXN_TRACE_BYTES_MAX    256                        /* W3C traceparent has 55 */
-#define TXN_REMOVE_ROWS        32  /* branch rows removed by one firing of the retention timer */
-#define TXN_REMOVE_ROWS_OLD    256 /* the same below LEVEL_REMOVALS_WAIT */
+#define TXN_ERROR_BYTES_MAX    CALL_ERROR_BYTES_MAX       /* why the last call failed */
+/* Why it was rolled back: an error, and the call that it is of. */
+#define TXN_REASON_BYTES_MAX (TXN_ERROR_BYTES_MAX + ASSENT_URL_BYTES_MAX + 64)
+#define TXN_TEXT_BYTES_OLD   256  /* of both, below LEVEL_LONG_ERRORS */
+#define TXN_LISTED_BYTES_MAX 1024 /* of both in lists and trees, so that a page fits a frame */
+#define TXN_TRACE_BYTES_MAX  256  /* W3C traceparent has 55 */
+#define TXN_REMOVE_ROWS      32   /* branch rows removed by one firing of the retention timer */
+#define TXN_REMOVE_ROWS_OLD  256  /* the same below LEVEL_REMOVALS_WAIT */
 
 /* Tries, and calls of the second phase of TCC, XA and AT; or the deliveries of a message. */
 enum txn_order {
@@ -134,6 +138,7 @@ struct txn {
     bool callback;                  /* has a URL of its own: a message's query, a workflow's callback */
     bool execute;                   /* the coordinator calls the tries */
     bool result;                    /* a workflow left a result */
+    bool keeps_results;             /* a branch has keepResult */
     bool held;                      /* an ACTIVE saga: prepared only */
     bool waits;                     /* ROLLING_BACK: its own calls begin when its children are back */
     bool asked;                     /* to roll back, by the application: nothing went wrong */
@@ -200,9 +205,9 @@ void txn_move(struct txn *t, enum txn_status to);
 /* One call succeeded: the last one finishes the transaction.  Does not save. */
 void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Give it a reason; copies what fits. */
-void txn_because(struct txn *t, struct assent_bytes reason);
-/* At most `max` bytes, not ending inside a UTF-8 sequence. */
-struct assent_bytes txn_shortened(struct assent_bytes text, size_t max);
+void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reason);
+/* As much of a call's error as is stored. */
+struct assent_bytes txn_cut_error(const struct apply *a, struct assent_bytes error);
 
 /* Turn back what was not decided, for a reason: what is going forward, or waits for an operator
  * on that way.  Saves. */

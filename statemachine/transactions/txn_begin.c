@@ -8,6 +8,7 @@
 #include "statemachine/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/txn_begin.h"
@@ -198,7 +199,9 @@ static int begin_parse(struct apply *a, struct txn *t, uint32_t *n, struct branc
             rv = try_check(a, &(*plans)[i]);
     }
     free(order);
-    return rv == ASSENT_OK ? txn_names_check(a, *plans, *n) : rv;
+    if (rv == ASSENT_OK)
+        rv = txn_names_check(a, *plans, *n);
+    return rv == ASSENT_OK ? result_check_sources(a, t, *plans, *n) : rv;
 }
 
 /* Are calls made in the same way?  Before feature level 2 only the times of the retries were compared. */
@@ -392,6 +395,8 @@ int txn_branch(struct apply *a)
     if (!there && t.branches == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
     if (!there && (rv = database_check(a, xid, &t, &plan)) != ASSENT_OK)
+        return rv;
+    if (!there && (rv = result_check_registered(a, xid, &plan)) != ASSENT_OK)
         return rv;
     const bool locks = !there && seata_rows(a, &plan, &url, &rows);
     if (locks)

@@ -13,7 +13,7 @@ enum {
     TXN_WAITS = 64,
     TXN_IS_ASKED = 128
 };
-enum { TXN_IS_RESTORED = 1, TXN_IS_PRESUMED = 2 };
+enum { TXN_IS_RESTORED = 1, TXN_IS_PRESUMED = 2, TXN_KEEPS_RESULTS = 4 };
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -106,12 +106,15 @@ static struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t
         row_put_u32(&w, t->saga.cursor);
     }
     options_encode(&w, t);
-    const bool recovery = t->outcome != TXN_OUTCOME_NONE || t->restored || t->presumed;
-    if (t->tracestate.size > 0 || recovery)
+    const uint8_t flags =
+        (uint8_t)((t->restored ? TXN_IS_RESTORED : 0) | (t->presumed ? TXN_IS_PRESUMED : 0) |
+                  (t->keeps_results ? TXN_KEEPS_RESULTS : 0));
+    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0;
+    if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
-    if (recovery) {
+    if (tail) {
         row_put_u8(&w, (uint8_t)t->outcome);
-        row_put_u8(&w, (uint8_t)((t->restored ? TXN_IS_RESTORED : 0) | (t->presumed ? TXN_IS_PRESUMED : 0)));
+        row_put_u8(&w, flags);
     }
     return row_written(&w);
 }
@@ -177,6 +180,7 @@ static void txn_decode(struct txn *t, struct assent_bytes value)
         flags = row_take_u8(&r);
         t->restored = (flags & TXN_IS_RESTORED) != 0;
         t->presumed = (flags & TXN_IS_PRESUMED) != 0;
+        t->keeps_results = (flags & TXN_KEEPS_RESULTS) != 0;
     }
     assert(r.size == 0);
     assert(t->status > 0 && t->status < TXN_STATUS_NR);

@@ -102,9 +102,9 @@ int txn_filter_parse(struct apply *a, uint32_t at, struct txn_filter *f);
 typedef void (*txn_found_fn)(void *data, struct assent_bytes xid, const struct txn *t);
 bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn found, void *data,
               struct txn_place *next);
-/* A head's pairs, as one and many are shown. */
+/* A head's pairs, as one and many are shown; reason and error are cut at `text_max` bytes. */
 #define TXN_HEAD_PAIRS (19 + RETRY_PAIRS)
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
-                    const struct txn *t);
+                    const struct txn *t, size_t text_max);
 
 #endif /* STATEMACHINE_TXN_INDEX_H */

@@ -109,14 +109,15 @@ static uint8_t lower(uint8_t c)
 /* ASCII letters are equal in either case. */
 static bool contains(struct assent_bytes text, struct assent_bytes part)
 {
-    for (size_t i = 0; i + part.size <= text.size; i++) {
-        size_t n = 0;
-        while (n < part.size && lower(text.base[i + n]) == lower(part.base[n]))
-            n++;
-        if (n == part.size)
-            return true;
-    }
-    return false;
+    uint8_t low_text[TXN_REASON_BYTES_MAX], low_part[TXN_REASON_BYTES_MAX];
+    assert(text.size <= sizeof(low_text));
+    if (part.size == 0 || part.size > text.size)
+        return part.size == 0;
+    for (size_t i = 0; i < text.size; i++)
+        low_text[i] = lower(text.base[i]);
+    for (size_t i = 0; i < part.size; i++)
+        low_part[i] = lower(part.base[i]);
+    return memmem(low_text, text.size, low_part, part.size) != NULL;
 }
 
 /* Something of it is to be called, and nothing sooner than the filter says. */
@@ -188,7 +189,7 @@ static void page_row(void *data, struct assent_bytes xid, const struct txn *t)
 {
     struct page *p = data;
     codec_map(&p->rows, TXN_HEAD_PAIRS);
-    txn_write_head(p->a, &p->rows, xid, t);
+    txn_write_head(p->a, &p->rows, xid, t, TXN_LISTED_BYTES_MAX);
     p->n++;
 }
 

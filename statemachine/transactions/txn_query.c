@@ -2,6 +2,7 @@
 #include "common/codec/text.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/workflow.h"
@@ -14,7 +15,7 @@ static_assert(SHOWN_BYTES_MAX + 2 * ASSENT_PAYLOAD_BYTES_MAX < ASSENT_FRAME_BYTE
               "an answer fits a frame");
 
 void txn_write_head(const struct apply *a, struct codec_writer *out, struct assent_bytes xid,
-                    const struct txn *t)
+                    const struct txn *t, size_t text_max)
 {
     codec_pair_text(out, "xid", scoped_name(xid, NULL));
     codec_pair_cstr(out, "status", txn_status_name(t->status));
@@ -24,7 +25,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     codec_pair_text(out, "businessType", t->business_type);
     codec_pair_text(out, "businessKey", t->business_key);
     codec_pair_text(out, "owner", t->owner);
-    codec_pair_text(out, "reason", t->reason);
+    codec_pair_text(out, "reason", text_cut(t->reason, text_max));
     codec_pair_uint(out, "branchCount", t->branches);
     codec_pair_uint(out, "pendingCount", t->pending);
     codec_pair_uint(out, "timeoutMs", t->timeout_ms);
@@ -35,13 +36,13 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
     wall_pair(a->wall, out, "finishedUs", t->finished_us);
     codec_pair_uint(out, "token", t->token);
     codec_pair_uint(out, "failures", t->failures);
-    codec_pair_text(out, "lastError", t->error);
+    codec_pair_text(out, "lastError", text_cut(t->error, text_max));
 }
 
 static size_t plan_size(const struct branch_plan *p)
 {
     return p->payload.size + p->headers.size + p->url[p->forward].size + p->url[p->forward + 1].size +
-           TXN_ERROR_BYTES_MAX + ASSENT_NAME_BYTES_MAX + 384 +
+           p->sources.size + ASSENT_NAME_BYTES_MAX + 640 +
            (database_has(p) ? p->statements.size + DATABASE_VIEW_BYTES : 0);
 }
 
@@ -53,7 +54,10 @@ static uint32_t branches_shown(struct apply *a, struct assent_bytes xid, const s
     for (; n < t->branches && n < ASSENT_PAGE_ROWS_MAX; n++) {
         if (!branch_plan_load(a->txn, xid, n, &plan))
             break; /* its removal is under way */
-        size += plan_size(&plan);
+        struct branch_progress p;
+        branch_progress_load(a->txn, xid, n, t, &plan, &p);
+        size +=
+            plan_size(&plan) + p.error.size + (plan.keep_result ? result_load(a->txn, xid, n).value.size : 0);
         if (n > 0 && size > SHOWN_BYTES_MAX)
             break;
     }
@@ -87,7 +91,7 @@ static void write_branch(struct apply *a, struct assent_bytes xid, const struct 
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
-    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan));
+    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) + result_branch_pairs(&plan));
     codec_pair_text(a->out, "branch", plan.name);
     codec_pair_cstr(a->out, "status", branch_status_name(p.status));
     codec_pair_cstr(a->out, "outcome", txn_outcome_name(p.outcome));
@@ -120,6 +124,7 @@ static void write_branch(struct apply *a, struct assent_bytes xid, const struct 
         codec_text(a->out, name);
         codec_text(a->out, value);
     }
+    result_show_branch(a, xid, ordinal, &plan);
 }
 
 /* What only its mode has. */
@@ -158,7 +163,7 @@ int query_txn(struct apply *a)
     bool workflow = t.mode == TXN_MODE_WORKFLOW; /* its branches are its steps */
     uint32_t shown = workflow ? 0 : branches_shown(a, xid, &t);
     codec_map(a->out, TXN_HEAD_PAIRS + 9 + mode_pairs(&t) + txn_incarnation_pairs(&t));
-    txn_write_head(a, a->out, xid, &t);
+    txn_write_head(a, a->out, xid, &t, TXN_REASON_BYTES_MAX);
     txn_show_incarnation(a->out, &t);
     codec_pair_text(a->out, "parent", scoped_name(t.parent, NULL));
     codec_pair_uint(a->out, "nestedCount", t.children);

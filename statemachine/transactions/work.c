@@ -8,6 +8,7 @@
 
 #include "statemachine/sm.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/work.h"
@@ -73,7 +74,8 @@ struct walk {
     bool polls;
     struct store_cursor cursor;
     bool started;
-    struct txn head; /* these two are of the piece loaded last */
+    struct txn head; /* from here on: of the piece loaded last */
+    struct sm_result result, sources[RESULT_SOURCES_MAX];
     struct prepared_name id;
 };
 
@@ -205,6 +207,18 @@ static void whole_load(struct walk *w, struct sm_work *out)
     out->urgent = true;
 }
 
+static void load_results(struct walk *w, const struct branch_plan *plan, struct sm_work *out)
+{
+    const bool first = out->op == SM_OP_ACTION || out->op == SM_OP_TRY;
+    out->keep_result = plan->keep_result && first;
+    if (plan->keep_result && !first) {
+        w->result = result_load(w->txn, out->xid, out->ordinal);
+        out->result = &w->result;
+    }
+    out->sources = w->sources;
+    out->n_sources = result_load_sources(w->txn, out->xid, plan, w->sources);
+}
+
 void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
 {
     struct walk *w = c->walk;
@@ -220,6 +234,9 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     out->style = t->style;
     out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
                  (out->ordinal == 0 || t->pending == t->branches);
+    out->keep_result = false;
+    out->result = NULL;
+    out->n_sources = 0;
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
@@ -230,6 +247,7 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     assert(there);
     out->url = plan.url[out->op];
     out->payload = plan.payload;
+    load_results(w, &plan, out);
     out->statements = plan.statements;
     out->business_data = plan.business_data;
     out->service_tries = plan.url[SM_OP_TRY].size > 0 && plan.statements.size == 0;

@@ -259,7 +259,7 @@ int workflow_end(struct apply *a)
     t.result = result.size > 0;
     if (t.result)
         txn_row_put(a->txn, xid, TXN_ROW_RESULT, result);
-    t.reason = txn_shortened(arg_bytes(c, WORKFLOW_END_REASON), TXN_REASON_BYTES_MAX);
+    txn_because(a, &t, arg_bytes(c, WORKFLOW_END_REASON));
     txn_decide(a, xid, &t, outcome == SM_OUTCOME_SUCCESS ? TXN_COMMITTING : TXN_ROLLING_BACK);
     assert(t.status == end); /* nothing is called */
     txn_save(a, xid, &t);

@@ -83,7 +83,7 @@
     TEXT("xid"), WORD("status", STATUSES), WORD_IF("was", STATUSES), WORD("stands", STATUSES),               \
         WORD("mode", MODES), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TEXT("reason"), \
         TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),                        \
-        MAYBE(TEXT, "incarnation"),                                                                          \
+        MAYBE(TEXT, "incarnation"), MAYBE(MEMBERS, "results"), MAYBE(UINT, "resultsOmitted"),                \
     {                                                                                                        \
         "outcome", ANSWER_TEXT, ANSWER_MAYBE, OUTCOMES                                                       \
     }
@@ -127,7 +127,9 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       {"statements", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &statement},
       {"action", ANSWER_TEXT, ANSWER_MAYBE, "SUCCEEDED FAILED UNKNOWN"}, MAYBE(TIME, "acknowledgeUs"),
       JSON("payload"), UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"),
-      TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS});
+      TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
+      {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
+      MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
       WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), TEXT("reason"));
 SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), TEXT("parent"), UINT("nestedCount"),

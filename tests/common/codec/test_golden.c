@@ -75,7 +75,9 @@ static const struct {
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','statements':[{'sql':'select 1'}]}"},
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'7','confirmUrl':'','cancelUrl':'seata://a/AT/r','locks':'t:1',"
                          "'failFast':true}"},
+    {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','keepResult':true,'useResults':['a']}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'7','payload':{'a':1},'over':true}"},
+    {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'b','result':[1]}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x'}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'headers':{'k':'v'},'callTimeoutMs':7,'retryBaseMs':10}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},
@@ -94,6 +96,8 @@ static const struct {
     {COMMAND_BRANCH_REPORT,
      "{'xid':'x','branch':'7','op':2,'attempt':0,'success':false,'outcome':2,'turn':1}"},
     {COMMAND_BRANCH_REPORT, "{'xid':'x','branch':'b','op':1,'attempt':0,'success':true,'certainty':1}"},
+    {COMMAND_BRANCH_REPORT,
+     "{'xid':'x','branch':'b','op':3,'attempt':0,'success':true,'resultKind':1,'result':[1]}"},
     {COMMAND_SAGA_SUBMIT,
      "{'xid':'x','mode':'SAGA','businessType':'bt','businessKey':'bk','timeoutMs':60000,'retryBaseMs':100,"
      "'retryCapMs':10000,'owner':'o','traceparent':'t','customData':{'a':[1]},'steps':[{'branch':'b',"
@@ -102,10 +106,12 @@ static const struct {
      "'retryLimit':3}"},
     {COMMAND_SAGA_SUBMIT, "{'xid':'x','steps':[{" RETRIES ",'acknowledgeMs':1000}]," OPTIONS "}"},
     {COMMAND_SAGA_SUBMIT, "{'xid':'x','steps':[],'traceparent':'t','tracestate':'a=1,b=2'}"},
+    {COMMAND_SAGA_SUBMIT, "{'steps':[{'keepResult':true,'useResults':['a']}]}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'skip','by':'ann','reason':'r','branch':'b'}"},
     {COMMAND_BRANCH_REPORTS, "{'reports':[{'xid':'x','branch':'b','op':3,'attempt':0,'success':true},"
                              "{'xid':'y','branch':'c','op':1,'attempt':2,'success':false,'error':'e'}]}"},
     {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'x','branch':'b','outcome':'failure','error':'e'}"},
+    {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'x','branch':'b','outcome':'success','result':[1]}"},
     {COMMAND_MESSAGE_PREPARE,
      "{'xid':'x','timeoutMs':60000,'steps':[{'actionUrl':'http://h/a','payload':{'amount':5}}],"
      "'concurrent':true,'queryUrl':'http://h/q','delayMs':10," OPTIONS "}"},
