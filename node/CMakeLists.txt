@@ -83,6 +83,7 @@ add_library(assent_executor STATIC
     executor/executor_grpc.c
     executor/executor_manager.c
     executor/executor_report.c
+    executor/executor_result.c
     executor/host.c
     executor/jsonrpc.c
     executor/networks.c

@@ -8,6 +8,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/capacity.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
@@ -250,9 +252,10 @@ static void report_failed(void *data, const struct executor_failure *f)
     struct assent_bytes ns, xid = scoped_name(f->xid, &ns);
     log_write(&node->logger, f->ongoing ? LOG_DEBUG : LOG_WARNING,
               f->ongoing ? "branch_call_ongoing" : "branch_call_failed",
-              "txn=%.*s ?ns=%.*s branch=%.*s op=%s attempt=%u err=%s", (int)xid.size, (const char *)xid.base,
-              (int)ns.size, (const char *)ns.base, (int)f->branch.size, (const char *)f->branch.base, f->op,
-              f->attempt, f->error);
+              "txn=%.*s ?ns=%.*s branch=%.*s op=%s attempt=%u err=%.*s", (int)xid.size,
+              (const char *)xid.base, (int)ns.size, (const char *)ns.base, (int)f->branch.size,
+              (const char *)f->branch.base, f->op, f->attempt,
+              (int)text_cut(bytes_of(f->error), LOG_LINE_BYTES_MAX / 2).size, f->error);
 }
 
 static void fault_simulated(void *data, const struct executor_fault *f)

@@ -70,6 +70,8 @@ void call_free(struct call *c)
     if (c->held_us != INT64_MAX) /* what was passed over is not held up any more */
         pass_again(ex, c->held_us);
     http_free(ex, c->http);
+    free(c->error);
+    free(c->result);
     free(c);
     wake_in(ex, 0); /* the pass may have waited for room */
 }

@@ -6,11 +6,12 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "node/base/grpc_wire.h"
 #include "node/executor/answer.h"
-#include "node/executor/executor_private.h"
+#include "node/executor/executor_result.h"
 #include "node/seal/seal.h"
 
 #define DTM_TIMEOUT_MS 3000u /* DTM's own default */
@@ -55,7 +56,7 @@ static void tell_called(const struct call *c, int64_t took_us)
         .branch = call_branch(c),
         .place = place,
         .op = sm_op_name(c->op),
-        .error = c->error,
+        .error = call_error(c),
         .attempt = c->attempt,
         .outcome = c->outcome,
         .started_us = executor_wall_us(ex) - took_us,
@@ -63,6 +64,19 @@ static void tell_called(const struct call *c, int64_t took_us)
         .ids = &c->ids,
     };
     ex->config.called(ex->config.data, &called);
+}
+
+/* Whatever protocol it came by, the log takes valid text only. */
+static void keep_error(struct call *c, const char *error)
+{
+    if (error[0] == 0)
+        return;
+    const size_t size = strnlen(error, CALL_ERROR_BYTES_MAX);
+    c->error = malloc(size + 1);
+    assert(c->error != NULL);
+    text_clean(c->error, size + 1, (struct assent_bytes){(const uint8_t *)error, size});
+    for (char *mark = c->error; (mark = strstr(mark, SEAL_MARK)) != NULL;)
+        *mark = '?'; /* only doors write sealed texts into the log, or readers would have others' opened */
 }
 
 static void call_finished(struct call *c, enum sm_outcome outcome, const char *error)
@@ -75,17 +89,15 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
     participants_count(&ex->participants, (const char *)host.base, host.size, took_us,
                        outcome == SM_OUTCOME_ERROR, uv_now(ex->config.loop));
     c->outcome = outcome;
-    snprintf(c->error, sizeof(c->error), "%s", error);
-    for (char *mark = c->error; (mark = strstr(mark, SEAL_MARK)) != NULL;)
-        *mark = '?'; /* only doors write sealed texts into the log, or readers would have others' opened */
+    keep_error(c, error);
     tell_called(c, (int64_t)took_us);
     flow_release_slot(ex, c);
     if (outcome != SM_OUTCOME_SUCCESS) {
         bool ongoing = outcome == SM_OUTCOME_ONGOING;
         ex->metrics.failures += !ongoing;
         ex->metrics.refusals += outcome == SM_OUTCOME_FAILURE;
-        struct executor_failure f = {call_xid(c), call_branch(c), sm_op_name(c->op),
-                                     c->error,    c->attempt,     ongoing};
+        struct executor_failure f = {call_xid(c),   call_branch(c), sm_op_name(c->op),
+                                     call_error(c), c->attempt,     ongoing};
         if (ex->config.failed != NULL)
             ex->config.failed(ex->config.data, &f);
     }
@@ -237,6 +249,8 @@ static void on_called(struct caller_call *http, int status, const char *error)
         error = text;
     } else if (outcome == SM_OUTCOME_SUCCESS) {
         error = "";
+        if (c->keeps_result)
+            call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
         caller_answer_text(http, status, text, sizeof(text));
         error = text;
@@ -297,13 +311,16 @@ static const char *post(struct call *c, struct call_form *form)
     return rv == ASSENT_INVALID ? "bad URL or header" : "out of memory";
 }
 
-/* Call a service.  NULL, or why the call cannot be made. */
-static const char *service_call(struct call *c, const struct sm_work *work)
+#define WHY_BYTES 128
+
+/* Call a service.  NULL, or why the call cannot be made, perhaps in `buffer`. */
+static const char *service_call(struct call *c, const struct sm_work *work, char buffer[WHY_BYTES])
 {
     struct call_form form;
     const char *why = NULL;
     bool formed = call_form_open(&form, c->ex, work, &why) == ASSENT_OK;
     c->prepares = work->prepared_id.size > 0 && c->ex->config.databases != NULL;
+    c->keeps_result = work->keep_result;
     c->ordinal = work->ordinal;
     c->jsonrpc = form.jsonrpc;
     c->grpc = form.request.grpc;
@@ -311,8 +328,8 @@ static const char *service_call(struct call *c, const struct sm_work *work)
         c->fault = (uint8_t)simulate_pick(c->ex->config.simulate, work, &c->rule);
         why = pretend(c, form.request.timeout_ms) ? NULL : post(c, &form);
     } else {
-        snprintf(c->error, sizeof(c->error), "%s", why);
-        why = c->error; /* the form goes */
+        snprintf(buffer, WHY_BYTES, "%s", why);
+        why = buffer; /* the form goes */
     }
     call_form_close(&form);
     return why;
@@ -329,7 +346,7 @@ static const char *resource_call(struct call *c, const struct sm_work *work)
 }
 
 /* Call it with an open payload.  Likewise. */
-static const char *any_call(struct call *c, const struct sm_work *work)
+static const char *any_call(struct call *c, const struct sm_work *work, char buffer[WHY_BYTES])
 {
     struct sm_work open = *work;
     char parent[SPAN_PARENT_BYTES + 1];
@@ -339,12 +356,12 @@ static const char *any_call(struct call *c, const struct sm_work *work)
     }
     uint8_t small[1024], *room = work->payload.size <= sizeof(small) ? small : malloc(work->payload.size);
     assert(room != NULL);
-    const char *why = c->error;
+    const char *why = buffer;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    if (call_unseal(c->ex, ns, &open.payload, room, c->error, sizeof(c->error)))
+    if (call_unseal(c->ex, ns, &open.payload, room, buffer, WHY_BYTES))
         why = database_url(open.url) || manager_url(open.url) ? resource_call(c, &open)
-                                                              : service_call(c, &open);
+                                                              : service_call(c, &open, buffer);
     if (room != small)
         free(room);
     return why;
@@ -367,10 +384,11 @@ void call_start(struct call *c, struct flow *f, const struct sm_work *work)
     const int64_t delay_us = c->ahead ? 0 : executor_now_us(ex) - work->due_us;
     count_duration(ex->metrics.delay, &ex->metrics.delay_sum_us, delay_us > 0 ? (uint64_t)delay_us : 0);
     flow_take_slot(ex, f, c, work);
-    const char *why = any_call(c, work);
+    char buffer[WHY_BYTES];
+    const char *why = any_call(c, work, buffer);
     if (why == NULL)
         return;
-    char text[CALLER_ERROR_BYTES_MAX + 32];
+    char text[WHY_BYTES + 32];
     snprintf(text, sizeof(text), "the call cannot be made: %s", why);
     call_finished(c, SM_OUTCOME_ERROR, text);
 }

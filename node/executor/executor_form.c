@@ -13,10 +13,13 @@
 #include "assent/error.h"
 #include "common/codec/bytes.h"
 #include "common/codec/trace.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/answer.h"
-#include "node/executor/executor_private.h"
+#include "node/executor/executor_result.h"
 #include "node/executor/jsonrpc.h"
 #include "node/seal/seal.h"
+
+static_assert(RESULT_BYTES_MAX == ANSWER_WORD_BODY_MAX, "keepResult does not change what a response means");
 
 /* ---- names on the wire ---- */
 
@@ -110,7 +113,7 @@ static void put_ids(struct call_form *f, const struct sm_work *work)
 {
     struct assent_bytes ns, xid = sm_work_xid(work, &ns), branch = work->branch;
     f->ids_size = 0;
-    if (!is_plain(xid) || !is_plain(branch)) {
+    if (!is_plain(xid) || !is_plain(branch) || !is_plain(ns)) {
         xid = encoded(f, xid);
         ns = encoded(f, ns);
         branch = encoded(f, branch);
@@ -242,6 +245,7 @@ static int jsonrpc_form(struct call_form *f, const struct sm_work *work, const c
         .op = op_name(work),
         .token = work->token,
         .attempt = work->attempt,
+        .envelope = f->envelope.size > 0,
     };
     f->jsonrpc = true;
     f->request.keep_max = CALLER_BODY_MAX;
@@ -311,6 +315,11 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
                    const char **why)
 {
     bool dtm = work->style == SM_STYLE_DTM;
+    struct sm_work wrapped;
+    f->url_size = f->secrets_size = 0;
+    f->body = f->secrets = NULL;
+    f->envelope = (struct text){0};
+    f->jsonrpc = false;
     f->request = (struct caller_request){
         .url = work->url,
         .body = work->payload,
@@ -320,12 +329,19 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
         .keep_max = dtm ? 0 : ANSWER_WORD_BODY_MAX,
         .grpc = grpc_url(work->url),
     };
-    f->url_size = f->secrets_size = 0;
-    f->body = f->secrets = NULL;
-    f->jsonrpc = false;
+    if (work->result != NULL || work->n_sources > 0) {
+        wrapped = *work;
+        work = &wrapped;
+        *why = f->why;
+        if (!call_form_pass_results(f, ex, &wrapped))
+            return ASSENT_INVALID;
+        f->request.body = work->payload;
+    }
     int rv = style_form(f, work, why);
     if (rv != ASSENT_OK)
         return rv;
+    if (work->keep_result && !f->jsonrpc)
+        f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
     put_own(f, work);
     put_signature(f, ex, work);
     *why = f->why;
@@ -341,5 +357,6 @@ void call_form_close(struct call_form *f)
 {
     free(f->body);
     free(f->secrets);
+    text_close(&f->envelope);
     f->body = f->secrets = NULL;
 }

@@ -109,11 +109,8 @@ enum sm_outcome grpc_outcome(const struct call *c, int http_status, char error[C
     }
     if (status == GRPC_OK)
         return SM_OUTCOME_SUCCESS;
-    int n = snprintf(error, CALLER_ERROR_BYTES_MAX, "gRPC %d %s%s", status, grpc_status_name(status),
-                     message[0] != 0 ? ": " : "");
-    for (const char *at = message; *at != 0 && n + 1 < CALLER_ERROR_BYTES_MAX; at++)
-        error[n++] = *at >= ' ' && *at < 0x7f ? *at : '?';
-    error[n] = 0;
+    snprintf(error, CALLER_ERROR_BYTES_MAX, "gRPC %d %s%s%s", status, grpc_status_name(status),
+             message[0] != 0 ? ": " : "", message);
     if (!decided &&
         (status == GRPC_FAILED_PRECONDITION || (status == GRPC_ABORTED && strcmp(message, "ONGOING") == 0)))
         return SM_OUTCOME_ONGOING;

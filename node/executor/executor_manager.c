@@ -105,10 +105,11 @@ static void on_manager(void *data, int status, uint8_t branch_status, const char
             snprintf(text, sizeof(text), "%s", doubt);
             call_set_certainty(c, SM_UNVERIFIED, text);
         } else if (outcome != SM_OUTCOME_SUCCESS) {
-            snprintf(text, sizeof(text), "the resource manager answered %s",
+            snprintf(text, sizeof(text), "the resource manager answered %s%s%s",
                      branch_status < sizeof(status_names) / sizeof(status_names[0])
                          ? status_names[branch_status]
-                         : "a status that nobody knows");
+                         : "a status that nobody knows",
+                     error != NULL ? ": " : "", error != NULL ? error : "");
         }
     } else {
         snprintf(text, sizeof(text), "%s", error != NULL ? error : assent_error_sentence(status));

@@ -7,6 +7,7 @@
  *   executor_grpc.c    what is different by gRPC
  *   executor_form.c    its URL, headers and body
  *   answer.c           what the answer says
+ *   executor_result.c  step results, from responses and into requests
  *   executor_report.c  outcomes on their way into the log
  *   schedule.h         queues, fairness, limits and circuit breakers
  *   participants.c     how hosts have answered, for people */
@@ -18,6 +19,7 @@
 #include <stdint.h>
 
 #include "common/codec/command.h"
+#include "node/base/json.h"
 #include "node/databases/databases.h"
 #include "node/executor/caller.h"
 #include "node/executor/executor.h"
@@ -63,9 +65,13 @@ struct call {
     int64_t due_us;
     int64_t held_us; /* when what waits for the end of this call is due: another row of the branch; or
                       * INT64_MAX */
-    char error[CALLER_ERROR_BYTES_MAX];
+    char *error;     /* from malloc; NULL: none.  Read it with call_error() */
+    char *result;    /* from malloc; the value of struct sm_result */
+    uint32_t result_size;
+    enum sm_result_kind result_kind;
     struct caller_call *http; /* while CALLING; of a database `database` instead */
     struct databases_request *database;
+    bool keeps_result;    /* its response is a step result */
     bool prepares;        /* it is the try of a service for a branch at a database */
     uint32_t ordinal;     /* of that branch */
     void *manager;        /* of a resource manager likewise */
@@ -130,6 +136,11 @@ static inline uint32_t hash_bytes(uint32_t h, const void *data, size_t size)
 static inline struct assent_bytes call_xid(const struct call *c)
 {
     return (struct assent_bytes){c->key + c->xid_at, c->xid_size};
+}
+
+static inline const char *call_error(const struct call *c)
+{
+    return c->error != NULL ? c->error : "";
 }
 
 static inline struct assent_bytes call_branch(const struct call *c)
@@ -210,8 +221,9 @@ struct call_form {
     char *secrets; /* values of headers that were sealed; NULL: none */
     size_t secrets_size;
     char why[80];
-    char *body;   /* NULL: the payload is the body */
-    bool jsonrpc; /* the answer must be a JSON-RPC one */
+    struct text envelope; /* the payload with step results; empty: the call has none */
+    char *body;           /* NULL: the payload is the body */
+    bool jsonrpc;         /* the answer must be a JSON-RPC one */
 };
 /* ASSENT_INVALID with a sentence in `why` (static, or the form's): the call cannot be made.  Close it
  * after any outcome. */

@@ -22,6 +22,7 @@
 #include "assent/error.h"
 #include "common/codec/bytes.h"
 #include "common/codec/level.h"
+#include "common/codec/text.h"
 #include "common/mark.h"
 #include "node/executor/executor_private.h"
 
@@ -30,13 +31,13 @@
 /* How long an urgent report waits then: this part of `report_lazy_ms`.  Those of databases wait all of it: a
  * prepared branch has taken longer, and the databases need the processor that an entry would take. */
 #define URGENT_SHARE 5
-/* Of one command: well below an entry, so that it never waits for another batch. */
+/* Of one command: well below an entry, so that it never waits for another batch.  A report with a large
+ * result exceeds it, and leaves alone. */
 #define BATCH_BYTES_MAX (64u * 1024)
-/* What a report takes beside its texts: heads of a list, three texts and four numbers. */
+/* What a report takes beside its texts: the heads of a list and of four texts, and its numbers. */
 #define REPORT_BYTES 64u
-static_assert(BATCH_BYTES_MAX >
-                  ASSENT_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX + CALLER_ERROR_BYTES_MAX + REPORT_BYTES,
-              "one report fits");
+/* Of an error below LEVEL_LONG_ERRORS: older nodes store no more. */
+#define ERROR_BYTES_OLD 255
 
 /* Reports that are one command. */
 struct batch {
@@ -65,7 +66,7 @@ static void batch_unreported(struct batch *b)
 
 static size_t report_bytes(const struct call *c)
 {
-    return c->xid_size + c->branch_size + strlen(c->error) + REPORT_BYTES;
+    return c->xid_size + c->branch_size + strlen(call_error(c)) + c->result_size + REPORT_BYTES;
 }
 
 /* Nodes of an older version do not know what a participant asked for, that a saga may turn, and how certain
@@ -74,24 +75,34 @@ static void put_report(struct codec_writer *w, const struct call *c)
 {
     const uint32_t level = sm_level(c->ex->config.sm);
     bool doubted = c->outcome == SM_OUTCOME_SUCCESS && c->certainty != SM_CERTAIN && level >= LEVEL_OUTCOMES;
-    bool after = level >= 2, turns = doubted || c->turn != SM_TURN_NONE;
-    codec_list(w, doubted ? BRANCH_REPORT_CERTAINTY + 1
-                  : turns ? BRANCH_REPORT_TURN + 1
-                  : after ? BRANCH_REPORT_RETRY_AFTER_MS + 1
-                          : BRANCH_REPORT_OUTCOME + 1);
+    bool result = c->outcome == SM_OUTCOME_SUCCESS && c->result_kind != SM_RESULT_UNKNOWN;
+    bool after = level >= 2, turns = result || doubted || c->turn != SM_TURN_NONE;
+    const struct assent_bytes error = bytes_of(call_error(c));
+    codec_list(w, result    ? BRANCH_REPORT_RESULT + 1
+                  : doubted ? BRANCH_REPORT_CERTAINTY + 1
+                  : turns   ? BRANCH_REPORT_TURN + 1
+                  : after   ? BRANCH_REPORT_RETRY_AFTER_MS + 1
+                            : BRANCH_REPORT_OUTCOME + 1);
     codec_text(w, scoped_name(call_xid(c), NULL));
     codec_text(w, call_branch(c));
     codec_uint(w, c->op);
     codec_uint(w, c->attempt);
     codec_bool(w, c->outcome == SM_OUTCOME_SUCCESS);
-    codec_cstr(w, c->error);
+    codec_text(w, level >= LEVEL_LONG_ERRORS ? error : text_cut(error, ERROR_BYTES_OLD));
     codec_uint(w, c->outcome);
     if (after)
         codec_uint(w, c->retry_after_ms);
     if (turns)
         codec_uint(w, c->turn);
-    if (doubted)
+    if (doubted || result)
         codec_uint(w, c->certainty);
+    if (!result)
+        return;
+    codec_uint(w, c->result_kind);
+    if (c->result_size > 0)
+        codec_json(w, (struct assent_bytes){(const uint8_t *)c->result, c->result_size});
+    else
+        codec_nil(w);
 }
 
 static void batch_propose(struct batch *b, uint32_t n, struct assent_bytes ns)
@@ -156,7 +167,8 @@ static struct batch *batch_take(struct executor *ex, uint32_t *n, struct assent_
 
 void reports_flush(struct executor *ex)
 {
-    assert(ex->gathered_n <= BRANCH_REPORTS_MAX && ex->gathered_bytes <= BATCH_BYTES_MAX);
+    assert(ex->gathered_n <= BRANCH_REPORTS_MAX &&
+           (ex->gathered_bytes <= BATCH_BYTES_MAX || ex->gathered_n == 1));
     while (ex->gathered != NULL) {
         uint32_t n;
         struct assent_bytes ns;

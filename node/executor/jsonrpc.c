@@ -76,7 +76,8 @@ char *jsonrpc_request(const struct jsonrpc_call *call, size_t *size, const char 
         return NULL;
     }
     if (inside.size > 0) {
-        if (inside.base[0] != '{' || !text_is_json(inside)) { /* or it could end `params` and name a method */
+        /* or it could end `params` and name a method */
+        if (!call->envelope && (inside.base[0] != '{' || !text_is_json(inside))) {
             *why = "the payload of a JSON-RPC branch must be an object";
             return NULL;
         }

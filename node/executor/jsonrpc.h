@@ -16,6 +16,7 @@ struct jsonrpc_call {
     const char *trans_type;
     uint64_t token;   /* with `attempt`: the id */
     uint32_t attempt; /* 0 for the first */
+    bool envelope;    /* the payload is our own object around results: valid, however deep */
 };
 
 /* DTM's rule: a URL without "method" is called as plain HTTP whatever the protocol. */

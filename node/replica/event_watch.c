@@ -2,8 +2,9 @@
 #include "node/replica/event_watch.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
+
+#include "common/codec/text.h"
 
 static uint32_t bucket_of(const uint8_t *xid, size_t size)
 {
@@ -50,9 +51,7 @@ static void see(struct event_watch *w, const struct sm_event *e)
         return;
     w->seen = seen;
     w->committed = seen == EVENT_SEEN_END && e->final && is(e->status, "COMMITTED");
-    w->text[0] = 0;
-    if (e->detail.size > 0)
-        snprintf(w->text, sizeof w->text, "%.*s", (int)e->detail.size, (const char *)e->detail.base);
+    text_clean(w->text, sizeof w->text, e->detail);
     w->cb(w, false);
 }
 

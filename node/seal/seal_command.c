@@ -319,9 +319,10 @@ void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct code
         const struct assent_bytes key = codec_as_bytes(codec_key_at(tree, i));
         const struct codec_node *value = codec_value_at(tree, i);
         const enum codec_kind kind = codec_kind(value);
-        if (kind == CODEC_MAP && bytes_equal(key, bytes_of("headers")))
+        const bool headers = bytes_equal(key, bytes_of("headers"));
+        if (kind == CODEC_MAP && (headers || bytes_equal(key, bytes_of("results"))))
             for (uint32_t k = 0; k < codec_size(value); k++)
-                (void)open_one(seal, ns, arena, codec_value_at(value, k), true);
+                (void)open_one(seal, ns, arena, codec_value_at(value, k), headers);
         else if (kind == CODEC_MAP || kind == CODEC_LIST)
             seal_open_tree(seal, ns, arena, value);
         else if ((kind == CODEC_TEXT || kind == CODEC_JSON) && is_secret_key(key))

@@ -156,7 +156,7 @@ static enum request_next tell_result(struct request *r, const struct codec_node 
     enum dtm_type type = dtm_type_of(text_of(data, "mode"));
     bool abort_call = call->op == DTM_ABORT || call->op == DTM_FORCE_STOP;
     struct assent_bytes reason = text_of(data, "reason");
-    char message[512];
+    char message[CALL_ERROR_BYTES_MAX + ASSENT_URL_BYTES_MAX + 128]; /* holds every reason */
     if (status == (abort_call ? DTM_STATUS_FAILED : DTM_STATUS_SUCCEED))
         return dtm_answer(r, DTM_SUCCESS, NULL);
     bool decided = status == DTM_STATUS_SUCCEED || status == DTM_STATUS_FAILED;

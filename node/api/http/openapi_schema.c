@@ -261,10 +261,10 @@ void openapi_field(struct text *out, const struct field *f, const char *place)
             "\"maxLength\":%d,\"pattern\":\"^[^\\\\x00-\\\\x08\\\\x0a-\\\\x1f\\\\x7f]*$\"}}",
             max, ASSENT_URL_BYTES_MAX);
         break;
-    case FIELD_LIST: /* numbers of steps */
-        text_printf(out,
-                    "{\"type\":\"array\",\"maxItems\":%llu,\"items\":{\"type\":\"integer\",\"minimum\":0}}",
-                    max);
+    case FIELD_LIST: /* of branches: their names or their numbers */
+        text_printf(out, "{\"type\":\"array\",\"maxItems\":%llu,\"items\":%s}", max,
+                    (f->flags & FIELD_NAME) != 0 ? "{\"type\":\"string\",\"minLength\":1}"
+                                                 : "{\"type\":\"integer\",\"minimum\":0}");
         break;
     case FIELD_OBJECTS:
         if (place != NULL && strcmp(place, "/transaction/branch") == 0)

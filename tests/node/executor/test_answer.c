@@ -2,12 +2,15 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/command.h"
+#include "common/codec/text.h"
 #include "node/executor/answer.h"
 
 static void a_word_counts_where_it_is_the_answer(void **state)
@@ -60,11 +63,76 @@ static void json_rpc_answers_have_four_meanings(void **state)
         assert_int_equal(answer_jsonrpc(bytes_of(rows[i].answer)), rows[i].outcome);
 }
 
+static void an_error_text_is_cut_between_characters(void **state)
+{
+    static const struct {
+        const char *text;
+        size_t size;
+        const char *kept;
+    } rows[] = {
+        {"库存不足", 13, "库存不足"},
+        {"库存不足", 12, "库存不"},
+        {"a\xf0\x9f\x92\xb0", 5, "a"},
+        {"库\xe5\xad", 99, "库"}, /* cut on its way here */
+        {"a\r\n\tb\rc \r\n", 99, "a\n\tb?c"},
+        {"\x1b[2J\x7f\xc2\x9b\xe2\x80\xa8", 99, "?[2J???"},
+        {"\xff\xe5 \xed\xa0\x80\xc0\xaf.", 99, "?? ?????."},
+        {"x", 1, ""},
+    };
+    char out[99];
+    (void)state;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        assert_int_equal(text_clean(out, rows[i].size, bytes_of(rows[i].text)), strlen(rows[i].kept));
+        assert_string_equal(out, rows[i].kept);
+    }
+}
+
+static void a_json_rpc_result_is_taken_as_it_was_written(void **state)
+{
+    const char *answer = " {\"id\":{\"result\":1}, \"result\" : [18446744073709551616,\"}\"] }";
+    (void)state;
+    assert_true(
+        bytes_equal(answer_find_jsonrpc_result(bytes_of(answer)), bytes_of("[18446744073709551616,\"}\"]")));
+    assert_int_equal(answer_find_jsonrpc_result(bytes_of("{\"id\":1}")).size, 0);
+}
+
+/* Bodies made of troublesome pieces. */
+static void any_body_becomes_valid_text_and_valid_json(void **state)
+{
+    static const char *const pieces[] = {
+        "\"",   "\\",   "\\u000",       "{",    "}",        "[", "]", ":", ",", "1", " ", "\r", "\n", "库",
+        "\xe5", "\x80", "\xef\xbb\xbf", "\x01", SEALED_MARK};
+    unsigned seed = 1, kinds = 0;
+    (void)state;
+    for (int round = 0; round < 20000; round++) {
+        char body[256] = "", clean[24];
+        struct text out;
+        for (int n = rand_r(&seed) % 7; n > 0; n--)
+            snprintf(body + strlen(body), 32, "%s",
+                     pieces[(size_t)rand_r(&seed) % (sizeof(pieces) / sizeof(pieces[0]))]);
+        text_clean(clean, sizeof(clean), bytes_of(body));
+        assert_true(text_is_utf8(bytes_of(clean)));
+        text_init(&out, 32);
+        const enum sm_result_kind kind = answer_to_result(bytes_of(body), false, &out);
+        const struct assent_bytes value = {(const uint8_t *)out.base, out.size};
+        kinds |= 1u << kind;
+        if (kind == SM_RESULT_EMPTY || kind == SM_RESULT_TOO_LARGE)
+            assert_int_equal(value.size, 0);
+        else if (!text_is_json(value) || memmem(value.base, value.size, SEALED_MARK, strlen(SEALED_MARK)))
+            fail_msg("round %d: %.*s", round, (int)out.size, out.base);
+        text_close(&out);
+    }
+    assert_int_equal(kinds, (1u << SM_RESULT_KIND_NR) - 2);
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_word_counts_where_it_is_the_answer),
         cmocka_unit_test(json_rpc_answers_have_four_meanings),
+        cmocka_unit_test(an_error_text_is_cut_between_characters),
+        cmocka_unit_test(a_json_rpc_result_is_taken_as_it_was_written),
+        cmocka_unit_test(any_body_becomes_valid_text_and_valid_json),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

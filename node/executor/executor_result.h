@@ -1,0 +1,18 @@
+/* Step results at the executor: taking one from a response, and passing stored ones to a call
+ * (docs/reference/participant-protocol.md#results). */
+#ifndef NODE_EXECUTOR_RESULT_H
+#define NODE_EXECUTOR_RESULT_H
+
+#include "node/executor/executor_private.h"
+
+/* The field of a gRPC request that carries results: the largest number with a tag of two bytes. */
+#define RESULTS_GRPC_FIELD 2047u
+
+/* During the callback of a successful call: copy its response into the call, sealed if the node has keys. */
+void call_keep_result(struct call *c);
+
+/* Replace the payload of `work` with one that carries its results; `f` owns the new one.  False: a result
+ * cannot be decrypted, and `f->why` says why. */
+bool call_form_pass_results(struct call_form *f, const struct executor *ex, struct sm_work *work);
+
+#endif /* NODE_EXECUTOR_RESULT_H */
