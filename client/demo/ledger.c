@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 
 #include "client/guard/scope.h"
@@ -19,6 +20,7 @@ struct ledger {
     MDB_dbi branches; /* xid 0 branch 0 -> what was reserved, newest token */
     MDB_dbi guard;    /* xid 0 branch 0 op -> token, calls */
     MDB_dbi owners;   /* xid 0 branch 0 -> scope of the transaction that has these rows */
+    MDB_dbi payments; /* id -> struct ledger_payment; xid 0 branch 0 -> id */
 };
 
 /* Values as they are stored; fixed size, no padding. */
@@ -69,7 +71,7 @@ struct ledger *ledger_open(const char *dir, char *err, size_t err_size)
     int rv = mdb_env_create(&l->env);
     if (rv != 0)
         goto err_after_alloc;
-    mdb_env_set_maxdbs(l->env, 4);
+    mdb_env_set_maxdbs(l->env, 5);
     mdb_env_set_mapsize(l->env, MAP_BYTES);
     rv = mdb_env_open(l->env, dir, MDB_NOTLS, 0666);
     if (rv != 0)
@@ -81,6 +83,7 @@ struct ledger *ledger_open(const char *dir, char *err, size_t err_size)
     must(mdb_dbi_open(txn, "branches", MDB_CREATE, &l->branches), "branches");
     must(mdb_dbi_open(txn, "guard", MDB_CREATE, &l->guard), "guard");
     must(mdb_dbi_open(txn, "owners", MDB_CREATE, &l->owners), "owners");
+    must(mdb_dbi_open(txn, "payments", MDB_CREATE, &l->payments), "payments");
     must(mdb_txn_commit(txn), "commit");
     return l;
 
@@ -369,6 +372,45 @@ enum ledger_outcome ledger_settle(struct ledger *l, enum ledger_op op, const cha
     put(txn, l->branches, k.bytes, k.size, &r, sizeof(r));
     must(mdb_txn_commit(txn), "commit");
     return outcome;
+}
+
+/* ---- payments ---- */
+
+void ledger_issue_payment(struct ledger *l, const char *xid, const char *branch, struct ledger_payment *out)
+{
+    struct key k = branch_key(xid, branch);
+    unsigned long long number = 0;
+    MDB_txn *txn;
+    *out = (struct ledger_payment){.refunded = false};
+    snprintf(out->xid, sizeof(out->xid), "%s", xid);
+    snprintf(out->branch, sizeof(out->branch), "%s", branch);
+    must(mdb_txn_begin(l->env, NULL, 0, &txn), "begin");
+    if (!get(txn, l->payments, k.bytes, k.size, out->id, sizeof(out->id))) {
+        must(getrandom(&number, sizeof(number), 0) == sizeof(number) ? 0 : EIO, "random id");
+        snprintf(out->id, sizeof(out->id), "pay-%016llx", number);
+        put(txn, l->payments, k.bytes, k.size, out->id, sizeof(out->id));
+        put(txn, l->payments, out->id, strlen(out->id), out, sizeof(*out));
+    }
+    must(mdb_txn_commit(txn), "commit");
+}
+
+bool ledger_find_payment(struct ledger *l, const char *id, struct ledger_payment *out)
+{
+    MDB_txn *txn;
+    if (id[0] == 0 || strlen(id) >= sizeof(out->id))
+        return false;
+    must(mdb_txn_begin(l->env, NULL, MDB_RDONLY, &txn), "begin");
+    bool there = get(txn, l->payments, id, strlen(id), out, sizeof(*out));
+    mdb_txn_abort(txn);
+    return there;
+}
+
+void ledger_update_payment(struct ledger *l, const struct ledger_payment *payment)
+{
+    MDB_txn *txn;
+    must(mdb_txn_begin(l->env, NULL, 0, &txn), "begin");
+    put(txn, l->payments, payment->id, strlen(payment->id), payment, sizeof(*payment));
+    must(mdb_txn_commit(txn), "commit");
 }
 
 /* ---- reading ---- */

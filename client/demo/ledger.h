@@ -81,6 +81,18 @@ enum ledger_outcome ledger_ask(struct ledger *l, const char *xid, const char *br
 enum ledger_outcome ledger_settle(struct ledger *l, enum ledger_op op, const char *xid, const char *branch,
                                   uint64_t token, char *why, size_t why_size);
 
+/* A payment is an action under an id that the ledger makes up, as a payment provider does. */
+struct ledger_payment {
+    char id[24];
+    char xid[LEDGER_NAME_MAX + 1], branch[LEDGER_NAME_MAX + 1];
+    bool refunded; /* by its id */
+};
+/* Get the payment of a branch whose action has happened; the first call creates it. */
+void ledger_issue_payment(struct ledger *l, const char *xid, const char *branch, struct ledger_payment *out);
+/* False: there is none with this id. */
+bool ledger_find_payment(struct ledger *l, const char *id, struct ledger_payment *out);
+void ledger_update_payment(struct ledger *l, const struct ledger_payment *payment);
+
 /* Walk accounts, or the guard rows of `xid` (NULL: of all). */
 void ledger_accounts(struct ledger *l, void (*cb)(void *data, const struct ledger_account *a), void *data);
 void ledger_entries(struct ledger *l, const char *xid, void (*cb)(void *data, const struct ledger_entry *e),

@@ -195,6 +195,8 @@ static bool wait_end(struct stage *s)
     if (stage_text(t, "reason")[0] != 0)
         say(s, "    reason: %s", stage_text(t, "reason"));
     show_branches(s, t);
+    if (s->play->verify != NULL)
+        s->play->verify(s, t);
     json_decref(t);
     return true;
 }

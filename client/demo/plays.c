@@ -10,6 +10,8 @@
 #define PATIENCE_MS  2000 /* a prepared message whose sender lives a little longer is asked for at this age */
 #define PIECES       2
 
+#define PIECES_TOO_MANY 12 /* for the shelf */
+
 /* ---- transfers ---- */
 
 static bool tcc_branch(struct stage *s, const char *name, const char *bank, const char *account,
@@ -145,20 +147,60 @@ static bool transfer_workflow(struct stage *s)
 
 /* ---- orders ---- */
 
-static json_t *order_step(struct stage *s, const char *name)
+static json_t *goods_step(struct stage *s, const char *name, int pieces)
 {
     char folder[32];
     snprintf(folder, sizeof(folder), "/%s", name);
     return step(s, name, "inventory", folder,
-                json_pack("{s:s, s:s, s:i}", "order", "order-17", "item", "widget", "pieces", PIECES));
+                json_pack("{s:s, s:s, s:i}", "order", "order-17", "item", "widget", "pieces", pieces));
+}
+
+static json_t *order_step(struct stage *s, const char *name)
+{
+    return goods_step(s, name, PIECES);
+}
+
+/* The coordinator keeps the payment id that the bank returns, and passes it to the refund. */
+static json_t *payment_step(struct stage *s)
+{
+    char pay[96], refund[96];
+    snprintf(pay, sizeof(pay), "%s/pay", stage_peer(s, "bank")->url);
+    snprintf(refund, sizeof(refund), "%s/refund", stage_peer(s, "bank")->url);
+    return json_pack("{s:s, s:s, s:s, s:b, s:{s:s, s:I}}", "branch", "charge", "actionUrl", pay,
+                     "compensateUrl", refund, "keepResult", 1, "payload", "account", "alice", "amount",
+                     (json_int_t)-s->o.amount);
+}
+
+/* The bank knows the payment by the id that the transaction shows, and has refunded it by that id if and
+ * only if the transaction was rolled back. */
+static void verify_payment(struct stage *s, const json_t *transaction)
+{
+    const bool back = strcmp(stage_text(transaction, "status"), "ROLLED_BACK") == 0;
+    const json_t *branch;
+    const char *id = "";
+    char url[96];
+    size_t i;
+    struct http_answer a;
+    json_array_foreach(json_object_get(transaction, "branches"), i, branch)
+    {
+        if (strcmp(stage_text(branch, "branch"), "charge") == 0)
+            id = stage_text(json_object_get(branch, "result"), "paymentId");
+    }
+    json_t *body = json_pack("{s:s}", "paymentId", id);
+    snprintf(url, sizeof(url), "%s/payment", stage_peer(s, "bank")->url);
+    http_call("POST", url, NULL, body, s->o.patience_ms, &a);
+    claim(s, a.status == 200, "the action of charge returned the payment id %s", id);
+    claim(s, json_is_true(json_object_get(a.body, "refunded")) == back, "%s",
+          back ? "the bank refunded the payment by that id" : "the payment stands");
+    http_answer_clear(&a);
+    json_decref(body);
 }
 
 /* The order is written first; the shelf and the customer's account are asked at the same time;
  * the shop gets the money when both have given. */
 static bool order(struct stage *s)
 {
-    json_t *steps = json_pack("[o, o, o, o]", order_step(s, "order"), order_step(s, "stock"),
-                              money_step(s, "charge", "bank", "alice", -s->o.amount),
+    json_t *steps = json_pack("[o, o, o, o]", order_step(s, "order"), order_step(s, "stock"), payment_step(s),
                               money_step(s, "income", "bank", "shop", s->o.amount));
     json_object_set_new(json_array_get(steps, 1), "after", json_pack("[i]", 0));
     json_object_set_new(json_array_get(steps, 2), "after", json_pack("[i]", 0));
@@ -178,6 +220,17 @@ static bool order_refused(struct stage *s)
         json_pack("{s:s, s:s, s:i, s:[o, o, o]}", "businessType", "order", "businessKey", "order-17",
                   "retryCapMs", RETRY_CAP_MS, "steps", order_step(s, "order"), order_step(s, "stock"),
                   money_step(s, "charge", "bank", "alice", -(PLAYS_AMOUNT_MAX + s->o.amount))));
+}
+
+/* Paid first, and then the shelf has too few. */
+static bool order_refunded(struct stage *s)
+{
+    say(s, "alice pays for %d widgets, but the shelf has 10: the inventory will refuse", PIECES_TOO_MANY);
+    return stage_submit(s, "/transaction/saga",
+                        json_pack("{s:s, s:s, s:i, s:[o, o, o]}", "businessType", "order", "businessKey",
+                                  "order-17", "retryCapMs", RETRY_CAP_MS, "steps", payment_step(s),
+                                  goods_step(s, "order", PIECES_TOO_MANY),
+                                  goods_step(s, "stock", PIECES_TOO_MANY)));
 }
 
 /* ---- the table ---- */
@@ -237,6 +290,7 @@ static const struct play plays[] = {
      .peers = {{.kind = "inventory", .name = "inventory", .accounts = "widget=10"},
                {.kind = "bank", .name = "bank", .accounts = "alice=100000,shop=0", .gate = "action"}},
      .act = order,
+     .verify = verify_payment,
      .held = "bank",
      .end = "COMMITTED",
      .effects = {"inventory order action", "inventory stock action", "bank charge action",
@@ -245,6 +299,16 @@ static const struct play plays[] = {
                  {.account = "widget", .pieces = -PIECES},
                  {.account = "alice", .amounts = -1},
                  {.account = "shop", .amounts = 1}}},
+    {.name = "order-refund",
+     .what = "saga: a paid order fails, and the bank refunds by the payment id that it returned",
+     .peers = {{.kind = "inventory", .name = "inventory", .accounts = "widget=10", .gate = "action"},
+               {.kind = "bank", .name = "bank", .accounts = "alice=100000,shop=0"}},
+     .act = order_refunded,
+     .verify = verify_payment,
+     .held = "inventory",
+     .end = "ROLLED_BACK",
+     .effects = {"bank charge action", "inventory order action", "inventory stock compensate",
+                 "inventory order compensate", "bank charge compensate"}},
     {.name = "failing-step",
      .what = "saga: the last step is refused, so all that was done before is taken back",
      .peers = {{.kind = "inventory", .name = "inventory", .accounts = "widget=10", .gate = "compensate"},

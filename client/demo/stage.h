@@ -27,6 +27,8 @@ struct play {
     } peers[STAGE_PEERS_MAX];
     /* The play's own part, until the coordinator can go on alone.  It sets `xid`. */
     bool (*act)(struct stage *s);
+    /* Further claims about the transaction as it has ended; may be NULL. */
+    void (*verify)(struct stage *s, const json_t *transaction);
     /* The leader is killed during a call to this peer; NULL: right after `act`. */
     const char *held;
     const char *absent;                     /* peer that is down when act returns, and comes back; or NULL */

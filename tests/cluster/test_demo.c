@@ -108,6 +108,16 @@ static bool log_has(const char *text)
     return found;
 }
 
+static void an_order_is_refunded_by_its_payment_id_after_a_failover(void **state)
+{
+    (void)state;
+    ends_well(run(w.demo, (const char *[]){"order-refund", "--kill-leader", "--endpoints", w.endpoints,
+                                           "--state", w.file, NULL}));
+    assert_true(log_has("returned the payment id pay-"));
+    assert_true(log_has("the new leader calls inventory again"));
+    assert_true(log_has("the bank refunded the payment by that id"));
+}
+
 static void nothing_stays_after_ctrl_c(void **state)
 {
     char pattern[400];
@@ -168,6 +178,7 @@ int main(void)
         {"transfer-workflow with a leader killed", the_demonstration_holds_though_its_leader_is_killed, NULL,
          NULL, (char[]){"transfer-workflow"}}, /* once only: it waits for 10 s */
         DEMO("order"),
+        cmocka_unit_test(an_order_is_refunded_by_its_payment_id_after_a_failover),
         DEMO("failing-step"),
         DEMO("participant-down"),
         /* once only: their servers take a while to start */
