@@ -249,6 +249,40 @@ static bool is_table(struct piece v)
     return piece_is(v, '[') && piece_is(piece_enter(v), '{');
 }
 
+/* A text under a heading, whole and line by line. */
+static void put_block(const char *what, struct piece branch, struct piece kind, const char *text, size_t size)
+{
+    struct cell name = cell_of("", branch), word = cell_of("", kind);
+    (void)printf(kind.size > 0 ? "\n%s of %s (%s)\n" : "\n%s of %s\n%.0s", what, name.text, word.text);
+    for (size_t at = 0, n; at < size; at += n + 1) {
+        const char *end = memchr(text + at, '\n', size - at);
+        n = end != NULL ? (size_t)(end - text) - at : size - at;
+        struct cell line = clean(text + at, n);
+        (void)printf("  %s\n", line.text);
+        free(line.text);
+    }
+    free(name.text);
+    free(word.text);
+}
+
+/* What is too long for the table of branches: their results and last errors. */
+static void put_branch_details(struct piece rows)
+{
+    struct piece rest = piece_enter(rows), key, row;
+    while (piece_next(&rest, &key, &row)) {
+        const struct piece name = piece_member(row, "branch"), kind = piece_member(row, "resultKind");
+        const struct piece result = piece_member(row, "result"), error = piece_member(row, "lastError");
+        if (kind.size > 0)
+            put_block("result", name, kind, result.at, piece_is(result, 'n') ? 0 : result.size);
+        if (error.size <= 2)
+            continue;
+        size_t size;
+        char *text = piece_text(error, &size);
+        put_block("last error", name, (struct piece){NULL, 0}, text, size);
+        free(text);
+    }
+}
+
 static void lines(struct piece object)
 {
     struct piece rest = piece_enter(object), key, value;
@@ -278,6 +312,7 @@ static void lines(struct piece object)
         free(name.text);
         table(value, NULL);
     }
+    put_branch_details(piece_member(object, "branches"));
 }
 
 void show_piece(struct piece v, const char *columns)
