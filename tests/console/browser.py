@@ -200,6 +200,33 @@ def texts_of_others_stay_text(w: World) -> None:
     w.no_complaint()
 
 
+def a_result_and_a_stack_trace_are_shown(w: World) -> None:
+    evil = "<img src=x onerror=alert(1)>"
+    later = {"actionUrl": f"{w.bank_a}/none", "acknowledgeMs": 600000, "keepResult": True}
+    w.api("POST", "/transaction/saga", {"xid": "order-88", "steps": [
+        {"branch": "charge", "actionUrl": f"{w.bank_a}/pay", "compensateUrl": f"{w.bank_a}/refund",
+         "payload": {"account": "alice", "amount": -100}, "keepResult": True},
+        {"branch": "invoice", **later}, {"branch": "ship", "useResults": ["charge"], **later}]})
+    payment = w.until("the payment id", lambda: w.api("GET", "/transaction/status/order-88")["results"]["charge"])
+    w.api("POST", "/transaction/acknowledge", {"xid": "order-88", "branch": "invoice", "outcome": "success",
+                                               "result": {"number": 2**64 - 1, "title": "发票" + evil}})
+    trace = f"库存不足 {evil}\n" + "\tat shop.Stock.take(Stock.java:17)\n" * 100 + "the last line"
+    w.api("POST", "/transaction/acknowledge", {"xid": "order-88", "branch": "ship", "outcome": "failure", "error": trace})
+    w.open("#/transaction/order-88")
+    for language, title, unknown in ("zh", "返回结果", "尚未记录"), ("en", "Result", "no successful response"):
+        w.browser.find_element(By.CSS_SELECTOR, f"select[name=language] option[value={language}]").click()
+        w.text("[data-key=charge] .result h3", title)
+        w.text("[data-key=charge] .result pre", payment["paymentId"])
+        w.text("[data-key=invoice] .result pre", "18446744073709551615")
+        w.text("[data-key=invoice] .result pre", "发票" + evil)
+        w.text("[data-key=ship] .result", unknown)
+        w.text("[data-key=ship] .text", f"库存不足 {evil}\n")
+        w.text("[data-key=ship] .text", "the last line")
+    assert not w.browser.find_elements(By.CSS_SELECTOR, "img[src=x]")
+    w.api("POST", "/transaction/rollback?waitMs=9000", {"xid": "order-88"})
+    w.no_complaint()
+
+
 def a_transfer_is_watched_step_by_step(w: World) -> None:
     for name, seen in {"refuse": "Rolled back: alice has her money", "lose-confirm": "Committed: the money has moved",
                        "leader": "takes over", "stuck": "an operator is needed"}.items():
@@ -424,6 +451,7 @@ TESTS = [
     the_list_is_live_and_goes_on_when_the_leader_dies, the_page_waits_for_its_node,
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
     transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
+    a_result_and_a_stack_trace_are_shown,
 ]
 
 

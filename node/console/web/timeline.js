@@ -195,7 +195,7 @@ function told(e) {
 export function story(tx, events) {
     const rows = events
         .filter((e) => e.event !== "act" && e.event !== "gap")
-        .map((e) => ({ at: e.timeMs * 1000, ...told(e), why: e.detail ?? "", by: "" }));
+        .map((e) => ({ at: e.timeMs * 1000, ...told(e), why: (e.detail ?? "").split("\n")[0].slice(0, 300), by: "" }));
     for (const a of tx.timeline ?? []) {
         const known = events.some((e) => e.event === "transaction");
         if (["created", "decided", "finished"].includes(a.event) && known) continue;

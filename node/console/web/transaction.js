@@ -25,6 +25,14 @@ import { gantt, story } from "./timeline.js";
 import { span, t } from "./text.js";
 
 const EVENTS_MAX = 4000; /* of one that fails for days */
+const HEADLINE_MAX = 300; /* characters */
+
+/**
+ * A reason may hold a stack trace.
+ * @param {string} text
+ */
+const reason = (text) =>
+    h("span", { class: text.includes("\n") || text.length > HEADLINE_MAX ? "text" : "wrap" }, text);
 
 /**
  * One sentence: what does it wait for?
@@ -37,7 +45,7 @@ function stands(tx) {
             "div",
             { class: "note warn" },
             h("b", null, t("why.SUSPENDED")),
-            tx.reason && h("span", { class: "wrap" }, tx.reason),
+            tx.reason && reason(tx.reason),
         );
     const failing = (tx.branches ?? []).filter((/** @type {any} */ b) => isOpen(b) && b.lastError);
     if (!isEnded(tx.status) && failing.length > 0)
@@ -45,7 +53,7 @@ function stands(tx) {
             "div",
             { class: "note bad" },
             h("b", null, t("why.failing", { branch: failing[0].branch, n: failing[0].attempts })),
-            h("span", { class: "wrap" }, failing[0].lastError),
+            headline(failing[0].lastError),
         );
     if (tx.status === "ACTIVE")
         return h("p", { class: "lead" }, t(tx.deadlineUs > 0 ? "why.ACTIVE.until" : "why.ACTIVE"));
@@ -54,9 +62,35 @@ function stands(tx) {
             "div",
             { class: "note" },
             h("b", null, t(`why.${tx.status}`)),
-            h("span", { class: "wrap" }, tx.reason),
+            reason(tx.reason),
         );
     return h("p", { class: "lead" }, t(`why.${tx.status}`));
+}
+
+/**
+ * What the action or try of a branch with keepResult returned.
+ * @param {any} b
+ */
+function result(b) {
+    const title = t(b.resultKind === "JSON" ? "result" : `result.${b.resultKind}`);
+    if (!["JSON", "TEXT", "BINARY"].includes(b.resultKind))
+        return h("div", { class: "result small soft" }, title);
+    const shown = b.resultKind === "JSON" ? pretty(b.result) : b.result;
+    return h(
+        "div",
+        { class: "result" },
+        h("h3", null, title),
+        h("pre", { class: "text" }, isSealed(b.result) ? t("sealed") : shown),
+    );
+}
+
+/**
+ * The first line of an error; the branch shows all of it.
+ * @param {string} text
+ */
+function headline(text) {
+    const line = [...text.split("\n")[0]].slice(0, HEADLINE_MAX).join("");
+    return h("span", { class: "wrap" }, line.length < text.length ? `${line} …` : line);
 }
 
 /** @param {any} tx @param {any} b @param {() => void} again */
@@ -81,6 +115,7 @@ function branch(tx, b, again) {
         ),
         url && h("div", { class: "mono small soft wrap" }, url),
         b.lastError && h("div", { class: failed ? "text bad" : "text" }, b.lastError),
+        b.resultKind && result(b),
         h(
             "div",
             { class: "row" },
@@ -130,6 +165,7 @@ function branch(tx, b, again) {
                         ]
                             .filter((n) => b[n])
                             .map((n) => /** @type {[string, string]} */ ([n, b[n]])),
+                        [t("result.uses"), b.useResults?.join(", ")],
                         [
                             t("branch.retries"),
                             `${span(b.retryBaseMs)} – ${span(b.retryCapMs)}${b.retryLimit ? ", " + t("branch.limit", { n: b.retryLimit }) : ""}`,
