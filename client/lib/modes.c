@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "client/lib/calls.h"
+#include "common/codec/bytes.h"
 
 static_assert((int)SAGA_SUBMIT_STEPS == (int)MESSAGE_STEPS, "one function adds the steps of both");
 static_assert((int)SAGA_SUBMIT_CONCURRENT == (int)MESSAGE_CONCURRENT, "and says whether they are concurrent");
@@ -133,6 +134,57 @@ int assent_acknowledge(struct assent_client *client, const char *xid, const char
         request_text(r, ACKNOWLEDGE_ERROR, error);
     }
     return calls_done(client, r);
+}
+
+int assent_acknowledge_result(struct assent_client *client, const char *xid, const char *branch,
+                              const char *result_json)
+{
+    struct assent_request *r = request_new(COMMAND_BRANCH_ACKNOWLEDGE, false);
+    if (r != NULL) {
+        request_text(r, ACKNOWLEDGE_XID, xid);
+        request_text(r, ACKNOWLEDGE_BRANCH, branch);
+        request_text(r, ACKNOWLEDGE_OUTCOME, "success");
+        request_json(r, ACKNOWLEDGE_RESULT, result_json);
+    }
+    return calls_done(client, r);
+}
+
+static bool has_text(const struct assent_value *map, const char *key, const char *text)
+{
+    return bytes_equal(assent_value_bytes(assent_value_get(map, key)), bytes_of(text));
+}
+
+static int copy_result(const struct assent_value *branches, const char *name, char **json)
+{
+    for (uint32_t i = 0; i < assent_value_size(branches); i++) {
+        const struct assent_value *branch = assent_value_at(branches, i);
+        if (!has_text(branch, "branch", name))
+            continue;
+        if (assent_value_get(branch, "resultKind") == NULL || has_text(branch, "resultKind", "UNKNOWN"))
+            return ASSENT_NOT_FOUND;
+        if (has_text(branch, "resultKind", "TOO_LARGE"))
+            return ASSENT_TOO_LARGE;
+        *json = assent_value_json(assent_value_get(branch, "result"));
+        return *json != NULL ? ASSENT_OK : ASSENT_NOMEM;
+    }
+    return ASSENT_BRANCH_NOT_FOUND;
+}
+
+int assent_txn_result(struct assent_client *client, const char *xid, const char *branch, char **json)
+{
+    struct assent_reply reply;
+    if (json != NULL)
+        *json = NULL;
+    if (branch == NULL || json == NULL)
+        return ASSENT_INVALID;
+    struct assent_request *r = request_new(QUERY_TXN, true);
+    if (r != NULL)
+        request_text(r, QUERY_TXN_XID, xid);
+    int rc = calls_run(client, r, &reply);
+    if (rc == ASSENT_OK)
+        rc = copy_result(assent_value_get(reply.data, "branches"), branch, json);
+    assent_reply_close(&reply);
+    return rc;
 }
 
 int assent_workflow_prepare(struct assent_client *client, const struct assent_txn_options *txn,

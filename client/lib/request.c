@@ -206,6 +206,15 @@ struct assent_request *assent_request_add_object(struct assent_request *r, const
     return object;
 }
 
+struct assent_request *assent_request_object_at(struct assent_request *r, const char *field, uint32_t i)
+{
+    int at = position(r, field, FIELD_OBJECTS);
+    struct assent_request *object = at < 0 ? NULL : r->values[at].objects;
+    for (; object != NULL && i > 0; i--)
+        object = object->next;
+    return object;
+}
+
 /* Our own calls: the field exists and has that kind.  The error is kept, because the cluster would
  * run the command without a field that is optional. */
 

@@ -193,6 +193,9 @@ int assent_request_add_text(struct assent_request *request, const char *field, c
  * object's fields with the functions above.  It lives as long as `request`; do not close it.
  * The function returns NULL if there is no such field, or if memory is missing. */
 struct assent_request *assent_request_add_object(struct assent_request *request, const char *field);
+/* Object `i` of such a list, counted from 0, to set further fields of it.  NULL if there is none. */
+struct assent_request *assent_request_object_at(struct assent_request *request, const char *field,
+                                                uint32_t i);
 /* True: any node answers the query from its local state, which may be old; no leader is needed.
  * The default is false: the answer includes everything that was acknowledged before
  * the query. */
@@ -534,6 +537,24 @@ int assent_topic_remove(struct assent_client *client, const char *topic);
  * be NULL.  Repeating a report is no error; the opposite one returns ASSENT_CONFLICT. */
 int assent_acknowledge(struct assent_client *client, const char *xid, const char *branch, bool succeeded,
                        const char *error);
+
+/* ---- step results (docs/reference/sagas.md#step-results) ----
+ *
+ * Ask for them in a request of assent_saga_request(), or in the branches of a TCC:
+ *
+ *     assent_request_bool(assent_request_object_at(r, "steps", 0), "keepResult", true);
+ *     assent_request_add_text(assent_request_object_at(r, "steps", 1), "useResults", "charge");
+ */
+
+/* Get what the action or try of a branch returned, as NUL-terminated JSON text; free() it.  An empty
+ * response is "null".  `*json` is NULL unless the function returns ASSENT_OK.
+ *   ASSENT_NOT_FOUND         No response was recorded (yet), or the branch has no keepResult.
+ *   ASSENT_TOO_LARGE         The response exceeded 64 KiB and was not stored.
+ *   ASSENT_BRANCH_NOT_FOUND  No such branch among those that GET /transaction/{xid} shows. */
+int assent_txn_result(struct assent_client *client, const char *xid, const char *branch, char **json);
+/* As assent_acknowledge() for a success, with the step's result. */
+int assent_acknowledge_result(struct assent_client *client, const char *xid, const char *branch,
+                              const char *result_json);
 
 /* ---- workflows ---- */
 

@@ -122,6 +122,32 @@ static void every_call_of_a_mode_is_taken(void **state)
 }
 
 /* The requests behind the typed calls take every field, and a namespace: of the handle, or their own. */
+static void a_step_has_a_result(void **state)
+{
+    const struct assent_step steps[] = {{.branch = "pay", .action_url = NOBODY, .acknowledge_ms = 600000},
+                                        {.branch = "ship"}};
+    char *json;
+    (void)state;
+    struct assent_request *r = assent_saga_request(&(struct assent_txn_options){.xid = "r"}, NULL, steps, 2);
+    assert_null(assent_request_object_at(r, "steps", 2));
+    assert_null(assent_request_object_at(r, "xid", 0));
+    assert_int_equal(assent_request_bool(assent_request_object_at(r, "steps", 0), "keepResult", true),
+                     ASSENT_OK);
+    assert_int_equal(assent_request_add_text(assent_request_object_at(r, "steps", 1), "useResults", "pay"),
+                     ASSENT_OK);
+    assert_int_equal(assent_call(client, r, 0, NULL), ASSENT_OK);
+    assent_request_close(r);
+    assert_int_equal(assent_txn_result(client, "r", "pay", &json), ASSENT_NOT_FOUND);
+    assert_null(json);
+    assert_int_equal(assent_acknowledge_result(client, "r", "pay", "{\"id\":\"支付-1\"}"), ASSENT_OK);
+    assert_int_equal(assent_txn_result(client, "r", "pay", &json), ASSENT_OK);
+    assert_string_equal(json, "{\"id\":\"支付-1\"}");
+    free(json);
+    assert_int_equal(assent_txn_result(client, "r", "ship", &json), ASSENT_NOT_FOUND);
+    assert_int_equal(assent_txn_result(client, "r", "other", &json), ASSENT_BRANCH_NOT_FOUND);
+    passed = true;
+}
+
 static void a_request_can_be_extended(void **state)
 {
     const struct assent_txn_options outer = {.xid = "outer"}, inner = {.xid = "inner"};
@@ -210,6 +236,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(a_workflow_ends_in_either_spelling),
         T(every_call_of_a_mode_is_taken),
+        T(a_step_has_a_result),
         T(a_request_can_be_extended),
         T(what_has_nothing_to_call_is_refused_by_name),
     };
