@@ -100,7 +100,7 @@ static enum exit_code check(struct act *act)
     bool correct = strcmp(act->verb, "correct") == 0, one = correct || strcmp(act->verb, "skip") == 0;
     bool who = act->by != NULL && act->by[0] != '\0', why = act->reason != NULL && act->reason[0] != '\0';
     if (!who || !why)
-        return usage_error("'txn %s' needs %s: it goes on record", act->verb,
+        return usage_error("'txn %s' needs %s for the audit log", act->verb,
                            who   ? "--reason"
                            : why ? "--by"
                                  : "--by and --reason");

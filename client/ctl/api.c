@@ -65,7 +65,7 @@ static void judge(long status, const char *text, size_t size, struct answer *a)
             a->shown = whole;
         say(a, EXIT_DONE, "", "");
     } else if (status >= 200 && status < 300) {
-        say(a, EXIT_REFUSED, "PROTOCOL", "the answer is not one of a node of assent");
+        say(a, EXIT_REFUSED, "PROTOCOL", "the response is not from an assent node");
     } else {
         const json_t *error = json_object_get(body, "error");
         const char *name = json_string_value(json_object_get(error, "code"));
@@ -85,10 +85,9 @@ static void judge(long status, const char *text, size_t size, struct answer *a)
 /* Why there was no answer.  Whoever forgets the authority sees this first. */
 static const char *reason(CURLcode rc)
 {
-    return rc == CURLE_PEER_FAILED_VERIFICATION
-               ? "the certificate is not for this name, or not of an authority that --ca-file or "
-                 "ASSENT_CA_FILE names"
-               : curl_easy_strerror(rc);
+    return rc == CURLE_PEER_FAILED_VERIFICATION ? "the certificate does not match the host name, or is not "
+                                                  "signed by a CA in --ca-file or ASSENT_CA_FILE"
+                                                : curl_easy_strerror(rc);
 }
 
 bool api_judge(CURL *curl, CURLcode rc, const char *text, size_t size, struct answer *a)

@@ -159,11 +159,11 @@ static enum exit_code tell(const struct ctl *ctl, const struct verify *v)
         show_json(out);
         json_decref(out);
     } else if (v->broken != 0) {
-        show_error("the record is broken at link %" PRIu64 ": %s", v->broken, v->fault);
+        show_error("the audit log is broken at link %" PRIu64 ": %s", v->broken, v->fault);
     } else if (v->rows == 0) {
-        show_line("no act is on record in the chain");
+        show_line("the audit log has no chained records");
     } else {
-        show_line("the record is whole: %" PRIu64 " links, the last one is", v->rows);
+        show_line("the audit log is intact: %" PRIu64 " links, the last one is", v->rows);
         show_line("%" PRIu64 ":%s", v->last, v->head);
     }
     if (!ctl->json && v->hidden > 0)
@@ -191,7 +191,7 @@ enum exit_code audit_verify_main(const struct ctl *ctl, int argc, char **argv)
         return code;
     }
     if (v.noted > v.last)
-        fault(&v, v.noted, "it was noted, and the record ends before it");
+        fault(&v, v.noted, "it was noted, but the audit log ends before it");
     code = tell(ctl, &v);
     if (code == EXIT_DONE && v.noted != 0 && v.noted < v.later) {
         show_error("link %" PRIu64 " has had its time and is gone: nothing can be compared with it", v.noted);

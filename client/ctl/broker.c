@@ -133,7 +133,7 @@ static amqp_socket_t *socket_of(struct broker *b, bool tls)
     amqp_ssl_socket_set_verify_hostname(s, 1);
     if (amqp_ssl_socket_set_cacert(s, ca_file) == AMQP_STATUS_OK)
         return s;
-    (void)fail(b, ca_file, "no certificates of authorities");
+    (void)fail(b, ca_file, "no CA certificates");
     return NULL;
 }
 

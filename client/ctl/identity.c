@@ -65,7 +65,7 @@ static enum exit_code send_put(const struct ctl *ctl, const char *name, json_t *
         show_json(made);
         json_decref(made);
     } else {
-        (void)fprintf(stderr, "The token of %s, which nobody can show again:\n", name);
+        (void)fprintf(stderr, "The token of %s; it cannot be shown again:\n", name);
         show_line("%s", token);
     }
     return EXIT_DONE;

@@ -187,7 +187,7 @@ static enum exit_code show_counts(const struct ctl *ctl, const char *path)
     if (ctl->json)
         show_json(rows);
     else if (c.n == 0)
-        show_line("no key is needed: nothing is sealed");
+        show_line("no key is needed: nothing is encrypted");
     else
         show_value(rows, "key texts");
     json_decref(rows);
@@ -217,6 +217,6 @@ enum exit_code key_main(const struct ctl *ctl, int argc, char **argv)
         return argc == 2 && argv[1][0] != '\0' ? new_key(argv[1], false)
                                                : usage_error("'key new' needs the file of the keys");
     if (argc > 2)
-        return usage_error("'key status' takes a back-up, and nothing else");
+        return usage_error("'key status' takes only a backup file");
     return argc == 2 ? show_counts(ctl, argv[1]) : status(ctl);
 }

@@ -457,7 +457,7 @@ enum exit_code show_failure(const struct ctl *ctl, const struct answer *a)
     bool said = a->endpoint[0] != '\0';
     show_error("%s: %s%s%s%s", a->error, a->message, said ? " (" : "", a->endpoint, said ? ")" : "");
     if (a->code == EXIT_UNKNOWN)
-        show_error("it may have been carried out: look before you repeat it");
+        show_error("it may have been carried out: check before you repeat it");
     if (ctl->token == NULL && strcmp(a->error, "UNAUTHENTICATED") == 0)
         show_error(ctl->https ? "'assentctl login' reads your token and keeps it for these endpoints"
                               : "tokens go by HTTPS only: name the nodes as https://HOST:PORT");

@@ -156,7 +156,7 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
     if (leader == 0)
         complain_of_no_leader(json_object_get(a.data, "nodes"));
     else if (!leading)
-        show_error("the leader does not answer, and only it knows how far the others are");
+        show_error("the leader does not answer, so the replication lag is unknown");
     api_close(&a);
     return leader == 0 ? EXIT_UNREACHABLE : EXIT_DONE;
 }

@@ -100,7 +100,7 @@ static bool register_type(struct stage *s)
                              "amount", 1, "parameters", "name", "from", "type", "string", "name", "to",
                              "type", "string", play_amount("amount"))))
         return false;
-    say(s, "The cluster learns what a transfer is: a statement for each database, and a fraud check.");
+    say(s, "A business type defines the transfer: a statement for each database, and a fraud check.");
     show("  PostgreSQL: %s", debit);
     show("  MariaDB:    %s", credit);
     return true;
@@ -116,10 +116,10 @@ static bool kill_the_leader(struct stage *s)
                "Both databases have prepared their part. The fraud check takes its time."))
         return false;
     look(s, s->xid);
-    say(s, "Prepared means: on disk and locked, but seen by nobody. In this moment the leader dies.");
+    say(s, "Prepared changes are durable and locked, but not visible. Now the leader is killed.");
     long long held = stage_held(p);
     if (!stage_leader_kill(s) ||
-        !claim(s, stage_wait_held(s, p, held), "The new leader goes on, and asks the fraud check again."))
+        !claim(s, stage_wait_held(s, p, held), "The new leader takes over and calls the fraud check again."))
         return false;
     look(s, s->xid);
     bool ok = stage_peer_post(p, "/gate", json_pack("{s:s}", "closed", ""), error);
@@ -184,8 +184,8 @@ static bool application_dies(struct stage *s)
     waitpid(pid, NULL, 0);
     if (!ready)
         return false;
-    say(s, "SIGKILL to the application. Now nobody will ask for the commit.");
-    say(s, "The cluster has given the transfer %d s. Then it takes the work back.", MOVER_TIMEOUT_MS / 1000);
+    say(s, "SIGKILL to the application, before it can request the commit.");
+    say(s, "The transfer times out after %d s, and the cluster rolls it back.", MOVER_TIMEOUT_MS / 1000);
     check(s, xid, "ROLLED_BACK", s->o.amount);
     return s->wrong == 0;
 }

@@ -15,9 +15,9 @@ static const struct {
     const char *name, *what;
     int (*run)(int argc, char **argv);
 } participants[] = {
-    {"bank", "accounts in its own store: reserve, confirm, cancel; action, compensate", bank_main},
-    {"inventory", "shelves and orders in its own store: action, compensate", inventory_main},
-    {"application", "a transfer as a workflow, which the coordinator calls back", application_main},
+    {"bank", "accounts for TCC and saga transfers", bank_main},
+    {"inventory", "stock and orders for sagas", inventory_main},
+    {"application", "a transfer as a workflow, with a callback", application_main},
 };
 
 static void usage(FILE *out)

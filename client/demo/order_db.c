@@ -71,7 +71,7 @@ static bool register_type(struct stage *s)
             return false;
         json_decref(data);
     }
-    say(s, "Both tables are enrolled: triggers keep what a changed row was before.");
+    say(s, "Both tables are enrolled: triggers save the before-image of each changed row.");
     if (!play_type(s, TYPE,
                    json_pack("{s:s, s:i, s:i, s:[o, o], s:[{s:s, s:s}, o, {s:s, s:s}, o]}", "mode", "AT",
                              "timeoutMs", 120000, "retryCapMs", 500, "branches",
@@ -80,7 +80,7 @@ static bool register_type(struct stage *s)
                              "type", "string", play_amount("pieces"), "name", "customer", "type", "string",
                              play_amount("price"))))
         return false;
-    say(s, "The cluster learns what an order is: a statement for each database.");
+    say(s, "A business type defines the order: a statement for each database.");
     show("  MariaDB:    %s", take);
     show("  PostgreSQL: %s", pay);
     return true;
@@ -139,7 +139,7 @@ static bool in_the_middle(struct stage *s, long long price)
     play_leader_says(s, s->xid);
     if (!s->o.kill_leader)
         return true;
-    say(s, "In this moment the leader dies.");
+    say(s, "Now the leader is killed.");
     return stage_leader_kill(s);
 }
 

@@ -130,7 +130,7 @@ static bool kill_in_the_middle(struct stage *s)
 {
     struct peer *p = stage_peer(s, s->play->held);
     char error[STAGE_ERROR_MAX];
-    if (!claim(s, stage_wait_held(s, p, 0), "%s has its call and holds the answer back", p->name))
+    if (!claim(s, stage_wait_held(s, p, 0), "%s has received its call and delays the response", p->name))
         return false;
     long long held = stage_held(p);
     if (!stage_leader_kill(s) ||
@@ -317,10 +317,9 @@ int play_main(const char *name, int argc, char **argv)
         return -1;
     if (!options_parse(&s->o, argc, argv) || !endpoints_parse(&s->cluster, s->o.endpoints)) {
         fprintf(stderr,
-                "usage: assent-demo %s [--kill-leader] [--amount CENTS (1..%d)] [--down SECONDS (0..3600)]\n"
-                "          [--endpoints HOST:PORT,...] [--host HOST] [--state .local/nodes.json] [--ctl "
-                "PATH] [--patience "
-                "MS]\n",
+                "usage: assent-demo %s [--kill-leader] [--amount CENTS (1..%d)]\n"
+                "         [--down SECONDS (0..3600)] [--endpoints HOST:PORT,...] [--host HOST]\n"
+                "         [--state .local/nodes.json] [--ctl PATH] [--patience MS]\n",
                 name, PLAYS_AMOUNT_MAX);
         return 2;
     }
@@ -331,8 +330,8 @@ int play_main(const char *name, int argc, char **argv)
     if (!ok)
         say(s, "FAILED: see the lines marked WRONG");
     else if (s->o.kill_leader)
-        say(s, "done: %s, although node %lld died in the middle; node %lld (term %lld) went on", s->play->end,
-            s->leader_before, s->leader_after, s->term_after);
+        say(s, "done: %s, although node %lld died in the middle; node %lld (term %lld) took over",
+            s->play->end, s->leader_before, s->leader_after, s->term_after);
     else
         say(s, "done: %s", s->play->end);
     return ok ? 0 : 1;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/demo/plays_databases.h"
+#include "common/wrap.h"
 
 #define RETRY_CAP_MS 1000 /* people are watching: no long back-off */
 #define SOON_MS      300  /* a prepared message of this age is asked for: its sender is dead */
@@ -47,7 +48,7 @@ static bool transfer_tcc(struct stage *s)
         !stage_post(s, "/transaction/commit", json_pack("{s:s}", "xid", s->xid), &data))
         return false;
     bool ok = strncmp(stage_text(data, "status"), "COMMITT", 7) == 0;
-    claim(s, ok, "commit answered: the decision is in the log of a majority, status %s",
+    claim(s, ok, "commit acknowledged: the decision is durable on a majority, status %s",
           stage_text(data, "status"));
     json_decref(data);
     return ok;
@@ -141,7 +142,7 @@ static bool transfer_workflow(struct stage *s)
     bool ok = claim(s, steps == 1 && strcmp(stage_text(t, "status"), "ACTIVE") == 0,
                     "workflow %s is %s, %zu step(s) of it recorded", s->xid, stage_text(t, "status"), steps);
     json_decref(t);
-    say(s, "the application will be called when nothing was heard of it for 10 s");
+    say(s, "the application will be called back after 10 s without a new step");
     return ok;
 }
 
@@ -269,7 +270,7 @@ static const struct play plays[] = {
      .effects = {"bank-a debit action", "bank-b credit action"},
      .changes = TRANSFER},
     {.name = "transfer-message",
-     .what = "message: the sender debits in its own transaction and dies; the credit follows all the same",
+     .what = "message: the sender debits locally and dies; the credit is still delivered",
      .peers = {BANK_A, BANK_B("action")},
      .act = transfer_message,
      .held = "bank-b",
@@ -285,8 +286,7 @@ static const struct play plays[] = {
      .effects = {"bank-a debit action", "bank-b credit action"},
      .changes = TRANSFER},
     {.name = "order",
-     .what =
-         "concurrent saga: an order, the shelf and the customer's account at the same time, the shop last",
+     .what = "concurrent saga: stock and payment in parallel, then the order",
      .peers = {{.kind = "inventory", .name = "inventory", .accounts = "widget=10"},
                {.kind = "bank", .name = "bank", .accounts = "alice=100000,shop=0", .gate = "action"}},
      .act = order,
@@ -310,7 +310,7 @@ static const struct play plays[] = {
      .effects = {"bank charge action", "inventory order action", "inventory stock compensate",
                  "inventory order compensate", "bank charge compensate"}},
     {.name = "failing-step",
-     .what = "saga: the last step is refused, so all that was done before is taken back",
+     .what = "saga: the last step fails, and the earlier ones are compensated",
      .peers = {{.kind = "inventory", .name = "inventory", .accounts = "widget=10", .gate = "compensate"},
                {.kind = "bank", .name = "bank", .accounts = "alice=100000,shop=0"}},
      .act = order_refused,
@@ -335,7 +335,7 @@ static const struct play plays[] = {
     {.name = "order-db",
      .what = "AT: the stock in MariaDB is committed at once, the payment in PostgreSQL is refused",
      .whole = order_db,
-     .end = "the stock is whole again"},
+     .end = "the stock is restored"},
 };
 
 const struct play *play_find(const char *name)
@@ -349,5 +349,5 @@ const struct play *play_find(const char *name)
 void play_list(FILE *out)
 {
     for (size_t i = 0; i < sizeof(plays) / sizeof(plays[0]); i++)
-        fprintf(out, "  %-18s %s\n", plays[i].name, plays[i].what);
+        wrap_print_row(out, plays[i].name, plays[i].what, 21);
 }

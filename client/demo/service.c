@@ -376,7 +376,7 @@ int service_main(struct service *s, int argc, char **argv)
     pthread_cond_init(&s->changed, NULL);
     if (!options_parse(s, argc, argv)) {
         fprintf(stderr, "usage: assent-demo %s --listen HOST:PORT [--name NAME]%s\n", s->kind,
-                s->stateless ? " ..." : " --data DIR [--accounts alice=100000,...] [--gate OP]");
+                s->stateless ? " ..." : "\n         --data DIR [--accounts alice=100000,...] [--gate OP]");
         return 2;
     }
     if (!s->stateless) {

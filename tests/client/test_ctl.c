@@ -326,11 +326,11 @@ static void bad_command_lines_send_nothing(void **state)
     assert_int_equal(run(T("local"), T("sideways")), 2);
     assert_int_equal(run(T("txn"), T("force"), T("x")), 2);
     assert_int_equal(run(T("txn"), T("force"), T("x")), 2);
-    assert_non_null(strstr(complaint, "'txn force' needs --by and --reason: it goes on record"));
+    assert_non_null(strstr(complaint, "'txn force' needs --by and --reason for the audit log"));
     assert_int_equal(run(T("txn"), T("force"), T("x"), T("--by"), T("ann")), 2);
-    assert_non_null(strstr(complaint, "'txn force' needs --reason: it goes on record"));
+    assert_non_null(strstr(complaint, "'txn force' needs --reason for the audit log"));
     assert_int_equal(run(T("txn"), T("force"), T("x"), T("--reason=r")), 2);
-    assert_non_null(strstr(complaint, "'txn force' needs --by: it goes on record"));
+    assert_non_null(strstr(complaint, "'txn force' needs --by for the audit log"));
     assert_int_equal(run(T("txn"), T("force"), T("x"), T("--reason"), T("r")), 2);
     assert_int_equal(run(T("txn"), T("force"), BY_ANN), 2);
     assert_int_equal(run(T("txn"), T("force"), T("x"), T("y"), BY_ANN), 2);

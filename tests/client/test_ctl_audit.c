@@ -66,8 +66,8 @@ static void audit_verify_names_the_first_broken_row(void **state)
         {PAGE(LINK_3_FORGED, "\"1.0\""), PAGE(LINK_2_FORGED "," LINK_1, "null"), T("3:" NOTED_3), 1,
          "was noted"},
         {PAGE(LINK_2, "\"1.0\""), PAGE(LINK_1, "null"), T("3:" NOTED_3), 1,
-         "link 3: it was noted, and the record ends"},
-        {PAGE("", "null"), PAGE("", "null"), NULL, 0, "no act is on record"},
+         "link 3: it was noted, but the audit log ends"},
+        {PAGE("", "null"), PAGE("", "null"), NULL, 0, "no chained records"},
         {PAGE("", "null"), PAGE("", "null"), T("3:abc"), 2, "LINK:HASH"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

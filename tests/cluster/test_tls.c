@@ -288,7 +288,7 @@ static void assentctl_checks_the_nodes(void **state)
     (void)state;
     assert_int_equal(ctl(ca_file, "status"), 0);
     assert_int_equal(ctl(other_file, "status"), 3);
-    assert_true(ctl_said("not of an authority that --ca-file or ASSENT_CA_FILE names"));
+    assert_true(ctl_said("not signed by a CA in --ca-file or ASSENT_CA_FILE"));
 }
 
 /* ---- exchange ---- */

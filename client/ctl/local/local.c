@@ -132,7 +132,7 @@ static enum exit_code local_up(struct local *l)
             "endpoints --dir '%s')\n",
             l->ca_file, l->dir);
     if (code == EXIT_DONE && l->secure && !l->ctl->json)
-        (void)printf("Who calls needs a token; yours: export ASSENT_TOKEN=$(cat '%s')\n", l->token_file);
+        (void)printf("Requests need a token: export ASSENT_TOKEN=$(cat '%s')\n", l->token_file);
     return code == EXIT_DONE ? local_status(l) : code;
 }
 

@@ -146,7 +146,7 @@ export const en = {
     "branch.retries": "Retry delay",
     "branch.limit": "at most {n} calls",
     "branch.headers": "Headers",
-    "calls": "called {n} times",
+    "calls": "calls: {n}",
     "next.call": "next at",
     "payload": "Payload",
     "result": "Result",
