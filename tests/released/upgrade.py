@@ -25,20 +25,20 @@ from processes import PATIENCE_S, free_ports, until  # noqa: E402
 RELEASE = "1e1f2d0"
 
 
-def old_program(source, cache):
+def old_program(source, cache, release=RELEASE, optimize="-O1"):
     """assentd as it was released; built once."""
-    program = os.path.join(cache, RELEASE, "out", "node", "assentd")
+    program = os.path.join(cache, release, "out", "node", "assentd")
     if os.access(program, os.X_OK):
         return program
-    known = subprocess.run(["git", "-C", source, "cat-file", "-e", RELEASE + "^{commit}"], stderr=subprocess.DEVNULL)
+    known = subprocess.run(["git", "-C", source, "cat-file", "-e", release + "^{commit}"], stderr=subprocess.DEVNULL)
     if known.returncode != 0:
-        print(f"SKIPPED: git's history has no commit {RELEASE} here (a shallow clone?), so nobody tried an upgrade.")
+        print(f"SKIPPED: git's history has no commit {release} here (a shallow clone?), so nobody tried an upgrade.")
         sys.exit(77)
-    tree = os.path.join(cache, RELEASE)
+    tree = os.path.join(cache, release)
     os.makedirs(tree, exist_ok=True)
-    archive = subprocess.run(["git", "-C", source, "archive", RELEASE], check=True, capture_output=True)
+    archive = subprocess.run(["git", "-C", source, "archive", release], check=True, capture_output=True)
     subprocess.run(["tar", "-C", tree, "-x"], input=archive.stdout, check=True)
-    options = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O1 -w"]
+    options = ["-DCMAKE_BUILD_TYPE=None", f"-DCMAKE_C_FLAGS={optimize} -w"]
     launcher = os.environ.get("CMAKE_C_COMPILER_LAUNCHER")
     if launcher:
         options.append(f"-DCMAKE_C_COMPILER_LAUNCHER={launcher}")
@@ -46,7 +46,7 @@ def old_program(source, cache):
         for step in (["cmake", "-G", "Ninja", "-S", tree, "-B", os.path.join(tree, "out"), *options],
                      ["cmake", "--build", os.path.join(tree, "out"), "--target", "assentd"]):
             if subprocess.run(step, stdout=log, stderr=log).returncode != 0:
-                sys.exit(f"the first release cannot be built; see {log.name}")
+                sys.exit(f"{release} cannot be built; see {log.name}")
     return program
 
 

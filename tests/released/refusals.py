@@ -1,0 +1,149 @@
+"""In a cluster mixed with the last release, refused requests with an Idempotency-Key leave the replicas equal.
+
+    python3 refusals.py SOURCE BUILD CACHE
+
+The response to such a request is stored in the replicated state, error message included.  A reworded message
+therefore makes old and new nodes diverge, unless a feature level gates it.  The arguments are those of upgrade.py."""
+import json
+import os
+import sys
+import tempfile
+
+from upgrade import PATIENCE_S, Cluster, old_program, until
+
+RELEASE = "51ad4fd"
+BY = {"by": "ann", "reason": "a test"}
+BRANCH = {"branch": "b", "confirmUrl": "", "cancelUrl": ""}
+STEP = {"xid": "flow", "branch": "01", "op": "action", "status": "SUCCEEDED"}
+DATABASE = {"kind": "postgresql", "address": "127.0.0.1:1", "database": "d", "user": "u"}
+
+SETUP = [
+    ("/transaction/begin", {"xid": "open", "timeoutMs": 0, "branches": [BRANCH]}),
+    ("/transaction/begin", {"xid": "other", "timeoutMs": 0}),
+    ("/transaction/begin", {"xid": "child", "timeoutMs": 0, "parent": "other"}),
+    ("/transaction/begin", {"xid": "done"}),
+    ("/transaction/commit", {"xid": "done"}),
+    ("/transaction/workflow/prepare", {"xid": "flow"}),
+    ("/transaction/workflow/step", STEP),
+    ("/freeze", {"xid": "open", "resource": "r"}),
+    ("/business/saga", {"mode": "SAGA", "steps": [{"branch": "a"}]}),
+    ("/vector-clock/tick", {"clock": "v", "node": "a"}),
+    ("/timestamp/event", {"node": "a", "eventId": "e"}),
+]
+
+REFUSED = [
+    ("/transaction/begin", {"xid": "open", "timeoutMs": 5}),
+    ("/transaction/begin", {"timeoutMs": 31 * 86400000}),
+    ("/transaction/begin", {"branches": [BRANCH, BRANCH]}),
+    ("/transaction/begin", {"branches": [{**BRANCH, "confirmUrl": "ftp://h/"}]}),
+    ("/transaction/begin", {"branches": [{**BRANCH, "headers": {"Host": "h"}}]}),
+    ("/transaction/begin", {"mode": "XA", "branches": [{"branch": "b", "resource": "none"}]}),
+    ("/transaction/begin", {"retryFactor": 5}),
+    ("/transaction/begin", {"parent": "none"}),
+    ("/transaction/begin", {"parent": "done"}),
+    ("/transaction/begin", {"parent": "flow"}),
+    ("/transaction/branch", {"xid": "open", **BRANCH, "payload": 1}),
+    ("/transaction/branch", {"xid": "done", **BRANCH}),
+    ("/transaction/branch", {"xid": "flow", **BRANCH}),
+    ("/transaction/commit", {"xid": "none"}),
+    ("/transaction/commit", {"xid": "other"}),
+    ("/transaction/commit", {"xid": "flow"}),
+    ("/transaction/rollback", {"xid": "done"}),
+    ("/transaction/saga", {"concurrent": True, "steps": [{"after": [1]}, {"after": [0]}]}),
+    ("/transaction/saga", {"onFailure": "retry", "retryLimit": 1, "steps": [{}]}),
+    ("/transaction/acknowledge", {"xid": "open", "branch": "b", "outcome": "success"}),
+    ("/transaction/message", {"steps": [{"actionUrl": "topic://none"}]}),
+    ("/transaction/message", {"steps": [{"compensateUrl": "http://127.0.0.1:1/"}]}),
+    ("/transaction/workflow/step", STEP),
+    ("/transaction/workflow/end", {"xid": "open", "status": "SUCCEEDED"}),
+    ("/transaction/done/back", BY),
+    ("/transaction/open/resume", BY),
+    ("/transaction/open/skip", {**BY, "branch": "none"}),
+    ("/transaction/tcc", {"businessType": "saga"}),
+    ("/business/none/execute", {}),
+    ("/business/empty", {"mode": "SAGA"}),
+    ("/freeze", {"xid": "other", "resource": "r"}),
+    ("/freeze", {"xid": "done", "resource": "s"}),
+    ("/topics/none/unsubscribe", {"url": "http://127.0.0.1:1/"}),
+    ("/settings", {**BY, "retentionMs": 1}),
+    ("/resource/db", {**DATABASE, "passwordFile": "relative"}),
+    ("/resource/db", {**DATABASE, "passwordFile": "/p", "passwordVariable": "P"}),
+    ("/identities/ann", {}),
+    ("/vector-clock/retire", {"clock": "v", "node": "none"}),
+    ("/version/resolve", {"object": "none", "node": "a", "value": 1}),
+    ("/timestamp/event", {"node": "b", "eventId": "e"}),
+    ("/nodes/none/heartbeat", {}),
+]
+
+
+def post(cluster, node, path, body, key):
+    """(status, response); retries while the cluster has no leader."""
+    last = [0, b""]
+
+    def attempt():
+        last[:] = cluster.ask(node, "/api/v1" + path, body, key)
+        return last[0] not in (0, 503, 504)
+    until(attempt, f"a response to {path}")
+    return last[0], json.loads(last[1])
+
+
+def check_digests(cluster, after):
+    def equal():
+        views = [cluster.view(i) for i in range(3)]
+        if not all(views) or len({view["appliedIndex"] for view in views}) > 1:
+            return False
+        assert len({view["digest"] for view in views}) == 1, f"the replicas differ after {after}"
+        return True
+    until(equal, "all nodes have applied the same index")
+
+
+def make_leader(cluster, node):
+    def leads():
+        if cluster.view(node).get("leaderId") == node + 1:
+            return True
+        cluster.ask(node, "/api/v1/cluster/transfer", {"id": node + 1})
+        return False
+    until(leads, f"node {node + 1} leads")
+
+
+def refusals(cluster, node):
+    """How many commands the node's state machine has refused."""
+    page = cluster.ask(node, "/metrics", timeout=PATIENCE_S)[1].decode()
+    return int(page.split("\nassent_apply_refusals_total ")[1].split()[0])
+
+
+def run(cluster, old, new):
+    for i, program in enumerate((old, old, new)):
+        cluster.start(i, program, wait=False)
+    until(lambda: all(cluster.view(i).get("featureLevel") == 7 for i in range(3)), "the old release's feature level")
+    for i, (path, body) in enumerate(SETUP):
+        status, response = post(cluster, 0, path, body, f"setup-{i}")
+        assert status == 200, (path, response)
+    for leader, follower in (0, 2), (2, 0):
+        make_leader(cluster, leader)
+        before = refusals(cluster, leader)
+        for i, (path, body) in enumerate(REFUSED):
+            status, response = post(cluster, leader, path, body, f"{leader}-{i}")
+            assert 400 <= status < 500, (path, body, response)
+            check_digests(cluster, f"{path} {body}: {response}")
+            _, again = post(cluster, follower, path, body, f"{leader}-{i}")
+            assert again.get("error") == response["error"], (path, response, again)
+        applied = refusals(cluster, leader) - before
+        assert applied >= len(REFUSED), f"only {applied} of {len(REFUSED)} requests reached the state machine"
+    cluster.alive()
+    print(f"{len(REFUSED)} refusals under an old and a new leader left the digests equal")
+
+
+def main():
+    source, build, cache = sys.argv[1:]
+    old, new = old_program(source, cache, RELEASE, "-O0"), os.path.join(build, "node", "assentd")
+    with tempfile.TemporaryDirectory(prefix="assent-refusals-") as folder:
+        cluster = Cluster(folder)
+        try:
+            run(cluster, old, new)
+        finally:
+            cluster.close()
+
+
+if __name__ == "__main__":
+    main()
