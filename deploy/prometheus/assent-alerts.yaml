@@ -261,6 +261,15 @@ groups:
           description: >-
             A node needs space for two more snapshots plus 1 GiB. Free some; no restart is needed.
           runbook: docs/how-to/troubleshooting.md#disk-space
+      - alert: AssentDiskStalled
+        expr: assent_disk_stalled == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} completes no writes.
+          description: >-
+            The node cannot lead or count towards a majority. Check the device; the node returns by itself when the
+            disk does.
+          runbook: docs/how-to/troubleshooting.md#a-stalled-disk
       - alert: AssentDiskFull
         expr: assent_raft_no_space == 1
         labels: {severity: critical}

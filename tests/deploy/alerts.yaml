@@ -198,6 +198,13 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 16m}
       - {expr: *firing, eval_time: 17m, exp_samples: [{labels: '{alertname="AssentDiskFills"}', value: 1}]}
+  - name: a disk is stalled
+    interval: 1m
+    input_series:
+      - {series: 'assent_disk_stalled{job="assent", instance="a"}', values: 0x5 1x5}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentDiskStalled"}', value: 1}]}
   - name: a disk is full
     interval: 1m
     input_series:
