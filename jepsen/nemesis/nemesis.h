@@ -20,6 +20,10 @@ struct nemesis {
         uint32_t node, starved; /* a node; a bit per node */
         uint64_t next_ms;
     } again;
+    struct { /* hang.c */
+        uint32_t node;
+        bool unchecked; /* whether commands are acknowledged */
+    } hang;
     bool has_backup;       /* restore.c */
     struct strobe *strobe; /* clock.c */
     uint64_t install_ms;   /* from the start of a node that lags to the end of its install, as measured */
@@ -52,6 +56,7 @@ extern const struct fault fault_packet;                        /* packet.c */
 extern const struct fault fault_power, fault_full, fault_eio;  /* disk.c */
 extern const struct fault fault_flip;                          /* flip.c */
 extern const struct fault fault_slow;                          /* slow.c */
+extern const struct fault fault_hang;                          /* hang.c */
 extern const struct fault fault_member;                        /* member.c */
 extern const struct fault fault_install;                       /* install.c */
 extern const struct fault fault_restore;                       /* restore.c */
