@@ -14,9 +14,10 @@
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #define FILES_MAX       8
-#define EVENTS_MAX      65536
+#define EVENTS_MAX      8192
 #define SECTOR          512u
 #define DESCRIPTORS_MAX 1024
 #define MAPPED_MAX      256u
@@ -117,6 +118,7 @@ static void record_write(int file, uint64_t offset, const struct iovec *v, int n
         e->bytes = malloc(size > 0 ? size : 1);
         assert(e->bytes != NULL);
         memcpy(e->bytes, v[i].iov_base, size);
+        e->zeros = size > 0 && e->bytes[0] == 0 && memcmp(e->bytes, e->bytes + 1, size - 1) == 0;
         offset += size;
         most -= size;
     }
@@ -359,6 +361,11 @@ const struct trace_event *trace_at(size_t i)
     return &t.events[i];
 }
 
+const char *trace_name(const struct trace_event *e)
+{
+    return t.names[e->file];
+}
+
 void trace_fail(uint64_t n, int error, bool half)
 {
     t.fail_at = n;
@@ -393,27 +400,39 @@ static uint64_t next(uint64_t *seed)
     return x ^ x >> 31;
 }
 
+/* Most of a log is preallocated space, which takes no memory here and is a hole in the file. */
 struct image {
     uint8_t *bytes;
-    size_t size, room;
+    size_t size, used, room; /* from `used` on, all bytes are zero */
     bool there, renamed;
 };
 
-static void put(struct image *m, uint64_t offset, const uint8_t *bytes, size_t size)
+/* The image that was built last.  Its memory is used again. */
+static struct image built[FILES_MAX];
+
+static void empty(struct image *m)
+{
+    m->there = false;
+    m->size = m->used = 0;
+}
+
+static void put(struct image *m, uint64_t offset, const uint8_t *bytes, size_t size, bool zeros)
 {
     size_t end = (size_t)offset + size;
     if (size == 0)
         return;
+    m->size = end > m->size ? end : m->size;
+    if (zeros && offset >= m->used)
+        return;
     if (end > m->room) {
-        size_t room = end * 2;
-        m->bytes = realloc(m->bytes, room);
-        assert(m->bytes != NULL);
-        memset(m->bytes + m->room, 0, room - m->room);
-        m->room = room;
+        m->room = end * 2;
+        m->bytes = realloc(m->bytes, m->room);
     }
     assert(m->bytes != NULL);
+    if (offset > m->used)
+        memset(m->bytes + m->used, 0, offset - m->used);
     memcpy(m->bytes + offset, bytes, size);
-    m->size = end > m->size ? end : m->size;
+    m->used = end > m->used ? end : m->used;
 }
 
 /* Each sector of it, or not. */
@@ -424,7 +443,7 @@ static void put_torn(struct image *m, const struct trace_event *e, uint64_t *see
         if (size > e->size - at)
             size = e->size - at;
         if (next(seed) % 2 == 0)
-            put(m, e->offset + at, e->bytes + at, (size_t)size);
+            put(m, e->offset + at, e->bytes + at, (size_t)size, e->zeros);
         at += size;
     }
 }
@@ -440,41 +459,28 @@ static int directory_of(const char *name)
     return -1;
 }
 
-/* Is event `i` certain to have reached the disk when event `point` is under way? */
-static bool is_durable(size_t i, size_t point)
+/* Is event `i` certain to have reached the disk when event `point` is under way?  `synced`: the last
+ * successful sync of each file or directory before that. */
+static bool is_durable(size_t i, size_t point, const size_t *synced)
 {
     const struct trace_event *e = &t.events[i];
     bool names = e->type == TRACE_CREATE || e->type == TRACE_UNLINK || e->type == TRACE_RENAME;
-    int directory = names ? directory_of(t.names[e->file]) : -1;
-    if (e->durable && i < point)
-        return true;
-    for (size_t k = i + 1; k < point; k++) {
-        const struct trace_event *s = &t.events[k];
-        if (s->failed)
-            continue;
-        if (names ? s->type == TRACE_SYNC_NAMES && s->file == directory
-                  : s->type == TRACE_SYNC && s->file == e->file)
-            return true;
-    }
-    return false;
+    int file = names ? directory_of(t.names[e->file]) : e->file;
+    return (e->durable && i < point) || (file >= 0 && synced[file] > i);
 }
 
 static void apply(struct image *m, const struct trace_event *e, bool torn, uint64_t *seed)
 {
-    if (e->type == TRACE_UNLINK) {
-        m->there = false;
-        m->size = 0;
-        if (m->room > 0)
-            memset(m->bytes, 0, m->room);
-    } else if (e->type == TRACE_CREATE) {
+    if (e->type == TRACE_UNLINK)
+        empty(m);
+    else if (e->type == TRACE_CREATE)
         m->there = true;
-    } else if (e->type == TRACE_RENAME) {
+    else if (e->type == TRACE_RENAME)
         m->renamed = true;
-    } else if (torn) {
+    else if (torn)
         put_torn(m, e, seed);
-    } else {
-        put(m, e->offset, e->bytes, (size_t)e->size);
-    }
+    else
+        put(m, e->offset, e->bytes, (size_t)e->size, e->zeros);
 }
 
 static const char *name_of(const struct image *images, uint32_t i)
@@ -494,8 +500,9 @@ static void put_file(const char *path, const struct image *m)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
     assert(fd >= 0);
-    ssize_t wrote = pwrite(fd, m->bytes, m->size, 0);
-    assert(wrote == (ssize_t)m->size);
+    ssize_t wrote = pwrite(fd, m->bytes, m->used, 0);
+    int rc = ftruncate(fd, (off_t)m->size);
+    assert(wrote == (ssize_t)m->used && rc == 0);
     close(fd);
 }
 
@@ -513,15 +520,23 @@ static void put_files(const char *to, const struct image *images)
     }
 }
 
-/* What events 0 to `point` leave.  Images are the caller's to free. */
+/* What events 0 to `point` leave. */
 static void replay(struct image *images, size_t point, enum trace_variant variant, uint64_t seed)
 {
+    size_t synced[FILES_MAX] = {0};
+    for (size_t i = 0; i < point && i < t.n; i++)
+        if ((t.events[i].type == TRACE_SYNC || t.events[i].type == TRACE_SYNC_NAMES) && !t.events[i].failed)
+            synced[t.events[i].file] = i;
+    for (uint32_t i = 0; i < FILES_MAX; i++) {
+        empty(&images[i]);
+        images[i].renamed = false;
+    }
     for (size_t i = 0; i <= point && i < t.n; i++) {
         const struct trace_event *e = &t.events[i];
         struct image *m = &images[e->file];
         if (e->type == TRACE_SYNC || e->type == TRACE_SYNC_NAMES || e->type == TRACE_NOTE)
             continue;
-        bool certain = variant == TRACE_ALL ? i < point : is_durable(i, point);
+        bool certain = variant == TRACE_ALL ? i < point : is_durable(i, point, synced);
         uint64_t luck = variant == TRACE_ANY ? next(&seed) % 4 : 0;
         if (certain || luck >= 2)
             apply(m, e, false, &seed);
@@ -530,37 +545,49 @@ static void replay(struct image *images, size_t point, enum trace_variant varian
     }
 }
 
-void trace_image(const char *to, size_t point, enum trace_variant variant, uint64_t seed)
+uint64_t trace_image_build(size_t point, enum trace_variant variant, uint64_t seed)
 {
-    struct image images[FILES_MAX] = {0};
+    uint64_t digest = 0;
     assert(!t.on);
-    replay(images, point, variant, seed);
-    if (t.mapped >= 0 && images[t.mapped].there && t.mapped_then != NULL) {
+    replay(built, point, variant, seed);
+    if (t.mapped >= 0 && built[t.mapped].there && t.mapped_then != NULL) {
         /* The kernel wrote the page at some time, or never; the process that died alone left it
          * as it was. */
         size_t last = point < t.n ? point : t.n - 1;
         size_t when = variant == TRACE_ALL ? last : (size_t)(next(&seed) % (last + 1));
         if (variant != TRACE_SYNCED)
-            put(&images[t.mapped], 0, t.mapped_then[when], t.mapped_size);
+            put(&built[t.mapped], 0, t.mapped_then[when], t.mapped_size, false);
     }
-    put_files(to, images);
-    for (uint32_t i = 0; i < FILES_MAX; i++)
-        free(images[i].bytes);
+    for (uint32_t i = 0; i < t.names_n; i++) {
+        if (!found(built, i))
+            continue;
+        digest = XXH3_64bits_withSeed(name_of(built, i), strlen(name_of(built, i)), digest);
+        digest = XXH3_64bits_withSeed(built[i].bytes, built[i].used, digest + built[i].size);
+    }
+    return digest;
+}
+
+void trace_image_write(const char *to)
+{
+    put_files(to, built);
+}
+
+void trace_image(const char *to, size_t point, enum trace_variant variant, uint64_t seed)
+{
+    (void)trace_image_build(point, variant, seed);
+    trace_image_write(to);
 }
 
 void trace_image_remembered(const char *to, size_t point)
 {
-    struct image images[FILES_MAX] = {0};
     assert(!t.on && t.mapped >= 0 && t.n > 0);
-    replay(images, point, TRACE_ALL, 0);
+    replay(built, point, TRACE_ALL, 0);
     for (size_t i = point; i < t.n; i++)
         if (t.events[i].file == t.mapped && t.events[i].type == TRACE_WRITE)
-            apply(&images[t.mapped], &t.events[i], false, NULL);
-    put(&images[t.mapped], 0, t.mapped_then[t.n - 1], t.mapped_size);
-    images[t.mapped].there = true;
-    put_files(to, images);
-    for (uint32_t i = 0; i < FILES_MAX; i++)
-        free(images[i].bytes);
+            apply(&built[t.mapped], &t.events[i], false, NULL);
+    put(&built[t.mapped], 0, t.mapped_then[t.n - 1], t.mapped_size, false);
+    built[t.mapped].there = true;
+    put_files(to, built);
 }
 
 static bool same(const char *name, const struct image *m, bool mapped)
@@ -575,7 +602,9 @@ static bool same(const char *name, const struct image *m, bool mapped)
     uint8_t *bytes = malloc(m->size + 1);
     assert(bytes != NULL);
     equal = equal && pread(fd, bytes, m->size, 0) == (ssize_t)m->size &&
-            (mapped || m->size == 0 || memcmp(bytes, m->bytes, m->size) == 0);
+            (mapped || m->used == 0 || memcmp(bytes, m->bytes, m->used) == 0);
+    for (size_t i = m->used; equal && !mapped && i < m->size; i++)
+        equal = bytes[i] == 0;
     free(bytes);
     close(fd);
     return equal;
@@ -583,7 +612,7 @@ static bool same(const char *name, const struct image *m, bool mapped)
 
 bool trace_complete(char *why, size_t why_size)
 {
-    struct image images[FILES_MAX] = {0};
+    struct image *images = built;
     bool complete = true;
     assert(!t.on);
     replay(images, t.n, TRACE_ALL, 0);
@@ -596,7 +625,5 @@ bool trace_complete(char *why, size_t why_size)
             complete = false;
         }
     }
-    for (uint32_t i = 0; i < FILES_MAX; i++)
-        free(images[i].bytes);
     return complete;
 }

@@ -28,6 +28,7 @@ struct trace_event {
     enum trace_type type;
     uint8_t file; /* number of its name */
     bool durable; /* WRITE: through O_DSYNC */
+    bool zeros;   /* WRITE: of nothing else */
     bool failed;  /* a fault was injected: the call returned an error */
     uint64_t offset, size;
     uint8_t *bytes; /* WRITE */
@@ -45,6 +46,8 @@ void trace_note(uint32_t note, uint64_t number);
 
 size_t trace_count(void);
 const struct trace_event *trace_at(size_t i);
+/* The name of an event's file, below the root. */
+const char *trace_name(const struct trace_event *e);
 
 /* Let the n-th write or sync (1...) return `error`; 0: none.  A write may have written its
  * first half.  From then on no byte that was not synced before may be relied upon. */
@@ -64,6 +67,10 @@ enum trace_variant {
 /* Make in `to` (an empty directory) what could be found after a crash before event `point`
  * ended: the events before it are over, it may be under way.. */
 void trace_image(const char *to, size_t point, enum trace_variant variant, uint64_t seed);
+/* The same in two steps: build the image in memory, and return a digest of its names and bytes; then
+ * write the one that was built last. */
+uint64_t trace_image_build(size_t point, enum trace_variant variant, uint64_t seed);
+void trace_image_write(const char *to);
 /* As TRACE_ALL, but the mapped memory is that of the end: writes were lost, and something
  * remembers them. */
 void trace_image_remembered(const char *to, size_t point);

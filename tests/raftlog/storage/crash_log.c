@@ -22,8 +22,6 @@
 /* Small enough to begin anew now and then. */
 #define JOURNAL_BYTES 12288
 
-enum { NOTE_ASKED = 1, NOTE_ACKED = 2 };
-
 /* What the log holds after each step of the workload. */
 struct state {
     enum step { PRISTINE, MEMBER, VOTE, APPEND, RECORD, INSTALL } step;
@@ -39,7 +37,7 @@ static struct {
     struct state states[STATES_MAX];
     uint32_t asked, acked, installs, records;
     uint32_t failed, told_after_failure;
-    bool closed;
+    bool closed, damage_noticed;
     char err[512], why[700];
 } l;
 
@@ -75,6 +73,14 @@ static void acked(uint32_t state)
         l.acked = state;
         trace_note(NOTE_ACKED, state);
     }
+}
+
+static void on_voted(void *data, uint64_t term, uint64_t vote)
+{
+    (void)data;
+    for (uint32_t i = l.asked; i > l.acked; i--)
+        if (l.states[i].step == VOTE && l.states[i].term == term && l.states[i].vote == vote)
+            acked(i);
 }
 
 static void on_appended(void *data, uint64_t index, uint64_t term)
@@ -121,12 +127,10 @@ static void on_closed(void *data)
     l.closed = true;
 }
 
-static bool start(const char *dir)
+static bool open_log(const char *dir, uint64_t presize_bytes)
 {
-    static const struct disk_callbacks callbacks = {
-        .appended = on_appended, .installed = on_installed, .recorded = on_recorded, .failed = on_failed};
     struct disk_config config = {
-        .dir = dir, .map_bytes = MAP_BYTES, .presize_bytes = 256 * 1024, .journal_bytes = journal_bytes};
+        .dir = dir, .map_bytes = MAP_BYTES, .presize_bytes = presize_bytes, .journal_bytes = journal_bytes};
     if (disk_open(&l.disk, &config, l.err, sizeof l.err) != 0)
         return false;
     if (l.asked == 0) {
@@ -138,10 +142,27 @@ static bool start(const char *dir)
         return false;
     }
     acked(1);
+    return true;
+}
+
+static void start_writer(void)
+{
+    static const struct disk_callbacks callbacks = {.voted = on_voted,
+                                                    .appended = on_appended,
+                                                    .installed = on_installed,
+                                                    .recorded = on_recorded,
+                                                    .failed = on_failed};
     int rc = uv_loop_init(&l.loop);
     assert(rc == 0);
     rc = disk_start(l.disk, &l.loop, &callbacks);
     assert(rc == 0);
+}
+
+static bool start(const char *dir)
+{
+    if (!open_log(dir, 256 * 1024))
+        return false;
+    start_writer();
     return true;
 }
 
@@ -154,16 +175,6 @@ static void stop(void)
     int rc = uv_loop_close(&l.loop);
     assert(rc == 0);
     l.disk = NULL;
-}
-
-static void vote(uint64_t term, uint64_t for_whom)
-{
-    struct state *s = ask(VOTE);
-    s->term = term;
-    s->vote = for_whom;
-    uint32_t mine = l.asked;
-    if (l.failed == 0 && disk_persist_vote(l.disk, term, for_whom) == 0)
-        acked(mine);
 }
 
 static void append(uint64_t first, uint32_t n)
@@ -217,6 +228,15 @@ static void settle(void)
         uv_run(&l.loop, UV_RUN_ONCE);
 }
 
+static void vote(uint64_t term, uint64_t for_whom)
+{
+    struct state *s = ask(VOTE);
+    s->term = term;
+    s->vote = for_whom;
+    disk_queue_vote(l.disk, term, for_whom);
+    settle();
+}
+
 static void configure(void)
 {
     struct raft_configuration configuration;
@@ -232,12 +252,17 @@ static void configure(void)
     raft_configuration_close(&configuration);
 }
 
-static bool run_with(const char *dir, uint64_t journal)
+static void reset(uint64_t journal)
 {
     memset(&l, 0, sizeof l);
     journal_bytes = journal;
     configure();
     trace_mapped("log/witness", WITNESS_BYTES);
+}
+
+static bool run_with(const char *dir, uint64_t journal)
+{
+    reset(journal);
     if (!start(dir))
         return false;
     vote(2, 1);
@@ -284,6 +309,29 @@ static bool run(const char *dir)
 static bool run_journal(const char *dir)
 {
     return run_with(dir, JOURNAL_BYTES);
+}
+
+/* The file grows with each commit.  What is queued before the writer starts shares one transaction, in which
+ * LMDB takes pages at the end of the file and frees them again. */
+static bool run_growing(const char *dir)
+{
+    reset(0);
+    if (!open_log(dir, 0))
+        return false;
+    start_writer();
+    for (uint64_t term = 2; term < 6; term++) /* leaves free pages for the tree */
+        vote(term, 0);
+    stop();
+    for (uint32_t n = 20; n <= 50; n += 15) {
+        if (!open_log(dir, 0))
+            return false;
+        append(2, n);
+        append(2, 1);
+        start_writer();
+        settle();
+        stop();
+    }
+    return l.failed == 0;
 }
 
 /* ---- the judge ---- */
@@ -360,19 +408,39 @@ static const char *goes_on(const char *dir, const struct disk_state *state)
     return there ? NULL : "an entry written after the crash is lost";
 }
 
+/* The newest state that was acknowledged before `point`, and the newest that was asked for. */
+static void find_states(uint64_t point, uint32_t *from, uint32_t *to)
+{
+    *from = *to = 0;
+    for (uint64_t i = 0; i < point && i < trace_count(); i++) {
+        const struct trace_event *e = trace_at(i);
+        if (e->type == TRACE_NOTE && e->note == NOTE_ACKED)
+            *from = (uint32_t)e->number;
+        if (e->type == TRACE_NOTE && e->note == NOTE_ASKED)
+            *to = (uint32_t)e->number;
+    }
+}
+
+static bool is_written_again(uint64_t point)
+{
+    return point % 5 == 0;
+}
+
+static uint64_t expectation(uint64_t point)
+{
+    uint32_t from, to;
+    find_states(point, &from, &to);
+    return (uint64_t)from << 32 | (uint64_t)to << 1 | is_written_again(point);
+}
+
 static const char *judge(const char *dir, uint64_t point)
 {
     struct disk_config config = {.dir = dir, .map_bytes = MAP_BYTES, .journal_bytes = journal_bytes};
     struct found f = {0};
-    uint32_t from = 0, to = 0;
-    for (uint64_t i = 0; i < point && i < trace_count(); i++) {
-        const struct trace_event *e = trace_at(i);
-        if (e->type == TRACE_NOTE && e->note == NOTE_ACKED)
-            from = (uint32_t)e->number;
-        if (e->type == TRACE_NOTE && e->note == NOTE_ASKED)
-            to = (uint32_t)e->number;
-    }
+    uint32_t from, to;
+    find_states(point, &from, &to);
     int rc = disk_open(&l.disk, &config, l.err, sizeof l.err);
+    l.damage_noticed = rc == ASSENT_CORRUPT || (rc == 0 && disk_state(l.disk)->journal_torn);
     if (rc != 0) {
         snprintf(l.why, sizeof l.why, "refused, %s: %.500s", assent_error_name(rc), l.err);
         return l.why;
@@ -399,15 +467,23 @@ static const char *judge(const char *dir, uint64_t point)
                  (unsigned long long)l.states[from].vote, (unsigned long long)l.states[from].last);
         why = l.why;
     }
-    if (why == NULL && point % 5 == 0)
+    if (why == NULL && is_written_again(point))
         return goes_on(dir, d);
     disk_close(l.disk, NULL, NULL);
     l.disk = NULL;
     return why;
 }
 
-const struct image_judge log_judge = {"log", run, judge};
-const struct image_judge journal_judge = {"journal", run_journal, judge};
+const struct image_judge log_judge = {"log", run, judge, expectation};
+const struct image_judge journal_judge = {"journal", run_journal, judge, expectation};
+const struct image_judge growing_judge = {"growing log", run_growing, judge, expectation};
+
+const char *log_check_damaged(const char *dir, uint64_t point, bool *noticed)
+{
+    const char *why = judge(dir, point);
+    *noticed = l.damage_noticed;
+    return *noticed ? NULL : why;
+}
 
 uint32_t log_failures_told(void)
 {

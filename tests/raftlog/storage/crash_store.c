@@ -156,4 +156,4 @@ static const char *judge(const char *dir, uint64_t point)
     return why;
 }
 
-const struct image_judge store_judge = {"store", run, judge};
+const struct image_judge store_judge = {"store", run, judge, NULL};

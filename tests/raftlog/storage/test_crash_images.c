@@ -23,6 +23,8 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <fcntl.h>
+#include <xxhash.h>
 
 #include "common/planted.h"
 #include "crash_images.h"
@@ -34,15 +36,32 @@
 
 #define SEEDS 6
 
-static char found[1024]; /* the first finding */
+static char found[1024];  /* the first finding */
+static uint64_t distinct; /* images that were opened */
+
+/* Many crashes leave the same files.  False: this one was checked before, with the same expectation. */
+static bool is_new(const struct image_judge *j, uint64_t point, uint64_t digest)
+{
+    static uint64_t seen[1 << 18]; /* a collision of places only costs another check */
+    const uint64_t parts[] = {digest, (uintptr_t)j, assent_planted,
+                              j->expectation != NULL ? j->expectation(point) : 0};
+    const uint64_t key = XXH3_64bits(parts, sizeof parts);
+    uint64_t *place = &seen[key % (sizeof seen / sizeof seen[0])];
+    const bool fresh = *place != key;
+    *place = key;
+    distinct += fresh;
+    return fresh;
+}
 
 /* Judge one image.  True: nothing is wrong with it. */
 static bool image_good(const struct image_judge *j, uint64_t point, enum trace_variant variant, uint64_t seed)
 {
     static const char *const names[] = {"every write kept", "only synced writes", "some unsynced writes"};
     char dir[256];
+    if (!is_new(j, point, trace_image_build(point, variant, seed)))
+        return true;
     temp_dir_make(dir, sizeof dir);
-    trace_image(dir, point, variant, seed);
+    trace_image_write(dir);
     const char *why = j->judge(dir, point);
     temp_dir_remove(dir);
     if (why == NULL)
@@ -88,7 +107,7 @@ static void forget(const char *dir)
 static void crash_everywhere(const struct image_judge *j)
 {
     char dir[256], why[256] = "";
-    uint64_t images = 0;
+    uint64_t images = distinct = 0;
     assert_true(record(j, dir, sizeof dir));
     if (!trace_complete(why, sizeof why))
         fail_msg("the recorder missed something: %s", why);
@@ -96,8 +115,9 @@ static void crash_everywhere(const struct image_judge *j)
     if (!images_good(j, false, &images))
         fail_msg("%s", found);
     trace_quick(false);
-    print_message("%s: %zu events, %llu images\n", j->name, trace_count(), (unsigned long long)images);
-    assert_true(images > 400);
+    print_message("%s: %zu events, %llu images, %llu distinct\n", j->name, trace_count(),
+                  (unsigned long long)images, (unsigned long long)distinct);
+    assert_true(images > 400 && distinct > 100);
     forget(dir);
 }
 
@@ -111,6 +131,63 @@ static void journal_keeps_what_was_acknowledged_through_every_crash(void **state
 {
     (void)state;
     crash_everywhere(&journal_judge);
+}
+
+static void a_log_without_preallocated_space_survives_every_crash(void **state)
+{
+    (void)state;
+    crash_everywhere(&growing_judge);
+}
+
+/* Cut the file at a place within what `write` wrote, or change a bit there. */
+static void damage_write(const char *dir, const struct trace_event *write, bool cut, uint64_t seed)
+{
+    char path[400];
+    const uint64_t place =
+        seed == 0 ? 0 : XXH3_64bits(&seed, sizeof seed) % (seed % 2 == 0 ? write->size : 48);
+    const uint8_t changed = write->bytes[place] ^ (uint8_t)(1u << seed % 8);
+    snprintf(path, sizeof path, "%s/%s", dir, trace_name(write));
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (cut)
+        assert_int_equal(ftruncate(fd, (off_t)(write->offset + place)), 0);
+    else
+        assert_int_equal(pwrite(fd, &changed, 1, (off_t)(write->offset + place)), 1);
+    close(fd);
+}
+
+/* After each acknowledgement the power fails, and the disk also damages the last record that it has synced. */
+static void journal_loses_nothing_in_silence_when_it_is_damaged(void **state)
+{
+    char dir[256], image[256];
+    const struct trace_event *last = NULL;
+    uint32_t noticed_n = 0;
+    (void)state;
+    assert_true(record(&journal_judge, dir, sizeof dir));
+    trace_quick(true);
+    for (uint64_t i = 0; i < trace_count(); i++) {
+        const struct trace_event *e = trace_at(i);
+        if (e->type == TRACE_WRITE && !e->zeros && strncmp(trace_name(e), "log/journal", 11) == 0)
+            last = e;
+        if (e->type != TRACE_NOTE || e->note != NOTE_ACKED || last == NULL)
+            continue;
+        for (uint64_t k = 0; k < 8; k++) {
+            bool noticed;
+            temp_dir_make(image, sizeof image);
+            trace_image(image, i + 1, TRACE_SYNCED, 0);
+            damage_write(image, last, k < 2, k == 0 ? 0 : i * 8 + k);
+            const char *why = log_check_damaged(image, i + 1, &noticed);
+            temp_dir_remove(image);
+            if (why != NULL)
+                fail_msg("journal %s after event %llu: %s", k < 2 ? "cut" : "changed", (unsigned long long)i,
+                         why);
+            noticed_n += noticed;
+        }
+        last = NULL;
+    }
+    trace_quick(false);
+    print_message("journal: %u damaged images noticed\n", noticed_n);
+    assert_true(noticed_n > 10);
+    forget(dir);
 }
 
 static void a_store_that_is_kept_agrees_with_its_applied_index(void **state)
@@ -383,19 +460,22 @@ static void a_mark_before_its_sync_is_found(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        /* First, while the heap is small: it forks hundreds of times. */
+        cmocka_unit_test(an_error_under_the_store_ends_the_process_and_corrupts_nothing),
         cmocka_unit_test(an_acknowledged_entry_vote_or_snapshot_survives_every_crash),
+        cmocka_unit_test(a_log_without_preallocated_space_survives_every_crash),
         cmocka_unit_test(a_store_that_is_kept_agrees_with_its_applied_index),
         cmocka_unit_test(an_older_state_of_the_log_is_refused_by_name),
         cmocka_unit_test(the_folders_survive_a_crash),
         cmocka_unit_test(an_error_of_the_disk_ends_writing_and_loses_nothing),
         cmocka_unit_test(a_full_disk_ends_writing_and_loses_nothing),
-        cmocka_unit_test(an_error_under_the_store_ends_the_process_and_corrupts_nothing),
         cmocka_unit_test(a_reply_before_the_sync_is_found),
         cmocka_unit_test(an_ignored_error_is_found),
         cmocka_unit_test(an_applied_index_of_its_own_is_found),
         cmocka_unit_test(a_store_kept_without_a_close_is_found),
         cmocka_unit_test(a_mark_before_its_sync_is_found),
         cmocka_unit_test(journal_keeps_what_was_acknowledged_through_every_crash),
+        cmocka_unit_test(journal_loses_nothing_in_silence_when_it_is_damaged),
         cmocka_unit_test(journal_ends_with_the_first_error_and_loses_nothing),
         cmocka_unit_test(journal_without_its_syncs_or_errors_is_found),
     };
