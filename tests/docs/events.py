@@ -9,7 +9,7 @@ import os
 import re
 import sys
 
-CALL = re.compile(r"\b(?:log_write|log_event|transport_event|render|tell)\(")
+CALL = re.compile(r"\b(?:log_write|log_event|core_event|transport_event|render|tell)\(")
 LEVEL = re.compile(r"\b(?:LOG_)?(DEBUG|INFO|WARNING|ERROR|[0-3])\b")
 NAME = re.compile(r'"([a-z]+(?:_[a-z]+)*)"')
 LIST = re.compile(r"\bevents\[\] = \{([^}]*)\}")
