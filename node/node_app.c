@@ -190,7 +190,7 @@ void node_app_state_broken(void *data, const char *sentence)
     char reason[512];
     bool full = statvfs(node->config->data, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < FULL_BYTES;
     snprintf(reason, sizeof reason, "%s%s", sentence,
-             full ? "; the disk is full: make room, then start this node again" : "");
+             full ? "; the disk is full: free some space, then start this node again" : "");
     app_broken(node, reason);
 }
 

@@ -105,7 +105,7 @@ static void warn_of_open_nodes(const json_t *nodes)
     json_array_foreach(nodes, i, node)
     {
         if (closed && json_is_true(json_object_get(node, "insecure")))
-            show_error("node %lld lets everybody in: it runs with --insecure", number(node, "id"));
+            show_error("node %lld has no authentication: it runs with --insecure", number(node, "id"));
     }
 }
 

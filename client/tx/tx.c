@@ -132,7 +132,7 @@ int tx_commit(void)
     if (!expired())
         return chain(assent_tx_branches_commit(&tx.branches, tx.when_return == TX_COMMIT_COMPLETED));
     int rc = assent_tx_branches_rollback(&tx.branches);
-    return chain(refuse("the time limit of the transaction was over", rc == TX_OK ? TX_ROLLBACK : rc));
+    return chain(refuse("the transaction timed out", rc == TX_OK ? TX_ROLLBACK : rc));
 }
 
 int tx_rollback(void)
@@ -187,7 +187,7 @@ int tx_set_transaction_timeout(TRANSACTION_TIMEOUT timeout)
     if (!allowed(OPEN | ACTIVE, "tx_set_transaction_timeout"))
         return TX_PROTOCOL_ERROR;
     if (timeout < 0 || timeout > INT32_MAX)
-        return refuse("a time limit is 0 or a number of seconds", TX_EINVAL);
+        return refuse("a timeout is 0 or a number of seconds", TX_EINVAL);
     tx.timeout = timeout;
     return TX_OK;
 }

@@ -12,7 +12,7 @@ static void look(const struct log *logger, const char *option, const char *path)
     struct stat file;
     if (path != NULL && stat(path, &file) == 0 && S_ISREG(file.st_mode) && (file.st_mode & S_IROTH) != 0)
         log_write(logger, LOG_WARNING, "secret_readable", "option=%s file=%s reason=%s", option, path,
-                  "everybody on this machine can read it");
+                  "the file is world-readable");
 }
 
 void secrets_look(const struct config *config, const struct log *logger)

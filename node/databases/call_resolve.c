@@ -44,7 +44,7 @@ static void ended(struct databases_request *r, bool committed)
     }
     if (committed != wants_commit(r)) {
         r->answer.heuristic = committed ? DATABASES_COMMITTED_BEFORE : DATABASES_ROLLED_BACK_BEFORE;
-        task_say(r, "somebody %s the branch in the database, against the decision",
+        task_say(r, "another session %s the branch in the database, against the decision",
                  committed ? "committed" : "rolled back");
     }
     task_end(r, SM_OUTCOME_SUCCESS);

@@ -124,7 +124,7 @@ static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
     }
     if (covered && (!cover_good || crc != s->crc)) {
         snprintf(err, err_size,
-                 "%.300s is damaged or cut off: its checksum does not match; use another back-up", file);
+                 "%.300s is damaged or cut off: its checksum does not match; use another backup", file);
         return ASSENT_CORRUPT;
     }
     int status = sm_image_check(file, *offset, &image, err, err_size);

@@ -159,7 +159,7 @@ static void histogram(struct text *out, const char *name, const char *labels,
 
 static void put_counts(const struct dtm_metrics *m, const char *name, struct text *out)
 {
-    head(out, name, "counter", "Requests of the DTM door by path and result.");
+    head(out, name, "counter", "DTM API requests by path and result.");
     for (int way = 0; way < WAY_NR; way++)
         for (int op = 0; op < DTM_OP_NR; op++)
             for (int i = 0; i < RESULT_NR; i++)

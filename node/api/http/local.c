@@ -94,9 +94,9 @@ static void put_warnings(const struct node *node, const struct raftlog_status *s
         s->snapshot_failures > 0 ? "snapshots fail: the log grows" : NULL,
         s->memory_full ? "the log is full: no entries are taken" : NULL,
         state[node->room.level],
-        node->state_damaged ? "the disk had changed the kept state, which was built anew" : NULL,
+        node->state_damaged ? "the stored state was corrupt and has been rebuilt" : NULL,
         access_exposed(node->access) != NULL
-            ? "everybody who reaches this node may do everything: --insecure on an address of other machines"
+            ? "no authentication: --insecure on an address that other machines can reach"
             : NULL,
     };
     text_printf(t, ",\"stateBytes\":%llu,\"stateLimitBytes\":%llu,\"warnings\":[",

@@ -331,7 +331,7 @@ static void login(struct access *a, const struct access_proof *proof, struct pri
     else if (proof->certificate.size > 0)
         login_by_certificate(a, proof->certificate, out);
     if (!out->known && !a->has_first && a->keys == NULL && identities_empty(a->identities))
-        out->refusal = "nobody can log in yet: start the node with --admin-token-file";
+        out->refusal = "no identities exist yet: start the node with --admin-token-file";
     else if (!out->known && (proof->authorization != NULL || proof->token.size > 0))
         count_refused(a, proof->from, out->refusal != NULL ? out->refusal : "the token is empty");
 }

@@ -37,7 +37,7 @@ int principal_may(const struct principal *p, struct need need, struct assent_byt
         return ASSENT_OK;
     const char *role = role_name(need.role);
     if (need.role == ROLE_UNSET)
-        snprintf(why, why_size, "nobody may do this from outside the cluster");
+        snprintf(why, why_size, "only the cluster's own nodes may do this");
     else if (need.reach == REACH_ANY)
         snprintf(why, why_size, "%s lacks the role %s", p->name, role);
     else if (need.reach == REACH_CLUSTER)

@@ -101,7 +101,7 @@ static const char *refusal_of(const json_t *claims, const struct config *config,
     if (config->jwt_issuer != NULL && !says(json_object_get(claims, "iss"), config->jwt_issuer))
         return "the token is of another issuer (iss)";
     if (!audience_fits(claims, &config->jwt_audience))
-        return "the token is for somebody else (aud)";
+        return "the token is for another audience (aud)";
     if (json_string_length(json_object_get(claims, "sub")) == 0)
         return "the token does not say whose it is (sub)";
     return NULL;
@@ -163,7 +163,7 @@ void signed_login(const struct signed_keys *keys, const struct config *config, s
                   int64_t now_s, struct principal *out)
 {
     char text[SIGNED_BYTES_MAX + 1];
-    out->refusal = "the token is signed by nobody who is known here";
+    out->refusal = "the token is not signed by a known key";
     if (token.size > SIGNED_BYTES_MAX || !signed_is(token) || memchr(token.base, 0, token.size) != NULL)
         return;
     memcpy(text, token.base, token.size);

@@ -141,7 +141,7 @@ static void an_open_node_that_others_reach_is_told_of(void **state)
     assert_string_equal(access_exposed(open), far);
     node->access = open;
     assert_int_equal(ask(0, "GET", "/api/v1/cluster", NULL, NULL, "\"exposed\":true"), 200);
-    assert_int_equal(ask(0, "GET", "/api/v1/cluster", NULL, NULL, "everybody who reaches this node"), 200);
+    assert_int_equal(ask(0, "GET", "/api/v1/cluster", NULL, NULL, "no authentication: --insecure"), 200);
     node->access = before;
     access_close(open);
     h.config[0].insecure = false;

@@ -217,7 +217,7 @@ static void a_signed_token_says_who_and_what(void **state)
 static void what_is_forged_is_refused(void **state)
 {
     (void)state;
-    static const char nobody[] = "signed by nobody";
+    static const char nobody[] = "not signed by a known key";
     struct config config = config_of(set_file, secret_file), rsa = config_of(rsa_file, NULL);
     char *good = sign(JWT_ALG_RS256, private_pem[RSA], NULL, GOOD), *cut = strdup(good),
          *other = strdup(good);
