@@ -52,7 +52,7 @@ static const struct row {
     {"viewer@* operator@shop", {ROLE_OPERATOR, REACH_CLUSTER}, "shop", ASSENT_FORBIDDEN, "operator"},
     {"viewer@* operator@shop", {ROLE_VIEWER, REACH_CLUSTER}, "", ASSENT_OK, NULL},
     {"admin@*", {ROLE_ADMIN, REACH_CLUSTER}, "", ASSENT_OK, NULL},
-    {"admin@*", {ROLE_UNSET, REACH_ANY}, "", ASSENT_FORBIDDEN, "nobody"},
+    {"admin@*", {ROLE_UNSET, REACH_ANY}, "", ASSENT_FORBIDDEN, "own nodes"},
 };
 
 static void principal_of(const char *grants, struct principal *p)
