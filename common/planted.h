@@ -19,6 +19,7 @@
     X(STALLED_LEADER_STAYS, "stalled-leader-stays", "a leader whose disk hangs does not resign")             \
     X(BARRIER_RESETS_TIME, "barrier-resets-time", "after a barrier, time starts again from the wall clock")  \
     X(DAMAGED_SNAPSHOT_OFFERED, "damaged-snapshot-offered", "a snapshot that no peer can pull is kept")      \
+    X(EMPTY_VOLUME_VOTES, "empty-volume-votes", "a node on an empty volume votes as if nothing was lost")    \
     X(COUNTED_COMMIT, "counted-commit", "what a majority stores is applied, of whatever term it is")         \
     X(READ_WITHOUT_ROUND, "read-without-round", "a leader reads without asking whether it still leads")      \
     X(READ_AT_FOLLOWER, "read-at-follower", "a follower answers from what it has applied")                   \

@@ -22,6 +22,7 @@ add_library(assent_raftlog STATIC
     consensus/memlog.c
     consensus/read_index.c
     consensus/recall.c
+    consensus/volume.c
     format/batch.c
     format/entry.c
     format/manifest.c
@@ -29,6 +30,7 @@ add_library(assent_raftlog STATIC
     storage/disk.c
     storage/disk_identity.c
     storage/disk_read.c
+    storage/disk_volume.c
     storage/fault.c
     storage/journal.c
     storage/logdb.c

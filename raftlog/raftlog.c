@@ -270,6 +270,7 @@ static void on_closer(uv_timer_t *timer)
     if (!was_stopped) {
         /* what has been committed and applied is answered; the rest may or may not commit */
         log_fail_all(log, ASSENT_SHUTDOWN, ASSENT_UNKNOWN_OUTCOME);
+        core_save_marks(log->core);
     }
     log_stop_transport(log);
     log_close_disk(log);
@@ -378,6 +379,7 @@ static void fill_peer(const struct raftlog *log, const struct raft_server *s, st
         out->advert = transport_advert(log->transport, s->id);
         (void)transport_levels(log->transport, s->id, &out->level_oldest, &out->level_newest);
     }
+    out->volume = core_peer_volume(log->core, s->id);
     out->match_index = log->role == RAFTLOG_LEADER ? core_match_index(log->core, s->id) : 0;
 }
 

@@ -97,14 +97,16 @@ struct raftlog_app {
 struct tls_identity;
 
 struct raftlog_config {
-    uint64_t id;              /* this node's; never given to another data directory */
+    uint64_t id;              /* this node's; never given to two nodes at once */
     const char *dir;          /* data directory; raftlog uses `log/` and `snapshots/` in it and a lock file */
     const char *listen;       /* host:port to listen on for peers; "host:0" picks a port */
     const char *advertise;    /* where peers reach us; NULL: our address in `servers`, else `listen` */
     const char *cluster_name; /* part of the cluster id: clusters of different names refuse each other */
     const struct raftlog_server *servers; /* initial members, for bootstrap; the same list on every node */
     uint32_t servers_n;
-    bool join;             /* do not bootstrap: wait until a leader adds this node */
+    bool join; /* do not bootstrap: wait until a leader adds this node */
+    /* How long a majority of empty nodes waits for unreachable ones before it bootstraps; default 5000. */
+    uint64_t bootstrap_wait_ms;
     uint32_t heartbeat_ms; /* 20..1000, default 30 */
     /* Base election timeout, at least 10 * heartbeat_ms; each election draws one between that
      * and twice that.  Default 300. */
@@ -299,7 +301,8 @@ struct raftlog_peer {
     uint64_t id;
     char address[128];
     bool voter, self, connected;
-    uint64_t match_index; /* leader only, else 0 */
+    enum raftlog_volume volume; /* as it reported last */
+    uint64_t match_index;       /* leader only, else 0 */
     /* What the member said about itself; empty if it never connected.  Borrowed until the
      * loop turns. */
     struct assent_bytes advert;

@@ -169,6 +169,37 @@ static void io_member_done(void *data, uint64_t member_id, int status, const cha
     e->member.detail = detail != NULL ? strdup(detail) : NULL;
 }
 
+static void io_save_volume(void *data, const struct volume_identity *volume)
+{
+    struct raftlog *log = data;
+    disk_save_volume(log->disk, volume);
+}
+
+static void io_save_mark(void *data, uint32_t slot, const struct volume_mark *mark)
+{
+    struct raftlog *log = data;
+    disk_save_mark(log->disk, slot, mark);
+}
+
+static bool io_peer_reports(void *data, uint64_t id)
+{
+    const struct raftlog *log = data;
+    if (!log->transport_open)
+        return false;
+    const struct assent_bytes advert = transport_advert(log->transport, id);
+    const size_t size = strlen(VOLUME_LINE);
+    for (size_t at = 0; at + size <= advert.size; at++)
+        if ((at == 0 || advert.base[at - 1] == '\n') && memcmp(advert.base + at, VOLUME_LINE, size) == 0)
+            return true;
+    return false;
+}
+
+static bool io_peer_connected(void *data, uint64_t id)
+{
+    const struct raftlog *log = data;
+    return log->transport_open && transport_connected(log->transport, id);
+}
+
 static void io_event(void *data, int level, const char *event, const char *details)
 {
     struct raftlog *log = data;
@@ -193,6 +224,10 @@ struct core_io log_core_io(struct raftlog *log)
                             .role = io_role,
                             .read_done = io_read_done,
                             .member_done = io_member_done,
+                            .save_volume = io_save_volume,
+                            .save_mark = io_save_mark,
+                            .peer_reports = io_peer_reports,
+                            .peer_connected = io_peer_connected,
                             .event = io_event};
 }
 
@@ -267,6 +302,7 @@ static void on_message(void *data, const struct message *m, const char *address)
             log->removed = false; /* a leader has taken it up again */
         log_check(log, core_receive(log->core, log_now_ms(), m, address));
         break;
+    case MESSAGE_VOLUME:
     case MESSAGE_PROBE:
     case MESSAGE_PROBE_ACK:
     case MESSAGE_READ_INDEX:
@@ -312,14 +348,19 @@ static int on_adopt(void *data, uint64_t cluster_id, uint64_t incarnation)
 
 static void on_link(void *data, uint64_t id, bool up)
 {
-    (void)data; /* the transport has logged it; a pull in progress asks again by itself */
-    (void)id;
-    (void)up;
+    struct raftlog *log = data;
+    if (!up) /* the transport has logged it; a pull in progress asks again by itself */
+        core_peer_disconnected(log->core, id);
 }
 
 static bool on_stranger(void *data, uint64_t id)
 {
     const struct raftlog *log = data;
+    uint64_t index;
+    /* A sole first member has removed nobody.  If others know its cluster, its volume was emptied. */
+    (void)core_applied_configuration(log->core, &index);
+    if (index == 1 && log->servers_n == 1)
+        return false;
     return log->role == RAFTLOG_LEADER && log->ready && !is_server(log, id);
 }
 

@@ -20,6 +20,7 @@ void raftlog_config_init(struct raftlog_config *config)
 {
     *config = (struct raftlog_config){.heartbeat_ms = 30,
                                       .election_ms = 300,
+                                      .bootstrap_wait_ms = 5000,
                                       .inflight_entries = 512,
                                       .snapshot_log_bytes = 256ull << 20,
                                       .snapshot_log_entries = 500000,
@@ -99,8 +100,8 @@ static int check_config(const struct raftlog_config *c, char *err, size_t err_si
         return complain(err, err_size, ASSENT_INVALID, "snapshot chunks must be 1..%d bytes",
                         MESSAGE_CHUNK_BYTES_MAX);
     }
-    /* the feature levels take a line of it */
-    const int advert_max = MESSAGE_ADVERT_BYTES_MAX - (c->level_newest > 1 ? LEVELS_LINE_BYTES_MAX : 0);
+    /* our own lines take a part of it */
+    const int advert_max = MESSAGE_ADVERT_BYTES_MAX - LEVELS_LINE_BYTES_MAX - (int)strlen(VOLUME_LINE);
     if (c->advert.size > (size_t)advert_max)
         return complain(err, err_size, ASSENT_INVALID, "the advert is longer than %d bytes", advert_max);
     if (c->servers_n > ASSENT_NODES_MAX)
@@ -216,6 +217,17 @@ static int identify(struct raftlog *log, char *err, size_t err_size)
             log->dir, state->cluster_id, cluster_id, differs);
     }
     return 0;
+}
+
+/* An empty directory may stand for a lost one; this is on record before it gets a log.  A directory of an
+ * older release, or of a restored cluster, is trusted. */
+static int prepare_volume(struct raftlog *log, char *err, size_t err_size)
+{
+    const struct disk_state *state = disk_state(log->disk);
+    const enum raftlog_volume empty = log->config.join ? RAFTLOG_VOLUME_JOINING : RAFTLOG_VOLUME_NEW;
+    if (!state->pristine && state->volume.own.directory != 0)
+        return 0;
+    return disk_reset_volume(log->disk, state->pristine ? empty : RAFTLOG_VOLUME_VALID, err, err_size);
 }
 
 /* Our address as peers know it: from the list, else what we listen on. */
@@ -361,18 +373,20 @@ static bool copy_config(struct raftlog *log, const struct raftlog_config *config
     log->cluster_name = strdup(config->cluster_name != NULL ? config->cluster_name : "");
     log->listen = strdup(config->listen);
     log->address = strdup(own_address(config));
-    log->advert = malloc(config->advert.size + 1);
+    log->advert = malloc(sizeof VOLUME_LINE + config->advert.size);
     if (log->dir == NULL || log->cluster_name == NULL || log->listen == NULL || log->address == NULL ||
         log->advert == NULL)
         return false;
+    memcpy(log->advert, VOLUME_LINE, sizeof VOLUME_LINE);
     if (config->advert.size > 0)
-        memcpy(log->advert, config->advert.base, config->advert.size);
+        memcpy(log->advert + strlen(VOLUME_LINE), config->advert.base, config->advert.size);
     log->config.dir = log->dir;
     log->config.cluster_name = log->cluster_name;
     log->config.listen = log->listen;
     if (log->config.advertise != NULL)
         log->config.advertise = log->address;
     log->config.advert.base = log->advert;
+    log->config.advert.size += strlen(VOLUME_LINE);
     log->level = config->level;
     if (log->config.seed == 0 && getrandom(&log->config.seed, sizeof log->config.seed, GRND_NONBLOCK) < 0)
         log->config.seed = uv_hrtime() ^ config->id << 32;
@@ -396,7 +410,9 @@ static int open_disk(struct raftlog *log, char *err, size_t err_size)
         log_event(log, 2, "journal_record_discarded", "last_index=%llu reason=\"%s\"",
                   (unsigned long long)disk_state(log->disk)->last_index,
                   "the last record of the journal is invalid: a torn write, or corruption");
-    rv = identify(log, err, err_size);
+    rv = prepare_volume(log, err, err_size);
+    if (rv == 0)
+        rv = identify(log, err, err_size);
     log->config.servers = NULL; /* the caller's; from here on the log knows */
     if (rv == 0) {
         log->cluster_id = disk_state(log->disk)->cluster_id;
@@ -438,6 +454,8 @@ static int make_core(struct raftlog *log, char *err, size_t err_size)
                                  .inflight_entries = c->inflight_entries,
                                  .uncommitted_entries_max = 4 * (uint64_t)c->inflight_entries,
                                  .pre_vote = true,
+                                 .volume = &disk_state(log->disk)->volume,
+                                 .bootstrap_wait_ms = c->bootstrap_wait_ms,
                                  .seed = (uint32_t)(c->seed ^ c->seed >> 32),
                                  .trailing = c->snapshot_trailing,
                                  .trailing_bytes = c->snapshot_log_bytes / 4,

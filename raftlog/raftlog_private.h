@@ -27,6 +27,8 @@
 #include "raftlog/transport/transport.h"
 
 #define HOUSEKEEPING_MS 100
+/* The first line of the advert of a node that understands MESSAGE_VOLUME. */
+#define VOLUME_LINE "volume=1\n"
 
 /* ---- effects ---- */
 

@@ -109,6 +109,27 @@ static void warn_of_open_nodes(const json_t *nodes)
     }
 }
 
+static void explain_recoveries(const json_t *nodes)
+{
+    static const struct {
+        const char *word, *meaning;
+    } states[] = {
+        {"BOOTSTRAPPING", "is empty, and waits for the other members to form a new cluster"},
+        {"WAITING", "lacks data and does not vote until a majority of others admits it"},
+        {"CATCHING_UP", "was admitted and is fetching the log"},
+        {"CONFLICT", "holds another history and is ignored: see history_conflict"},
+    };
+    size_t i;
+    json_t *node;
+    json_array_foreach(nodes, i, node)
+    {
+        const char *word = json_string_value(json_object_get(node, "recovery"));
+        for (size_t k = 0; word != NULL && k < sizeof states / sizeof states[0]; k++)
+            if (strcmp(word, states[k].word) == 0)
+                show_error("node %lld %s", number(node, "id"), states[k].meaning);
+    }
+}
+
 static void complain_of_no_leader(const json_t *nodes)
 {
     uint32_t voters = 0, down = 0;
@@ -153,6 +174,8 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
     json_array_foreach(json_object_get(a.data, "warnings"), i, warning)
         show_error("node %lld: %s", number(a.data, "nodeId"), json_string_value(warning));
     warn_of_open_nodes(json_object_get(a.data, "nodes"));
+    if (head)
+        explain_recoveries(json_object_get(a.data, "nodes"));
     if (leader == 0)
         complain_of_no_leader(json_object_get(a.data, "nodes"));
     else if (!leading)

@@ -15,8 +15,7 @@
 
 const struct option_def config_options[] = {
     {"config", TEXT(config), NULL, 0, 0, "file", "YAML file that sets any of these options by name."},
-    {"id", UINT(id), NULL, 1, UINT64_MAX >> 16, NULL,
-     "Node id, 1 or more. Never reuse it for another data directory."},
+    {"id", UINT(id), NULL, 1, UINT64_MAX >> 16, NULL, "Node id, 1 or more. Never give it to two nodes."},
     {"name", TEXT(name), NULL, 0, 0, NULL, "Display name of this node. Default: node-<id>."},
     {"data", TEXT(data), NULL, 0, 0, "directory",
      "Data directory: holds the Raft log, the snapshots and the state."},
@@ -25,6 +24,8 @@ const struct option_def config_options[] = {
     {"cluster-name", TEXT(cluster_name), "assent", 0, 0, NULL,
      "Name of the cluster. Nodes with different cluster names reject each other."},
     {"join", FLAG(join), NULL, 0, 0, NULL, "Join an existing cluster: wait until its leader adds this node."},
+    {"bootstrap-wait-s", UINT(bootstrap_wait_s), "5", 0, 31536000, "s",
+     "How long a majority of empty nodes waits for unreachable members before it forms a new cluster."},
     {"raft-listen", TEXT(raft_listen), NULL, 0, 0, "host:port",
      "Listen address for peer connections. Default: this node's address in --cluster."},
     {"raft-advertise", TEXT(raft_advertise), NULL, 0, 0, "host:port",

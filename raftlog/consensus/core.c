@@ -52,6 +52,8 @@ int core_new(struct core **core, const struct core_config *config, const struct 
     raft_set_max_catch_up_rounds(&c->raft, CATCH_UP_ROUNDS);
     raft_set_max_catch_up_round_duration(&c->raft, CATCH_UP_ROUND_MS);
     read_index_init(&c->reads, config->seed);
+    volume_init(&c->volume, config->volume);
+    c->config.volume = NULL;
     c->state = RAFT_FOLLOWER;
     *core = c;
     return 0;
@@ -178,7 +180,11 @@ static int step_start(struct core *c, uint64_t term, uint64_t vote, const struct
     event.start.start_index = start_index;
     event.start.entries = array;
     event.start.n_entries = n;
+    /* An incomplete log may end where this node was the sole voter, and the library would lead at once. */
+    if (volume_state(c) != RAFTLOG_VOLUME_VALID)
+        c->raft.id = 0;
     int rv = core_step(c, &event, &refusal);
+    c->raft.id = c->config.id;
     if (refusal != 0)
         return ASSENT_CORRUPT;
     raft_free(array);
@@ -218,13 +224,6 @@ int core_start(struct core *c, uint64_t now_ms, uint64_t term, uint64_t vote,
     }
     c->running = true;
     c->now_ms = now_ms;
-    if (starts_alone(c, snapshot, entries, n)) {
-        term++;
-        vote = c->config.id;
-        if (c->io.persist_vote(c->io.data, term, vote) != 0)
-            return ASSENT_IO;
-    }
-    c->term = term;
     c->applied = snapshot != NULL && applied < snapshot->index ? snapshot->index : applied;
     bool inside = snapshot != NULL && n == 0;
     memlog_reset(&c->log, start_index - 1,
@@ -237,6 +236,15 @@ int core_start(struct core *c, uint64_t now_ms, uint64_t term, uint64_t vote,
             return ASSENT_NOMEM;
         }
     }
+    const bool alone = starts_alone(c, snapshot, entries, n);
+    volume_start(c, term, alone);
+    if (alone && volume_state(c) == RAFTLOG_VOLUME_VALID) {
+        term++;
+        vote = c->config.id;
+        if (c->io.persist_vote(c->io.data, term, vote) != 0)
+            return ASSENT_IO;
+    }
+    c->term = term;
     int rv = snapshot != NULL ? note_snapshot_change(c, snapshot) : 0;
     if (rv == 0)
         rv = step_start(c, term, vote, snapshot, start_index, entries, n);
@@ -273,6 +281,8 @@ uint64_t core_deadline_ms(const struct core *c)
     uint64_t deadline = raft_deadline(c);
     uint64_t member = membership_deadline(c);
     uint64_t reads = read_index_deadline(c);
+    uint64_t volume = volume_deadline(c);
+    deadline = volume < deadline ? volume : deadline;
     deadline = member < deadline ? member : deadline;
     return reads < deadline ? reads : deadline;
 }
@@ -304,6 +314,10 @@ static int elect_self(struct core *c)
 static int fire_timeout(struct core *c)
 {
     struct raft_event event = {.type = RAFT_TIMEOUT};
+    if (volume_state(c) != RAFTLOG_VOLUME_VALID) {
+        c->raft.election_timer_start = c->now_ms; /* it must not campaign */
+        return 0;
+    }
     if (c->raft.state == RAFT_FOLLOWER && c->raft.current_term > 0 &&
         c->elected_self != c->raft.current_term && !c->raft.snapshot.installing &&
         c->raft.last_stored == memlog_last(&c->log) &&
@@ -453,6 +467,7 @@ void core_status(const struct core *c, struct raftlog_status *out)
                                              : RAFTLOG_FOLLOWER;
     out->ready = !c->stopped && core_is_ready(c);
     out->id = c->config.id;
+    out->volume = volume_state(c);
     out->term = r->current_term;
     out->leader = core_leader(c);
     out->first_index = c->log.base + 1;

@@ -77,6 +77,14 @@ struct core_io {
      * commit; CHANGE_PENDING, UNREACHABLE, TIMEOUT, INVALID.  Never called from
      * within core_member(). */
     void (*member_done)(void *data, uint64_t member_id, int status, const char *detail);
+    /* Queue a durable write of a record, FIFO with votes and appends.  Copies it.  These four may be NULL
+     * if core_config.volume is. */
+    void (*save_volume)(void *data, const struct volume_identity *volume);
+    void (*save_mark)(void *data, uint32_t slot, const struct volume_mark *mark);
+    /* Has this peer said that it understands MESSAGE_VOLUME? */
+    bool (*peer_reports)(void *data, uint64_t id);
+    /* Does it accept our connection? */
+    bool (*peer_connected)(void *data, uint64_t id);
     /* One structured event, as raftlog_app.event. */
     void (*event)(void *data, int level, const char *event, const char *details);
 };
@@ -97,7 +105,10 @@ struct core_config {
     /* Payloads of commands that stay in memory when they are applied, about; older ones are read
      * from the disk for followers that are far behind.  0: all stay. */
     uint64_t resident_bytes;
-    uint32_t guards_off; /* bit n: guard Gn off; test builds only */
+    /* What the disk holds about data directories; copied.  NULL: behave as a release without volume.h. */
+    const struct volume_records *volume;
+    uint64_t bootstrap_wait_ms; /* how long a new cluster waits for voters that are unreachable */
+    uint32_t guards_off;        /* bit n: guard Gn off; test builds only */
 };
 
 /* Create a core at rest.  Copies the configuration. */
@@ -121,7 +132,7 @@ uint64_t core_deadline_ms(const struct core *core);
  * returns anything but 0 or a refusal named in its comment, the core has stopped, and the
  * process must exit: the library's log in memory may differ from the one on disk. */
 int core_tick(struct core *core, uint64_t now_ms);
-/* A decoded message from a peer (RAFT, PROBE, PROBE_ACK, READ_INDEX, READ_INDEX_ACK).  Borrows
+/* A decoded message from a peer (RAFT, VOLUME, PROBE, READ_INDEX and their ACKs).  Borrows
  * `message`; entries are taken by reference if kept. */
 int core_receive(struct core *core, uint64_t now_ms, const struct message *message, const char *address);
 int core_voted(struct core *core, uint64_t now_ms, uint64_t term, uint64_t vote);
@@ -158,6 +169,12 @@ int core_read(struct core *core, uint64_t now_ms, uint64_t read_id);
 int core_member(struct core *core, uint64_t now_ms, uint64_t member_id, enum raftlog_change change,
                 uint64_t id, const char *address);
 
+/* The connection to a peer broke: whatever answers next must report its volume first.  Has no effects, so
+ * callbacks of core_io may call it. */
+void core_peer_disconnected(struct core *core, uint64_t id);
+/* Queue what is known of the peers' progress and not saved yet; for a clean stop. */
+void core_save_marks(struct core *core);
+
 /* Is a leader known that has committed an entry of its own term?  Then `*commit` is the newest
  * commit index heard of, which may lie beyond our log; what is applied up to it is the
  * leader's state. */
@@ -170,6 +187,8 @@ void core_status(const struct core *core, struct raftlog_status *out);
  * next call. */
 const struct raft_configuration *core_configuration(const struct core *core);
 uint64_t core_match_index(const struct core *core, uint64_t id);
+/* The state of a member's data directory, as it reported last. */
+enum raftlog_volume core_peer_volume(const struct core *core, uint64_t id);
 /* Configuration committed at or before the applied index, for a snapshot: encoded bytes
  * borrowed until the next call. */
 struct assent_bytes core_applied_configuration(const struct core *core, uint64_t *index);

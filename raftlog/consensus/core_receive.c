@@ -195,7 +195,7 @@ static int receive_vote_request(struct core *c, struct raft_message *m)
         MARK(VOTE_LENT);
         *role = RAFT_VOTER;
     }
-    if (role != NULL || c->lags)
+    if (role != NULL || c->lags || volume_state(c) == RAFTLOG_VOLUME_CATCHING_UP)
         m->request_vote.disrupt_leader |= leader_gone(c, m->server_id);
     int rv = receive(c, m, false);
     if (role != NULL)
@@ -226,6 +226,12 @@ int core_receive(struct core *c, uint64_t now_ms, const struct message *message,
 {
     if (!core_enter(c, now_ms))
         return ASSENT_STOPPED;
+    if (message->type == MESSAGE_VOLUME) {
+        volume_receive(c, message, address);
+        return core_settle(c);
+    }
+    if (!volume_filter(c, message, address))
+        return core_settle(c);
     struct core_peer *peer = core_peer(c, message->from);
     if (peer != NULL)
         peer->heard_ms = c->now_ms;

@@ -9,6 +9,7 @@
  *   disk_wait.c     votes on their way to the disk; a leader whose disk hangs
  *   membership.c    one change or transfer at a time
  *   read_index.c    linearizable reads
+ *   volume.c        nodes whose volume was emptied or restored
  *   guard.c         pure filters around raft_step() */
 #ifndef RAFTLOG_CORE_STATE_H
 #define RAFTLOG_CORE_STATE_H
@@ -20,6 +21,7 @@
 #include "raftlog/consensus/memlog.h"
 #include "raftlog/consensus/read_index.h"
 #include "raftlog/consensus/recall.h"
+#include "raftlog/consensus/volume.h"
 
 /* The library's flags are unparenthesised shifts. */
 enum core_update_flag {
@@ -109,6 +111,7 @@ struct core {
     struct disk_wait disk_wait;
     struct membership member;
     struct read_index reads;
+    struct volume volume;
 
     uint64_t elections, leader_changes, snapshots_installed, entries_refused;
 };
@@ -126,6 +129,8 @@ void core_drop_offer(struct core *c);
 int core_step(struct core *c, struct raft_event *event, int *refusal);
 /* Submit entries (one reference each is taken on success).  `*refusal` as core_step(). */
 int core_submit_entries(struct core *c, struct entry *const *entries, uint32_t n, int *refusal);
+/* Append a barrier to a leader's log.  Returns its index; 0: it was refused. */
+uint64_t core_append_barrier(struct core *c);
 /* After an event: barrier, apply, configuration events, membership, reads, notifications. */
 int core_settle(struct core *c);
 /* The core cannot go on. */

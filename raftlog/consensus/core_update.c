@@ -469,22 +469,26 @@ int core_ensure_new_entry(struct core *c, uint64_t now_ms)
     return rv;
 }
 
-static void submit_barrier(struct core *c)
+uint64_t core_append_barrier(struct core *c)
 {
     int refusal = 0;
-    c->barrier_wanted = false;
-    if (!core_is_leader(c))
-        return;
     struct entry *e = barrier_entry();
     if (e == NULL) {
         (void)core_stop(c, ASSENT_NOMEM, "out_of_memory", "making a barrier");
-        return;
+        return 0;
     }
     uint64_t index = raft_last_index(&c->raft) + 1;
     if (core_submit_entries(c, &e, 1, &refusal) == 0 && refusal == 0)
-        c->barrier_index = index;
-    else
-        entry_unref(e);
+        return index;
+    entry_unref(e);
+    return 0;
+}
+
+static void submit_barrier(struct core *c)
+{
+    c->barrier_wanted = false;
+    if (core_is_leader(c))
+        c->barrier_index = core_append_barrier(c);
 }
 
 static void tell(struct core *c)
@@ -515,6 +519,8 @@ int core_settle(struct core *c)
         core_apply(c);
     if (!c->stopped)
         disk_wait_advance(c);
+    if (!c->stopped)
+        volume_advance(c);
     if (!c->stopped)
         membership_advance(c);
     if (!c->stopped)

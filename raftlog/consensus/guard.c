@@ -314,6 +314,29 @@ bool guard_transfer_ready(struct guard *g, struct raft *r, uint64_t target)
     return !act(g, GUARD_TRANSFER, match != raft_last_index(r));
 }
 
+/* The library's definition (src/progress.h), which its public header leaves incomplete. */
+struct raft_progress {
+    unsigned short state, catch_up, features, capacity;
+    raft_index next_index, match_index;
+    raft_time last_send, last_recv;
+    raft_index snapshot_index;
+    raft_time snapshot_last_send;
+};
+#define PROGRESS_PROBE 0
+
+void guard_forget_progress(struct raft *r, uint64_t id)
+{
+    raft_index match = 0;
+    if (raft_match_index(r, id, &match) != 0)
+        return;
+    const struct raft_server *s = server_of(&r->configuration, id);
+    struct raft_progress *p = &r->leader_state.progress[s - r->configuration.servers];
+    assert(p->match_index == match);
+    p->state = PROGRESS_PROBE;
+    p->next_index = trail_last(&r->trail) + 1;
+    p->match_index = p->snapshot_index = 0;
+}
+
 /* ---- snapshots, elections, time ---- */
 
 bool guard_own_snapshot(struct guard *g, const struct raft *r, uint64_t index)

@@ -138,6 +138,10 @@ int *guard_lend_vote(struct guard *g, struct raft *r);
  * be obeyed. */
 bool guard_transfer_ready(struct guard *g, struct raft *r, uint64_t target);
 
+/* A leader forgets what server `id` has acknowledged, and probes its log again.  The library assumes that a
+ * log never shrinks, and has no call for this. */
+void guard_forget_progress(struct raft *r, uint64_t id);
+
 /* ---- snapshots, elections, time ---- */
 
 /* G9: may the library hear of our own snapshot at `index`? */

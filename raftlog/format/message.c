@@ -29,7 +29,11 @@
  *
  *   CHUNK           the fields of a PULL, then `size` bytes
  *
- *   POST            bytes */
+ *   POST            bytes
+ *
+ *   VOLUME          own mark | mark of the receiver | history u64 | request u64 | echo u64 |
+ *                   grant term u64 | grant index u64 | state u8 | asks u8;
+ *                   a mark: directory u64 | floor index u64 | term u64 | index u64 */
 #include "raftlog/format/message.h"
 
 #include <assert.h>
@@ -50,6 +54,7 @@ static_assert(RAFT_APPEND_ENTRIES == 1 && RAFT_TIMEOUT_NOW == 6, "kinds on the w
 #define APPEND_HEAD_BYTES (1 + 4 * 8 + 4)
 #define HELLO_HEAD_BYTES  (4 * 8 + 2 * 2)
 #define CHUNK_HEAD_BYTES  (3 * 8 + 4)
+#define VOLUME_BYTES      (13 * 8 + 2)
 
 /* Versions the library writes into its messages at 0.22.1; they never vary, so they do
  * not travel. */
@@ -109,6 +114,8 @@ static size_t body_head_size(const struct message *m)
     case MESSAGE_PULL:
     case MESSAGE_CHUNK:
         return CHUNK_HEAD_BYTES;
+    case MESSAGE_VOLUME:
+        return VOLUME_BYTES;
     case MESSAGE_POST:
         return 0;
     case MESSAGE_TYPE_END:
@@ -136,6 +143,8 @@ static size_t body_size_max(enum message_type type)
         return CHUNK_HEAD_BYTES;
     case MESSAGE_CHUNK:
         return CHUNK_HEAD_BYTES + MESSAGE_CHUNK_BYTES_MAX;
+    case MESSAGE_VOLUME:
+        return VOLUME_BYTES;
     case MESSAGE_POST:
         return ASSENT_FRAME_BYTES_MAX;
     case MESSAGE_TYPE_END:
@@ -260,6 +269,27 @@ static void put_hello(struct wire_writer *w, const struct message *m)
     wire_put_bytes(w, m->hello.advert);
 }
 
+static void put_mark(struct wire_writer *w, const struct volume_mark *m)
+{
+    wire_put(w, m->directory, 8);
+    wire_put(w, m->floor_index, 8);
+    wire_put(w, m->term, 8);
+    wire_put(w, m->index, 8);
+}
+
+static void put_volume(struct wire_writer *w, const struct volume_report *v)
+{
+    put_mark(w, &v->own);
+    put_mark(w, &v->mark);
+    wire_put(w, v->history, 8);
+    wire_put(w, v->request, 8);
+    wire_put(w, v->echo, 8);
+    wire_put(w, v->grant_term, 8);
+    wire_put(w, v->grant_index, 8);
+    wire_put(w, v->state, 1);
+    wire_put(w, v->asks, 1);
+}
+
 static void put_body(struct wire_writer *w, const struct message *m)
 {
     switch (m->type) {
@@ -290,6 +320,9 @@ static void put_body(struct wire_writer *w, const struct message *m)
         wire_put(w, m->chunk.term, 8);
         wire_put(w, m->chunk.offset, 8);
         wire_put(w, m->chunk.size, 4);
+        break;
+    case MESSAGE_VOLUME:
+        put_volume(w, &m->volume);
         break;
     case MESSAGE_POST:
     case MESSAGE_TYPE_END:
@@ -538,6 +571,30 @@ static void get_chunk(struct wire_reader *r, struct message *m)
         r->ok = false;
 }
 
+static void get_mark(struct wire_reader *r, struct volume_mark *m)
+{
+    m->directory = wire_get(r, 8);
+    m->floor_index = wire_get_index(r);
+    m->term = wire_get(r, 8);
+    m->index = wire_get_index(r);
+}
+
+static void get_volume(struct wire_reader *r, struct volume_report *v)
+{
+    get_mark(r, &v->own);
+    get_mark(r, &v->mark);
+    v->history = wire_get(r, 8);
+    v->request = wire_get(r, 8);
+    v->echo = wire_get(r, 8);
+    v->grant_term = wire_get(r, 8);
+    v->grant_index = wire_get_index(r);
+    v->state = (enum raftlog_volume)wire_get(r, 1);
+    v->asks = get_bool(r);
+    if (v->own.directory == 0 || v->state > RAFTLOG_VOLUME_CATCHING_UP ||
+        (v->grant_term == 0) != (v->grant_index == 0))
+        r->ok = false;
+}
+
 static int get_body(struct wire_reader *r, struct message *m)
 {
     switch (m->type) {
@@ -565,6 +622,9 @@ static int get_body(struct wire_reader *r, struct message *m)
     case MESSAGE_PULL:
     case MESSAGE_CHUNK:
         get_chunk(r, m);
+        break;
+    case MESSAGE_VOLUME:
+        get_volume(r, &m->volume);
         break;
     case MESSAGE_POST:
         m->post = wire_get_bytes(r, r->left);

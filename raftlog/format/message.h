@@ -19,6 +19,7 @@
 
 #include "assent/types.h"
 #include "raftlog/format/entry.h"
+#include "raftlog/format/volume.h"
 
 #define MESSAGE_VERSION      1
 #define MESSAGE_HEADER_BYTES 16
@@ -47,6 +48,7 @@ enum message_type {
     MESSAGE_PULL = 7,           /* follower asks for a chunk of a snapshot */
     MESSAGE_CHUNK = 8,          /* a chunk */
     MESSAGE_POST = 9,           /* bytes between applications */
+    MESSAGE_VOLUME = 10,        /* about data directories; only to peers whose advert allows it */
     MESSAGE_TYPE_END
 };
 
@@ -99,6 +101,7 @@ struct message {
             struct assent_bytes data; /* CHUNK only */
         } chunk;
         struct assent_bytes post;
+        struct volume_report volume;
     };
 };
 

@@ -11,6 +11,16 @@
 
 enum raftlog_role { RAFTLOG_FOLLOWER, RAFTLOG_CANDIDATE, RAFTLOG_LEADER, RAFTLOG_STOPPED };
 
+/* Can a node's data directory be trusted?  The numbers are stored and sent; see consensus/volume.h. */
+enum raftlog_volume {
+    RAFTLOG_VOLUME_VALID,
+    RAFTLOG_VOLUME_NEW,         /* empty; the node finds out whether its cluster is new too */
+    RAFTLOG_VOLUME_JOINING,     /* empty; the node waits until a leader admits it */
+    RAFTLOG_VOLUME_LOST,        /* it may lack what the node once held; the node waits likewise */
+    RAFTLOG_VOLUME_CATCHING_UP, /* admitted; the node fetches the log */
+    RAFTLOG_VOLUME_FOREIGN,     /* of a peer: it holds another history than ours */
+};
+
 struct raftlog_server {
     uint64_t id;       /* 1.. */
     char address[128]; /* host:port of its raft listener */
@@ -27,6 +37,7 @@ struct raftlog_status {
     bool current;
     bool removed; /* this node is no member of the cluster any more, says its leader */
     uint64_t cluster_id, incarnation;
+    enum raftlog_volume volume;
     uint64_t id, term, leader;
     uint64_t first_index; /* oldest entry in the log */
     uint64_t last_index, stored_index, commit_index, applied_index;

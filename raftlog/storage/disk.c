@@ -3,8 +3,8 @@
  *
  * Order on open: lock (so that nobody writes under us), environment, format, records, bounds.
  * Whatever does not add up stops the node with a sentence; nothing here deletes or repairs.  A
- * voter that lost acknowledged entries must not vote again under its old id, so the way back is
- * always the same: wipe it and let it join as a new node. */
+ * voter that lost acknowledged entries must not vote as if it had them, so the way back is always
+ * the same: wipe it and let it rejoin. */
 #include "raftlog/storage/disk.h"
 
 #include <assert.h>
@@ -175,7 +175,9 @@ static int read_records(struct disk *d, struct MDB_txn *txn, char *err, size_t e
     s->incarnation = identity[2];
     s->term = vote[0];
     s->vote = vote[1];
-    return 0;
+    const char *name;
+    int rc = disk_read_volume(d, txn, &name);
+    return rc == 0 ? 0 : bad_record(d, name, rc, err, err_size);
 }
 
 static int read_manifest(struct disk *d, struct MDB_txn *txn, char *err, size_t err_size)

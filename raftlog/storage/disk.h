@@ -48,6 +48,7 @@ struct disk_state {
     uint64_t cluster_id; /* 0: not known yet (a joining node) */
     uint64_t node_id, incarnation;
     uint64_t term, vote;
+    struct volume_records volume; /* when it was opened; own.directory 0: none were written yet */
     bool has_snapshot;
     /* The newest snapshot.  The disk owns its configuration until disk_close(), or until a
      * newer one is recorded. */
@@ -76,6 +77,13 @@ int disk_load(struct disk *disk, int (*cb)(void *data, struct entry *entry), voi
  * `configuration` NULL: a joining node. */
 int disk_bootstrap(struct disk *disk, uint64_t cluster_id, uint64_t node_id, uint64_t incarnation,
                    const struct assent_bytes *configuration, char *err, size_t err_size);
+
+/* Give the directory a new identity in `state`, and forget those of the peers; durable on return.  Before
+ * disk_start(). */
+int disk_reset_volume(struct disk *disk, enum raftlog_volume state, char *err, size_t err_size);
+/* Queue a record, as core_io.save_volume and save_mark describe. */
+void disk_save_volume(struct disk *disk, const struct volume_identity *volume);
+void disk_save_mark(struct disk *disk, uint32_t slot, const struct volume_mark *mark);
 
 /* A joining node learnt its cluster; durable on return. */
 int disk_adopt(struct disk *disk, uint64_t cluster_id, uint64_t incarnation);

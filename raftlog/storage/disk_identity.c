@@ -137,7 +137,8 @@ int disk_recover(struct disk *disk, uint64_t node_id, struct assent_bytes config
 {
     const struct disk_state *s = &disk->state;
     assert(!disk->started);
-    if (s->pristine || s->cluster_id == 0 || s->last_index == 0) {
+    const bool emptied = s->volume.own.state == RAFTLOG_VOLUME_LOST && s->last_index <= 1;
+    if (s->pristine || s->cluster_id == 0 || s->last_index == 0 || emptied) {
         return disk_refuse(ASSENT_CONFLICT, err, err_size, "directory %s holds nothing to recover from",
                            disk->dir);
     }
@@ -160,7 +161,7 @@ int disk_recover(struct disk *disk, uint64_t node_id, struct assent_bytes config
         return disk_refuse(logdb_error(rc), err, err_size, "the log in %s cannot be written: %s", disk->dir,
                            logdb_sentence(rc));
     }
-    return 0;
+    return disk_reset_volume(disk, RAFTLOG_VOLUME_VALID, err, err_size); /* whatever it holds now counts */
 }
 
 int disk_restore(struct disk *disk, uint64_t cluster_id, uint64_t node_id, uint64_t incarnation,

@@ -50,8 +50,8 @@ struct op {
     uint64_t bytes; /* what it adds to the queue */
     struct waiter *waiter;
     struct snapshot_manifest *manifest; /* INSTALL, RECORD: one allocation with its configuration */
-    const char *record;                 /* PUT: static name */
-    uint64_t fields[3];
+    const char *record;                 /* PUT: a name that lasts */
+    uint64_t fields[5];
     uint32_t n; /* APPEND: entries; PUT: fields */
     struct entry *entries[];
 };
@@ -96,6 +96,7 @@ struct disk {
     struct disk_config config; /* `dir` points at ours */
     struct logdb db;
     struct witness witness;
+    char mark_names[VOLUME_MARKS_MAX][16]; /* of records; constant once the disk is open */
     /* Only the loop's thread uses these. */
     struct disk_state state;
     struct snapshot_manifest *newest; /* what state.snapshot borrows from */
@@ -151,6 +152,8 @@ void writer_queue(struct disk *disk, const struct op *op);
 /* Write an operation and wait until it is durable: through the thread when it runs.  Returns
  * an assent_error.  The disk may hang, so a node that serves requests must not call it. */
 int writer_wait(struct disk *disk, struct op *op);
+/* Read the records about data directories into the state.  On failure `*name` is the record. */
+int disk_read_volume(struct disk *disk, struct MDB_txn *txn, const char **name);
 /* The words that end every sentence about damage. */
 #define DISK_READMIT                                                                                         \
     "Nothing was changed. Do not restart this node with this data: remove it from the cluster, wipe its "    \

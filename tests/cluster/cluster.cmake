@@ -12,6 +12,7 @@ foreach(subject failover partition clock_jump disk_trouble exactly_once hostile 
     set_tests_properties(test_${subject} PROPERTIES PROCESSORS 2)
 endforeach()
 add_dependencies(test_demo assentctl assent-demo)
+add_dependencies(test_nodes assentctl)
 set_tests_properties(test_demo PROPERTIES TIMEOUT 600) # some twenty programs, each with its own limit
 add_dependencies(test_example assent-demo assent-example-transfer assent-example-saga)
 target_link_libraries(test_exactly_once PRIVATE assent PkgConfig::LIBMICROHTTPD)

@@ -206,6 +206,160 @@ static void an_unknown_flag_is_an_error(void **state)
     passed = true;
 }
 
+/* ---- emptied and restored volumes ---- */
+
+/* Wait until `viewer` shows this `recovery` for the node; NULL: none. */
+static void await_recovery(const struct cluster_node *viewer, const struct cluster_node *node,
+                           const char *word)
+{
+    bool shown = false;
+    for (uint32_t ms = 0; !shown && ms < CLUSTER_PATIENCE_MS; ms += 50) {
+        json_t *view = cluster_view(viewer);
+        const json_t *member = json_array_get(json_object_get(view, "nodes"), node->id - 1);
+        const char *has = json_string_value(json_object_get(member, "recovery"));
+        shown = member != NULL && (word == NULL ? has == NULL : has != NULL && strcmp(has, word) == 0);
+        json_decref(view);
+        usleep(shown ? 0 : 50000);
+    }
+    assert_true(shown);
+}
+
+static void start_three(const char *const *flags)
+{
+    cluster_init(&c, 3, flags);
+    cluster_start_all(&c);
+    assert_int_equal(cluster_tick(&c), 1);
+    assert_true(cluster_agrees(&c));
+}
+
+static void an_emptied_node_waits_for_a_majority_and_rejoins(void **state)
+{
+    char said[CLUSTER_SAID_BYTES], endpoints[256];
+    struct cluster_node *kept = &c.nodes[0], *emptied = &c.nodes[1], *lagging = &c.nodes[2];
+    (void)state;
+    start_three(NULL);
+    cluster_kill(lagging);
+    assert_int_equal(cluster_tick(&c), 2);
+    cluster_kill(kept);
+    cluster_kill(emptied);
+    cluster_wipe(emptied);
+    cluster_start(&c, emptied);
+    cluster_start(&c, lagging);
+    await_recovery(emptied, emptied, "WAITING");
+    await_recovery(lagging, emptied, "WAITING");
+    cluster_list(&c, false, endpoints, sizeof(endpoints));
+    assert_int_not_equal(
+        cluster_hear(&c, said, "client/ctl/assentctl", "--endpoints", endpoints, "status", NULL), 0);
+    assert_non_null(strstr(said, "node 2 lacks data and does not vote"));
+    cluster_start(&c, kept);
+    await_recovery(emptied, emptied, NULL);
+    cluster_kill(kept);
+    assert_int_equal(cluster_tick(&c), 3);
+    passed = true;
+}
+
+static void a_node_restored_from_a_copy_is_noticed_and_rejoins(void **state)
+{
+    struct cluster_node *node = &c.nodes[0];
+    char copy[600], log[600];
+    (void)state;
+    start_three(NULL);
+    snprintf(copy, sizeof(copy), "%s/copy", c.dir);
+    snprintf(log, sizeof(log), "%s/cp.log", c.dir);
+    cluster_kill(node);
+    assert_int_equal(cluster_run(log, (char *[]){"/bin/cp", "-a", node->dir, copy, NULL}), 0);
+    assert_int_equal(cluster_tick(&c), 2);
+    cluster_start(&c, node);
+    assert_true(cluster_agrees(&c));
+    /* Node 2 restarts, and needs a report of node 1 before the two can commit. */
+    cluster_kill(&c.nodes[1]);
+    assert_int_equal(cluster_tick(&c), 3);
+    cluster_start(&c, &c.nodes[1]);
+    assert_true(cluster_agrees(&c));
+    cluster_kill(&c.nodes[2]);
+    assert_int_equal(cluster_tick(&c), 4);
+    cluster_kill(node);
+    assert_int_equal(cluster_stop(&c.nodes[1]), 0);
+    cluster_wipe(node);
+    assert_int_equal(rename(copy, node->dir), 0);
+    cluster_start(&c, node);
+    cluster_start(&c, &c.nodes[1]);
+    await_recovery(node, node, "WAITING");
+    assert_true(cluster_log_has(node, "restored from a copy"));
+    cluster_start(&c, &c.nodes[2]);
+    await_recovery(node, node, NULL);
+    assert_int_equal(cluster_tick(&c), 5);
+    passed = true;
+}
+
+/* While the third node is down, two empty ones cannot be told from a new cluster. */
+static void a_second_history_never_overwrites_the_first(void **state)
+{
+    static const char *const flags[] = {"--bootstrap-wait-s", "0", NULL};
+    struct cluster_node *survivor = &c.nodes[2];
+    char said[CLUSTER_SAID_BYTES], address[32];
+    (void)state;
+    start_three(NULL);
+    assert_int_equal(cluster_tick(&c), 2);
+    assert_true(cluster_agrees(&c));
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_kill(&c.nodes[i]);
+    c.flags = flags;
+    for (uint32_t i = 0; i < 2; i++) {
+        cluster_wipe(&c.nodes[i]);
+        cluster_start(&c, &c.nodes[i]);
+    }
+    assert_int_equal(cluster_tick(&c), 1);
+    assert_true(cluster_agrees(&c));
+    cluster_start(&c, survivor);
+    await_recovery(survivor, &c.nodes[0], "CONFLICT");
+    await_recovery(&c.nodes[0], survivor, "CONFLICT");
+    assert_true(cluster_log_gets(survivor, "history_conflict"));
+    await_recovery(&c.nodes[0], &c.nodes[0], "WAITING");
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_kill(&c.nodes[i]);
+    snprintf(address, sizeof(address), "127.0.0.1:%u", survivor->raft);
+    assert_int_equal(cluster_hear(&c, said, "node/assentd", "recover", "--id", "3", "--data", survivor->dir,
+                                  "--raft-address", address, "--accept-lost-entries", NULL),
+                     0);
+    cluster_start(&c, survivor);
+    assert_int_equal(cluster_tick(&c), 3);
+    passed = true;
+}
+
+/* With a list of one it leads at once.  It must stop when the others connect, and must not disturb them. */
+static void the_emptied_first_node_of_a_grown_cluster_stops_and_can_join(void **state)
+{
+    struct cluster_node *first = &c.nodes[0];
+    char text[64];
+    (void)state;
+    cluster_init(&c, 1, NULL);
+    cluster_start_all(&c);
+    assert_int_equal(cluster_tick(&c), 1);
+    for (int id = 2; id <= 3; id++) {
+        struct cluster_node *node = cluster_add(&c);
+        cluster_start(&c, node);
+        snprintf(text, sizeof(text), "127.0.0.1:%u", node->raft);
+        json_decref(
+            cluster_must(&c, "POST", "/cluster/members", json_pack("{s:i,s:s}", "id", id, "address", text)));
+        snprintf(text, sizeof(text), "/cluster/members/%d/promote", id);
+        json_decref(cluster_must(&c, "POST", text, json_object()));
+    }
+    assert_true(cluster_agrees(&c));
+    cluster_kill(first);
+    cluster_wipe(first);
+    cluster_start(&c, first);
+    assert_true(cluster_log_gets(first, "rejoin_started"));
+    cluster_kill(first);
+    assert_int_equal(cluster_tick(&c), 2);
+    cluster_wipe(first);
+    first->join = true;
+    cluster_start(&c, first);
+    assert_true(cluster_log_gets(first, "rejoin_admitted"));
+    assert_true(cluster_agrees(&c));
+    passed = true;
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_teardown(f, teardown)
@@ -219,6 +373,10 @@ int main(void)
         T(a_leader_without_a_majority_still_stops),
         T(garbage_on_every_port_is_shrugged_off),
         T(an_unknown_flag_is_an_error),
+        cmocka_unit_test_teardown(an_emptied_node_waits_for_a_majority_and_rejoins, teardown),
+        cmocka_unit_test_teardown(a_node_restored_from_a_copy_is_noticed_and_rejoins, teardown),
+        cmocka_unit_test_teardown(a_second_history_never_overwrites_the_first, teardown),
+        cmocka_unit_test_teardown(the_emptied_first_node_of_a_grown_cluster_stops_and_can_join, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

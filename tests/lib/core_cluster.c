@@ -181,14 +181,8 @@ struct cluster *cluster_new(const struct cluster_options *options)
     }
     c->bootstrap = bootstrap_bytes(c);
     c->proven = 1;
-    for (uint32_t i = 1; i <= c->o.voters; i++) {
-        struct entry *e = entry_new(ENTRY_CHANGE, (uint32_t)c->bootstrap.size);
-        assert(e != NULL);
-        memcpy(e->payload, c->bootstrap.base, c->bootstrap.size);
-        entry_seal(e, 1, 1);
-        disk_put(&c->nodes[i].disk, e);
-        c->nodes[i].disk.term = 1;
-    }
+    for (uint32_t i = 1; i <= c->o.nodes; i++)
+        disk_format(c, &c->nodes[i]);
     return c;
 }
 
@@ -244,6 +238,10 @@ void cluster_start(struct cluster *c, uint32_t id)
         .role = io_role,
         .read_done = io_read_done,
         .member_done = io_member_done,
+        .save_volume = io_save_volume,
+        .save_mark = io_save_mark,
+        .peer_reports = io_peer_reports,
+        .peer_connected = io_peer_connected,
         .event = io_event,
     };
     struct node *n = node_of(c, id);
@@ -266,6 +264,8 @@ void cluster_start(struct cluster *c, uint32_t id)
         .seed = (uint32_t)mix(c->o.seed ^ ((uint64_t)id << 32) ^ n->boot),
         .trailing = c->o.trailing,
         .resident_bytes = c->o.resident_bytes,
+        .volume = io_peer_reports(n, id) ? &d->volume : NULL,
+        .bootstrap_wait_ms = 5000,
         .guards_off = c->o.guards_off,
     };
     int rv = core_new(&n->core, &config, &mine);
@@ -312,6 +312,7 @@ void take_down(struct cluster *c, struct node *n, uint32_t survive)
     core_close(n->core);
     n->core = NULL;
     n->boot++;
+    n->member_pending = false;
     n->fuse = 0;
     n->dead = false;
     stand_forget(c, n);
@@ -428,6 +429,7 @@ int cluster_member(struct cluster *c, uint32_t id, enum raftlog_change change, u
         return ASSENT_UNREACHABLE;
     const char *address = target >= 1 && target <= c->o.nodes ? c->nodes[target].address : NULL;
     int rv = core_member(n->core, local_ms(n), ++c->members_n, change, target, address);
+    n->member_pending = n->member_pending || rv == 0;
     after(c, n);
     return rv;
 }

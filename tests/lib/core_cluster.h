@@ -48,6 +48,10 @@ struct cluster_options {
     uint64_t uncommitted_max;
     uint32_t guards_off;     /* see core_config */
     uint32_t snapshot_every; /* applied entries between snapshots of a node; 0: none */
+    /* Nodes begin with empty volumes and check them (consensus/volume.h), except those of an older release,
+     * a bit each. */
+    bool volumes;
+    uint32_t older;
     /* Faults of the network, per thousand messages, while cluster_chaos() is on. */
     uint32_t drop, duplicate, stale;
     uint32_t corrupt;                /* frames whose bytes are damaged: the connection is closed */
@@ -118,6 +122,13 @@ void cluster_fail_disk(struct cluster *c, uint32_t id);
 void cluster_damage_snapshot(struct cluster *c, uint32_t id, bool missing);
 /* The node, which is down, loses everything for ever.  It must not be started again. */
 void cluster_wipe_disk(struct cluster *c, uint32_t id);
+/* The node, which has crashed, gets an empty volume and will start under its old id: with the initial
+ * members if it is one of them, else as a joining node. */
+void cluster_empty_disk(struct cluster *c, uint32_t id);
+/* The volume of the node, which has crashed, is restored from a copy whose log ends at `last`. */
+void cluster_rewind_disk(struct cluster *c, uint32_t id, uint64_t last);
+/* The state of the node's volume by what is durable; NEW until it has seen an election. */
+enum raftlog_volume cluster_disk_volume(const struct cluster *c, uint32_t id);
 
 /* ---- network: one-way links, all open at first ---- */
 void cluster_cut(struct cluster *c, uint32_t from, uint32_t to, bool cut);
@@ -166,6 +177,8 @@ int cluster_member(struct cluster *c, uint32_t id, enum raftlog_change change, u
 /* Reads that ended well, and member requests that ended, with the status of the last one. */
 uint32_t cluster_reads_done(const struct cluster *c);
 uint32_t cluster_members_done(const struct cluster *c, int *status);
+/* Is a member request under way at any node? */
+bool cluster_member_pending(const struct cluster *c);
 
 /* ---- looking ---- */
 /* The ready leader of the highest term, 0: none. */

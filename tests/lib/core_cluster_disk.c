@@ -97,6 +97,12 @@ void op_perform(struct cluster *c, struct node *n, struct disk_op *op)
         }
         disk_compact_to(d, op->index);
         break;
+    case OP_VOLUME:
+        d->volume.own = op->volume;
+        break;
+    case OP_MARK:
+        d->volume.marks[op->index] = op->mark;
+        break;
     }
 }
 
@@ -176,6 +182,8 @@ static void report_note(struct disk_report *r, const struct disk_op *op)
         r->vote = op->vote;
         break;
     case OP_COMPACT:
+    case OP_VOLUME:
+    case OP_MARK:
         break;
     }
 }
@@ -285,6 +293,24 @@ void io_compact(void *data, uint64_t index)
     disk_kick(n->cluster, n);
 }
 
+void io_save_volume(void *data, const struct volume_identity *volume)
+{
+    struct node *n = data;
+    if (!writes(n))
+        return;
+    *disk_queue(n) = (struct disk_op){.kind = OP_VOLUME, .volume = *volume};
+    disk_kick(n->cluster, n);
+}
+
+void io_save_mark(void *data, uint32_t slot, const struct volume_mark *mark)
+{
+    struct node *n = data;
+    if (!writes(n))
+        return;
+    *disk_queue(n) = (struct disk_op){.kind = OP_MARK, .index = slot, .mark = *mark};
+    disk_kick(n->cluster, n);
+}
+
 bool io_newest_snapshot(void *data, struct snapshot_manifest *out)
 {
     struct node *n = data;
@@ -380,6 +406,54 @@ void cluster_wipe_disk(struct cluster *c, uint32_t id)
                        .queue = d->queue,
                        .queue_capacity = d->queue_capacity,
                        .blank = true};
+}
+
+void disk_format(struct cluster *c, struct node *n)
+{
+    struct disk *d = &n->disk;
+    const bool initial = n->id <= c->o.voters;
+    d->volume =
+        (struct volume_records){.own = {.directory = mix(d->losses << 8 | n->id) | 1,
+                                        .state = initial ? RAFTLOG_VOLUME_NEW : RAFTLOG_VOLUME_JOINING}};
+    d->term = initial ? 1 : 0;
+    d->vote = 0;
+    if (!initial)
+        return;
+    struct entry *e = entry_new(ENTRY_CHANGE, (uint32_t)c->bootstrap.size);
+    assert(e != NULL);
+    memcpy(e->payload, c->bootstrap.base, c->bootstrap.size);
+    entry_seal(e, 1, 1);
+    disk_put(d, e);
+}
+
+void cluster_rewind_disk(struct cluster *c, uint32_t id, uint64_t last)
+{
+    struct node *n = node_of(c, id);
+    struct disk *d = &n->disk;
+    assert(n->core == NULL && !n->clean);
+    d->losses++;
+    d->forgotten = d->base + d->n > d->forgotten ? d->base + d->n : d->forgotten;
+    disk_cut(d, last + 1);
+}
+
+void cluster_empty_disk(struct cluster *c, uint32_t id)
+{
+    struct node *n = node_of(c, id);
+    cluster_rewind_disk(c, id, 0);
+    manifest_free(&n->disk.snapshot);
+    n->disk.has_snapshot = false;
+    n->disk.base = 0;
+    disk_format(c, n);
+}
+
+enum raftlog_volume cluster_disk_volume(const struct cluster *c, uint32_t id)
+{
+    const struct disk *d = &node_of(c, id)->disk;
+    if (d->term <= 1)
+        return RAFTLOG_VOLUME_NEW;
+    if (d->volume.own.state != RAFTLOG_VOLUME_VALID || d->base + d->n >= d->volume.own.floor_index)
+        return d->volume.own.state;
+    return RAFTLOG_VOLUME_CATCHING_UP;
 }
 
 void cluster_disk_vote(struct cluster *c, uint32_t id, uint64_t term, uint64_t vote)

@@ -29,6 +29,14 @@ uint32_t cluster_members_done(const struct cluster *c, int *status)
     return c->members_done;
 }
 
+bool cluster_member_pending(const struct cluster *c)
+{
+    for (uint32_t i = 1; i <= c->o.nodes; i++)
+        if (c->nodes[i].member_pending)
+            return true;
+    return false;
+}
+
 struct raftlog_status cluster_status(const struct cluster *c, uint32_t id)
 {
     struct raftlog_status s = {.role = RAFTLOG_STOPPED};

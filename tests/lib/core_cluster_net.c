@@ -54,6 +54,7 @@ static void link_post(struct node *n, uint32_t to, const uint8_t *bytes, uint32_
     struct event *e = schedule(c, delay, EV_FRAME, node_of(c, to));
     e->from = n->id;
     e->connection = link->connection;
+    e->arg = n->disk.losses;
     e->size = size;
     e->bytes = malloc(size);
     assert(e->bytes != NULL);
@@ -95,6 +96,18 @@ void io_send(void *data, uint64_t to, const char *address, const struct message 
     }
 }
 
+bool io_peer_reports(void *data, uint64_t id)
+{
+    const struct node *n = data;
+    return n->cluster->o.volumes && (n->cluster->o.older & 1U << id) == 0;
+}
+
+bool io_peer_connected(void *data, uint64_t id)
+{
+    const struct node *n = data, *peer = node_of(n->cluster, (uint32_t)id);
+    return peer->core != NULL && !n->links[id].cut && !peer->links[n->id].cut;
+}
+
 static void link_break(struct cluster *c, struct link *link)
 {
     link->connection++;
@@ -111,6 +124,9 @@ void link_deliver(struct cluster *c, struct node *n, struct event *e)
     struct message m;
     if (e->connection != link->connection)
         return; /* it was on its way when the connection broke */
+    if (e->arg < link->losses)
+        return; /* the connection of the sender's next process has replaced that one */
+    link->losses = e->arg;
     int rv = message_decode_header(e->bytes, &type, &body_size);
     if (rv == 0 && body_size != e->size - MESSAGE_HEADER_BYTES)
         rv = -1; /* the receiver waits for bytes of the next frame, or takes the rest for one */
@@ -126,6 +142,8 @@ void link_deliver(struct cluster *c, struct node *n, struct event *e)
     if (e->damaged)
         fail(c, "node %u took a damaged frame of node %u for a message", n->id, from->id);
     m.from = from->id;
+    if (m.type == MESSAGE_VOLUME && !io_peer_reports(n, n->id))
+        fail(c, "node %u, of an older release, got a report", n->id);
     say_message(c, n->id, &m);
     (void)core_receive(n->core, local_ms(n), &m, from->address);
     message_close(&m);

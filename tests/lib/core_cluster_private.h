@@ -20,9 +20,11 @@
 enum stream_of_cluster { STREAM_WORK, STREAM_NET, STREAM_DISK, STREAM_NODE, CLUSTER_STREAM_NR };
 
 struct disk_op {
-    enum { OP_APPEND, OP_INSTALL, OP_RECORD, OP_COMPACT, OP_VOTE } kind;
-    uint64_t index; /* first index; COMPACT: through; VOTE: term */
+    enum { OP_APPEND, OP_INSTALL, OP_RECORD, OP_COMPACT, OP_VOTE, OP_VOLUME, OP_MARK } kind;
+    uint64_t index; /* first index; COMPACT: through; VOTE: term; MARK: slot */
     uint64_t vote;
+    struct volume_identity volume;
+    struct volume_mark mark;
     struct entry **entries;
     uint32_t n;
     struct snapshot_manifest manifest;
@@ -40,6 +42,9 @@ struct disk_report {
 
 struct disk {
     uint64_t term, vote;
+    struct volume_records volume;
+    uint64_t losses;    /* times it was emptied or restored */
+    uint64_t forgotten; /* it may have held the entries up to this one before */
     bool has_snapshot;
     struct snapshot_manifest snapshot;
     uint64_t damaged_snapshot; /* index of one that cannot be pulled; 0: none */
@@ -64,6 +69,7 @@ struct link {
     uint32_t connection;    /* grows when it breaks: what was under way is lost */
     uint64_t down_until_us; /* it is being made again */
     uint64_t clog_until_us; /* what is sent arrives later */
+    uint64_t losses;        /* of the sender's disk, by the newest frame that arrived */
 };
 
 struct event;
@@ -85,6 +91,7 @@ struct node {
     uint64_t snapshot_asked; /* index of the newest snapshot begun */
     struct snapshot_health health;
     bool fetching;
+    bool member_pending;
     struct snapshot_manifest fetch;
     uint64_t tick_at_us;
     uint64_t ticks;
@@ -128,7 +135,7 @@ struct event {
     struct snapshot_manifest manifest;
     cluster_call_fn call; /* of CALL */
     void *data;
-    uint64_t arg; /* of CALL; RECALLED: the first index */
+    uint64_t arg; /* of CALL; RECALLED: the first index; FRAME: losses of the sender's disk */
 };
 
 struct committed {
@@ -224,6 +231,10 @@ void io_compact(void *data, uint64_t index);
 bool io_newest_snapshot(void *data, struct snapshot_manifest *out);
 void io_stage(void *data, uint64_t from, const struct snapshot_manifest *manifest);
 bool io_recall(void *data, uint64_t first);
+void io_save_volume(void *data, const struct volume_identity *volume);
+void io_save_mark(void *data, uint32_t slot, const struct volume_mark *mark);
+/* What a node finds at its first start. */
+void disk_format(struct cluster *c, struct node *n);
 
 /* Entries were read again, from this one on. */
 void disk_recalled(struct cluster *c, struct node *n, uint64_t first);
@@ -234,6 +245,8 @@ void report_clear(struct disk_report *r);
 /* ---- core_cluster_net.c ---- */
 
 void io_send(void *data, uint64_t to, const char *address, const struct message *message);
+bool io_peer_reports(void *data, uint64_t id);
+bool io_peer_connected(void *data, uint64_t id);
 /* Send the frame as the network is.  Takes `bytes`. */
 void link_send(struct node *n, uint32_t to, uint8_t *bytes, uint32_t size);
 /* A frame arrives. */

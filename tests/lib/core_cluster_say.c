@@ -63,6 +63,7 @@ void say_message(struct cluster *c, uint32_t node, const struct message *m)
         [MESSAGE_PROBE_ACK] = "you still lead",
         [MESSAGE_READ_INDEX] = "an index to read at, please",
         [MESSAGE_READ_INDEX_ACK] = "an index to read at",
+        [MESSAGE_VOLUME] = "a report on volumes",
     };
     if (c->o.say == NULL)
         return;

@@ -131,6 +131,7 @@ void io_member_done(void *data, uint64_t member_id, int status, const char *deta
     if (!lives(n))
         return;
     n->cluster->members_done++;
+    n->member_pending = false;
     n->cluster->member_status = status;
 }
 
@@ -159,15 +160,19 @@ static bool holds(const struct disk *d, uint64_t index, uint64_t term)
     return (e != NULL && e->term == term) || (d->has_snapshot && d->snapshot.index >= index);
 }
 
-/* Who has lost his disk for ever does not vote any more, and may have held it when he
- * said so. */
+/* A disk that was lost may have held the entry when its node acknowledged it. */
+static bool may_have_held(const struct disk *d, uint64_t index, uint64_t term)
+{
+    return d->blank || index <= d->forgotten || holds(d, index, term);
+}
+
 static bool majority_holds(struct cluster *c, uint32_t voters, uint64_t index, uint64_t term)
 {
     uint32_t n = 0, holders = 0;
     for (uint32_t id = 1; id <= c->o.nodes; id++) {
         if ((voters & 1U << id) != 0) {
             n++;
-            holders += c->nodes[id].disk.blank || holds(&c->nodes[id].disk, index, term);
+            holders += may_have_held(&c->nodes[id].disk, index, term);
         }
     }
     return 2 * holders > n;
@@ -201,7 +206,7 @@ void cluster_check_durable(struct cluster *c)
         const struct disk *d = &c->nodes[id].disk;
         if ((voters & 1U << id) != 0) {
             n++;
-            without += !d->blank && !holds(d, index, c->committed[index].term);
+            without += !may_have_held(d, index, c->committed[index].term);
         }
     }
     if (2 * without > n && c->nodes[leader].applied >= index) {

@@ -118,7 +118,7 @@ static void a_failed_disk_stops_the_node_loudly(void **state)
     (void)state;
     for (uint32_t i = 0; i < 3; i++)
         node_config(&nodes[i], i, 3);
-    nodes[0].config.fail_commit_at = 6;
+    nodes[0].config.fail_commit_at = 12;
     nodes[0].config.fail_errno = EIO;
     for (uint32_t i = 0; i < 3; i++)
         must_open(&nodes[i]);

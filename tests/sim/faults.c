@@ -292,13 +292,26 @@ static void fault_captive(struct world *w)
 
 /* ---- members ---- */
 
+/* How many nodes of `conf` wait to be admitted, or could not help to admit others. */
+static uint32_t count_rejoining(const struct world *w, const struct raft_configuration *conf)
+{
+    uint32_t n = 0;
+    for (unsigned i = 0; i < conf->n && w->knobs.volumes; i++) {
+        const enum raftlog_volume v = cluster_disk_volume(w->cluster, (uint32_t)conf->servers[i].id);
+        /* One that catches up votes, provided that its log says that it is a member. */
+        n += v != RAFTLOG_VOLUME_VALID && (v != RAFTLOG_VOLUME_CATCHING_UP || w->knobs.members);
+    }
+    return n;
+}
+
 static void fault_member(struct world *w)
 {
     static const enum raftlog_change changes[] = {RAFTLOG_ADD,    RAFTLOG_PROMOTE, RAFTLOG_PROMOTE,
                                                   RAFTLOG_DEMOTE, RAFTLOG_REMOVE,  RAFTLOG_TRANSFER};
     uint32_t leader = cluster_leader(w->cluster), node = some_node(w);
     enum raftlog_change change = changes[pick(w, 6)];
-    if (leader != 0 && usable(w, node) && w->replaced == 0)
+    if (leader != 0 && usable(w, node) && w->replaced == 0 &&
+        count_rejoining(w, core_configuration(cluster_core(w->cluster, leader))) == 0)
         (void)cluster_member(w->cluster, leader, change, node);
 }
 
@@ -333,6 +346,29 @@ static void fault_wipe(struct world *w)
     w->replaced = node;
     w->servers++;
     cluster_start(w->cluster, w->servers);
+}
+
+/* A node comes back on an empty volume with its usual options.  A majority must keep its data.  Half of the
+ * time the leader dies too, so that the node's vote is wanted. */
+static void fault_empty_volume(struct world *w)
+{
+    const struct raft_configuration *conf = cluster_members(w->cluster);
+    uint32_t node = some_node(w), leader = cluster_leader(w->cluster), voters = 0;
+    if (!expendable(w, node) || !cluster_up(w->cluster, node) || cluster_member_pending(w->cluster))
+        return;
+    for (unsigned i = 0; i < conf->n; i++)
+        voters += conf->servers[i].role == RAFT_VOTER;
+    if (2 * (count_rejoining(w, conf) + 1) >= voters)
+        return;
+    /* Together with initial members that are empty too, it would look like a new cluster. */
+    for (uint32_t i = 1; i <= w->knobs.voters && w->knobs.members; i++)
+        if (cluster_disk_volume(w->cluster, i) == RAFTLOG_VOLUME_NEW)
+            return;
+    cluster_say(w->cluster, "FAULT node %u gets an empty volume", node);
+    cluster_crash(w->cluster, node);
+    cluster_empty_disk(w->cluster, node);
+    if (leader != 0 && pick(w, 2) == 0)
+        cluster_crash(w->cluster, leader);
 }
 
 void faults_operate(struct world *w)
@@ -380,7 +416,7 @@ void faults_round(struct world *w)
         {k->pauses, fault_pause, "pause"},
         {k->clocks, fault_clock, "clock"},
         {k->members, fault_member, "member"},
-        {k->wipes, fault_wipe, "wipe"},
+        {k->wipes || k->volumes, k->wipes ? fault_wipe : fault_empty_volume, "wipe"},
         {k->freezes, fault_freeze, "freeze"},
         {k->slow_disks, fault_slow_disk, "slow disk"},
         {k->sync_errors, fault_sync_error, "sync error"},
@@ -462,7 +498,8 @@ static void heal_node(struct world *w, uint32_t node, bool resume)
         cluster_pause(w->cluster, node, false);
     if (!cluster_up(w->cluster, node))
         cluster_start(w->cluster, node);
-    if (w->knobs.damaged_snapshots)
+    /* After volumes were emptied, one snapshot may be the only copy that can restore a majority. */
+    if (w->knobs.damaged_snapshots && !w->knobs.volumes)
         cluster_damage_snapshot(w->cluster, node, pick(w, 2) == 0);
 }
 

@@ -43,6 +43,14 @@ static void many_outages(struct knobs *k)
     k->crashes = k->power_cuts = k->clocks = k->partitions = true;
 }
 
+/* Volumes are emptied while followers lag. */
+static void empty_volumes(struct knobs *k)
+{
+    k->volumes = k->partitions = true;
+    k->wipes = k->core_only = false;
+    k->spares = 0;
+}
+
 static const struct exhibit {
     enum planted bug;
     uint32_t seeds; /* a run must find it among the first so many; of nothing: must find nothing */
@@ -84,6 +92,7 @@ static const struct exhibit {
     {PLANTED_STALLED_LEADER_STAYS, 60, 0, NULL, NULL},
     {PLANTED_BARRIER_RESETS_TIME, 600, 0, NULL, many_outages},
     {PLANTED_DAMAGED_SNAPSHOT_OFFERED, 300, 0, NULL, NULL},
+    {PLANTED_EMPTY_VOLUME_VOTES, 100, 0, NULL, empty_volumes},
     {PLANTED_NONE, 100, 1u << 5, "guard-G5-off", NULL},
     {PLANTED_NONE, 600, 1u << 9, "guard-G9-off", NULL},
 };
@@ -104,6 +113,7 @@ static int look(const struct exhibit *e)
         struct world_report report;
         knobs_draw(&k, seed);
         k.guards_off = e->guards_off;
+        k.volumes = k.volumes && e->bug == PLANTED_NONE && e->guards_off == 0; /* they cost leaderless time */
         if (e->force != NULL)
             e->force(&k);
         *running = seed;

@@ -141,6 +141,7 @@ static void options(struct cluster_options *o, const struct knobs *k)
     o->trailing = (uint32_t)(k->seed % 5) * 8;
     o->resident_bytes = k->seed % 8 == 3 ? 1 + k->seed % 3 * 1000 : 0;
     o->guards_off = k->guards_off;
+    o->volumes = k->volumes;
     if (!k->wild)
         return;
     o->heartbeat_ms = 20;

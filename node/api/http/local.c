@@ -37,6 +37,10 @@ const char *local_not_ready(struct node *node)
         return "this node was removed from the cluster: stop it";
     if (s.disk_stalled_ms > 0)
         return DISK_STALLED;
+    if (s.volume == RAFTLOG_VOLUME_LOST)
+        return "this node may have lost data, and waits until a majority admits it";
+    if (s.volume == RAFTLOG_VOLUME_CATCHING_UP)
+        return "this node has not caught up with the leader";
     if (s.leader == 0 || (s.role == RAFTLOG_LEADER && !s.ready))
         return most_are_connected(node)
                    ? "no leader is known"
@@ -67,6 +71,11 @@ static void put_member(struct node *node, struct text *t, const struct raftlog_s
 {
     struct assent_bytes advert = p->self ? bytes_of(node->advert) : p->advert;
     static const char *const own[] = {"FOLLOWER", "CANDIDATE", "LEADER", "STOPPED"};
+    static const char *const recovery[] = {[RAFTLOG_VOLUME_NEW] = "BOOTSTRAPPING",
+                                           [RAFTLOG_VOLUME_JOINING] = "JOINING",
+                                           [RAFTLOG_VOLUME_LOST] = "WAITING",
+                                           [RAFTLOG_VOLUME_CATCHING_UP] = "CATCHING_UP",
+                                           [RAFTLOG_VOLUME_FOREIGN] = "CONFLICT"};
     const char *role = p->self ? own[s->role] : p->id == s->leader ? "LEADER" : "FOLLOWER";
     text_printf(t, "{\"id\":%llu", (unsigned long long)p->id);
     put_advert(t, "name", advert, "name");
@@ -77,6 +86,8 @@ static void put_member(struct node *node, struct text *t, const struct raftlog_s
     put_advert(t, "version", advert, "version");
     if (node_advert_get(advert, "insecure").size > 0) /* one such node is a door for everybody */
         text_cstr(t, ",\"insecure\":true");
+    if (p->volume != RAFTLOG_VOLUME_VALID && (p->self || p->connected))
+        text_printf(t, ",\"recovery\":\"%s\"", recovery[p->volume]);
     text_printf(t, ",\"featureLevels\":{\"oldest\":%u,\"newest\":%u}", p->level_oldest, p->level_newest);
     text_printf(t, ",\"state\":\"%s\",\"matchIndex\":%llu}", p->self || p->connected ? "UP" : "DOWN",
                 (unsigned long long)(p->self ? s->stored_index : p->match_index));

@@ -241,6 +241,20 @@ static struct message post(void)
     return (struct message){.type = MESSAGE_POST, .post = {(const uint8_t *)"any bytes", 9}};
 }
 
+static struct message volume(void)
+{
+    return (struct message){.type = MESSAGE_VOLUME,
+                            .volume = {.own = {.directory = 11, .floor_index = 12, .term = 13, .index = 14},
+                                       .mark = {.directory = 21, .floor_index = 22, .term = 23, .index = 24},
+                                       .history = 31,
+                                       .request = 32,
+                                       .echo = 33,
+                                       .grant_term = 34,
+                                       .grant_index = 35,
+                                       .state = RAFTLOG_VOLUME_CATCHING_UP,
+                                       .asks = true}};
+}
+
 static const struct {
     const char *name;
     struct message (*make)(void);
@@ -259,6 +273,7 @@ static const struct {
     {"pull", pull},
     {"chunk", chunk},
     {"post", post},
+    {"volume", volume},
 };
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
