@@ -59,6 +59,7 @@ extern const struct fault fault_slow;                          /* slow.c */
 extern const struct fault fault_hang;                          /* hang.c */
 extern const struct fault fault_member;                        /* member.c */
 extern const struct fault fault_install;                       /* install.c */
+extern const struct fault fault_empty;                         /* volume.c */
 extern const struct fault fault_restore;                       /* restore.c */
 
 #endif
