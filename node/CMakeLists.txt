@@ -168,6 +168,7 @@ add_library(assent_node STATIC
     api/seata/seata_login.c
     api/seata/seata_messages.c
     api/seata/seata_pack.c
+    api/seata/seata_register.c
     api/seata/seata_unpack.c
     api/tcp/tcp_connection.c
     api/tcp/tcp_door.c

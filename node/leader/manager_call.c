@@ -33,6 +33,7 @@ enum {
     ARG_TIMEOUT_MS, /* the last one that older nodes send and read */
     ARG_EXACT,
     ARG_NTH,
+    ARG_NAMESPACE,
     ARG_NR
 };
 
@@ -208,6 +209,7 @@ static void encode(const struct manager_branch *b, struct codec_writer *w)
     codec_uint(w, b->timeout_ms);
     codec_bool(w, b->exact);
     codec_uint(w, b->nth);
+    codec_bin(w, b->ns);
 }
 
 static bool ask_node(struct manager_call *call, uint64_t id)
@@ -289,7 +291,7 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
     if (saga) /* its engine knows its branches, and wants to know where the transaction stands */
         payload = bytes_of(commit ? "Committing" : work->late ? "TimeoutRollbacking" : "Rollbacking");
     struct manager_call *call = malloc(sizeof *call + url.application.size + url.resource.size +
-                                       url.client.size + xid.size + payload.size);
+                                       url.client.size + ns.size + xid.size + payload.size);
     if (call == NULL)
         abort();
     *call = (struct manager_call){.all = calls, .next = calls->first, .cb = cb, .data = data};
@@ -300,6 +302,7 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
         .client = keep(&room, url.client),
         .xid = keep(&room, xid),
         .data = keep(&room, payload),
+        .ns = keep(&room, ns),
         .branch = saga ? -1 : number_of(work->branch),
         .type = (uint8_t)url.type,
         .commit = commit,
@@ -319,7 +322,8 @@ struct manager_call *manager_call_start(struct manager_calls *calls, const struc
 
 int manager_call_serve(struct node *node, const struct codec_node *args, managers_cb cb, void *data)
 {
-    if (codec_size(args) <= ARG_TIMEOUT_MS)
+    const struct assent_bytes ns = codec_as_bytes(codec_at(args, ARG_NAMESPACE));
+    if (codec_size(args) <= ARG_TIMEOUT_MS || ns.size > NAMESPACE_BYTES_MAX)
         return ASSENT_MALFORMED;
     const struct manager_branch branch = {
         .application = codec_as_bytes(codec_at(args, ARG_APPLICATION)),
@@ -327,6 +331,8 @@ int manager_call_serve(struct node *node, const struct codec_node *args, manager
         .client = codec_as_bytes(codec_at(args, ARG_CLIENT)),
         .xid = codec_as_bytes(codec_at(args, ARG_XID)),
         .data = codec_as_bytes(codec_at(args, ARG_DATA)),
+        .ns = ns,
+        .any_ns = codec_size(args) <= ARG_NAMESPACE,
         .branch = codec_as_int(codec_at(args, ARG_BRANCH)),
         .type = (uint8_t)codec_as_uint(codec_at(args, ARG_TYPE)),
         .commit = codec_as_bool(codec_at(args, ARG_COMMIT)),

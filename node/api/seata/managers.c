@@ -1,8 +1,8 @@
 /* Seata's resource managers that are connected to this node: asking one of them to end its branch.
  *
  * Resources are found by their name in a table, so that a call looks at those alone who serve it.  An answer
- * is found by the id of its request, whatever connection it comes over, and at whichever node: clients answer
- * over any connection that they have. */
+ * is found by the id of its request.  A secured node accepts it only from the connection that was called.
+ * With --insecure it may come over any connection to any node, as seata-go's do; that client cannot log in. */
 #include "node/api/seata/managers.h"
 
 #include <assert.h>
@@ -47,6 +47,8 @@ struct managers_call {
     uint64_t until_ms;
     managers_cb cb;
     void *data;
+    bool any_ns;
+    char ns[NAMESPACE_BYTES_MAX + 1];
 };
 
 struct managers {
@@ -207,14 +209,21 @@ static size_t host_size(struct assent_bytes client)
     return client.size;
 }
 
+/* Has the identity of `c` the role client in that namespace, or in any, at this moment? */
+static bool may_serve(struct seata_connection *c, bool any_ns, struct assent_bytes ns)
+{
+    access_renew(c->seata->node->access, &c->principal);
+    return principal_role(&c->principal, any_ns ? REACH_ANY : REACH_NAMESPACE, ns) >= ROLE_CLIENT;
+}
+
 /* How well a connection suits a branch: the order of managers.h, the best last. */
 enum { FIT_NOT, FIT_ANY_OF_AT, FIT_APPLICATION, FIT_SAME_MACHINE, FIT_SAME_CONNECTION };
 
-static int fitness(const struct seata_connection *c, const struct manager_branch *b)
+static int fitness(struct seata_connection *c, const struct manager_branch *b)
 {
     const struct assent_bytes peer = bytes_of(c->link.peer);
     const size_t host = host_size(peer);
-    if (c->link.ending || c->link.closing || c->link.door->closing)
+    if (c->link.ending || c->link.closing || c->link.door->closing || !may_serve(c, b->any_ns, b->ns))
         return FIT_NOT;
     if (!bytes_equal(bytes_of(c->application), b->application))
         return b->type == SEATA_AT ? FIT_ANY_OF_AT : FIT_NOT;
@@ -271,7 +280,10 @@ struct managers_call *managers_call(struct node *node, const struct manager_bran
     else if ((call = malloc(sizeof *call)) == NULL)
         abort();
     const int32_t id = next_id(ms);
-    *call = (struct managers_call){ms, ms->calls, c, id, uv_now(node->loop) + b->timeout_ms, cb, data};
+    *call = (struct managers_call){ms, ms->calls, c,         id, uv_now(node->loop) + b->timeout_ms,
+                                   cb, data,      b->any_ns, ""};
+    if (b->ns.size > 0)
+        memcpy(call->ns, b->ns.base, b->ns.size);
     ms->calls = call;
     c->asked++;
     ms->seata->metrics.asked++;
@@ -287,19 +299,31 @@ struct managers_call *managers_call(struct node *node, const struct manager_bran
     return call;
 }
 
-bool managers_take(struct node *node, int32_t id, uint8_t branch_status, const char *error)
+/* `from`: NULL when another node has passed the answer on. */
+static bool take_answer(struct node *node, struct seata_connection *from, int32_t id, uint8_t branch_status,
+                        const char *error)
 {
     const struct managers *ms = node->seata != NULL ? node->seata->managers : NULL;
     struct managers_call *call = ms != NULL ? ms->calls : NULL;
     while (call != NULL && call->id != id)
         call = call->next;
-    if (call != NULL)
-        end(call, ASSENT_OK, branch_status, error);
-    return call != NULL;
+    if (call == NULL)
+        return false;
+    if (!node->config->insecure &&
+        (from != call->connection || !may_serve(from, call->any_ns, bytes_of(call->ns))))
+        return false;
+    end(call, ASSENT_OK, branch_status, error);
+    return true;
 }
 
-void managers_answered(struct seata *s, int32_t id, const struct seata_message *m)
+bool managers_take(struct node *node, int32_t id, uint8_t branch_status, const char *error)
 {
+    return take_answer(node, NULL, id, branch_status, error);
+}
+
+void managers_answered(struct seata_connection *c, int32_t id, const struct seata_message *m)
+{
+    struct seata *s = c->seata;
     char error[SEATA_WHY_BYTES];
     const size_t size = m->message.size < sizeof error ? m->message.size : sizeof error - 1;
     if (size > 0)
@@ -307,15 +331,36 @@ void managers_answered(struct seata *s, int32_t id, const struct seata_message *
     error[size] = 0;
     const uint8_t branch_status = (uint8_t)m->branch_status;
     const uint32_t asked = (uint32_t)id >> ID_BITS;
-    if (managers_take(s->node, id, branch_status, error[0] != 0 ? error : NULL))
+    if (take_answer(s->node, c, id, branch_status, error[0] != 0 ? error : NULL))
         return;
-    if (id > 0 && asked != managers_number(s->node->config->id))
+    if (s->node->config->insecure && id > 0 && asked != managers_number(s->node->config->id))
         manager_call_pass_on(s->node, asked, id, branch_status, error);
-    else /* it came too late */
+    else /* it came too late, or from a connection that was not called */
         s->metrics.ignored++;
 }
 
 /* ---- undo rows that nobody needs any more ---- */
+
+/* Is it the first connection of its identity that serves the resource?  Tenants may use one name for
+ * different databases. */
+static bool is_first_of_identity(const struct manager_resource *served)
+{
+    for (const struct manager_resource *s = served->prev; s != NULL; s = s->prev)
+        if (strcmp(s->connection->principal.name, served->connection->principal.name) == 0)
+            return false;
+    return true;
+}
+
+static void clean_resource(struct managers *ms, const struct resource *r)
+{
+    const struct seata_message m = {.type = SEATA_UNDO_LOG_DELETE,
+                                    .branch_type = SEATA_AT,
+                                    .resource = {r->name, r->size},
+                                    .save_days = CLEAN_DAYS};
+    for (const struct manager_resource *s = r->served; s != NULL; s = s->next)
+        if (is_first_of_identity(s))
+            seata_send(s->connection, SEATA_ONE_WAY, next_id(ms), &m);
+}
 
 void managers_clean(struct seata *s, uint64_t now_ms)
 {
@@ -325,11 +370,7 @@ void managers_clean(struct seata *s, uint64_t now_ms)
     ms->clean_ms = now_ms + CLEAN_EVERY_MS;
     for (uint32_t i = 0; i < BUCKETS; i++)
         for (const struct resource *r = ms->resources[i]; r != NULL; r = r->next)
-            seata_send(r->served->connection, SEATA_ONE_WAY, next_id(ms),
-                       &(struct seata_message){.type = SEATA_UNDO_LOG_DELETE,
-                                               .branch_type = SEATA_AT,
-                                               .resource = {r->name, r->size},
-                                               .save_days = CLEAN_DAYS});
+            clean_resource(ms, r);
 }
 
 /* ---- lifetimes ---- */

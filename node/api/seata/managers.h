@@ -5,7 +5,8 @@
  *   1. the connection that registered the branch
  *   2. one of the same application and machine
  *   3. one of the same application
- *   4. for AT alone: any that serves the resource */
+ *   4. for AT alone: any that serves the resource
+ * Only those fit whose identity has the role client in the namespace of the transaction. */
 #ifndef NODE_SEATA_MANAGERS_H
 #define NODE_SEATA_MANAGERS_H
 
@@ -21,8 +22,8 @@ struct managers_call *managers_call(struct node *node, const struct manager_bran
 /* Nobody wants the answer any more. */
 void managers_drop(struct managers_call *call);
 
-/* A resource manager has answered the call with that id, here or at another node.  False: no call of this
- * node waits for it. */
+/* A resource manager has answered the call with that id at another node.  False: no call of this node waits
+ * for it, or this node is secured. */
 bool managers_take(struct node *node, int32_t id, uint8_t branch_status, const char *error);
 /* The ids of a node's calls hold this much of its own id. */
 uint32_t managers_number(uint64_t node_id);

@@ -84,8 +84,8 @@ static void refuse(struct tcp_connection *link, const char *why)
 /* Must this connection drain before it is read on? */
 static bool is_full(const struct seata_connection *c)
 {
-    return c->unpacking || c->members >= MEMBERS_MAX || c->seata->members >= MEMBERS_ALL_MAX ||
-           c->out[c->gathering].size >= UNSENT_BYTES_PAUSE;
+    return c->unpacking || c->registering || c->members >= MEMBERS_MAX ||
+           c->seata->members >= MEMBERS_ALL_MAX || c->out[c->gathering].size >= UNSENT_BYTES_PAUSE;
 }
 
 static bool has_drained(const struct tcp_connection *link)
@@ -158,6 +158,8 @@ static const char *overdue(const struct seata_connection *c, uint64_t now_ms)
 {
     if (c->link.writing && now_ms - c->link.since_ms >= WRITE_STALL_MS)
         return "it does not take its answers";
+    if (c->registered && !c->principal.anonymous && !c->principal.known)
+        return "its credentials are no longer valid";
     if (!c->registered && now_ms - c->opened_ms >= REGISTER_MS)
         return "it does not register";
     if (!c->link.paused && now_ms - c->heard_ms >= SILENCE_MS)
@@ -174,6 +176,7 @@ static void on_sweep(uv_timer_t *timer)
         next = link->next;
         if (link->paused) /* others may have drained */
             tcp_connection_mark(link);
+        access_renew(s->node->access, &of(link)->principal);
         const char *why = overdue(of(link), now_ms);
         if (why == NULL)
             continue;

@@ -4,7 +4,8 @@
  *   seata_frame.h      where a frame begins and ends
  *   seata_pack.h       compressed bodies; seata_unpack.c keeps large ones from the loop
  *   seata_body.h       the messages in it
- *   seata_messages.c   who registers; what a message asks for; merged ones are answered together
+ *   seata_register.c   registration and authentication
+ *   seata_messages.c   what a message asks for; merged ones are answered together
  *   seata_calls.c      each request as a command or query, and its answer, whoever leads
  *   managers.h         resource managers that are connected here, and what they are asked
  *

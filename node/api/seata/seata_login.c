@@ -102,6 +102,11 @@ static struct assent_bytes value_of(struct assent_bytes extra, const char *name)
     return (struct assent_bytes){NULL, 0};
 }
 
+struct assent_bytes seata_login_get_digest(struct assent_bytes extra)
+{
+    return value_of(extra, "digest");
+}
+
 static void hmac(const uint8_t *key, size_t key_size, const void *data, size_t size,
                  uint8_t out[SHA256_DIGEST_SIZE])
 {

@@ -20,5 +20,7 @@ void seata_logins_close(struct seata_logins *l);
  * with it, static. */
 struct assent_bytes seata_logins_find(const struct seata_logins *l, struct assent_bytes extra, int64_t now_s,
                                       const char **why);
+/* The signature in the `extra` data; it differs for each login. */
+struct assent_bytes seata_login_get_digest(struct assent_bytes extra);
 
 #endif /* NODE_SEATA_LOGIN_H */

@@ -11,14 +11,9 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "common/codec/text.h"
 #include "node/api/seata/managers.h"
-#include "node/api/seata/seata_login.h"
 #include "node/api/seata/seata_pack.h"
 #include "node/api/seata/seata_private.h"
-
-/* What answers say of this server.  Clients from 2.6 on expect more of one that names a later version. */
-#define SERVER_VERSION "2.2.0"
 
 void seata_send(struct seata_connection *c, enum seata_kind kind, int32_t id, const struct seata_message *m)
 {
@@ -49,96 +44,19 @@ void seata_unreadable(struct seata_connection *c, int32_t id, const char *what, 
     pass_over(c, what, number, why);
     if (c->registered)
         return;
-    const struct seata_message no = {.type = SEATA_REGISTER_TM + 1, .version = bytes_of(SERVER_VERSION)};
+    const struct seata_message no = {.type = SEATA_REGISTER_TM + 1,
+                                     .version = bytes_of(SEATA_SERVER_VERSION)};
     seata_send(c, SEATA_RESPONSE, id, &no);
     tcp_connection_end(&c->link);
-}
-
-/* ---- registration ---- */
-
-static void keep_name(char out[ASSENT_NAME_BYTES_MAX + 1], struct assent_bytes name)
-{
-    if (name.size == 0 || name.size > ASSENT_NAME_BYTES_MAX || !text_is_utf8(name) || text_has_control(name))
-        return;
-    memcpy(out, name.base, name.size);
-    out[name.size] = 0;
-}
-
-/* Resource managers send nothing that proves who they are.  They are let in as the transaction manager of the
- * same application and machine, which clients connect first. */
-static void login_as_partner(struct seata_connection *c)
-{
-    const size_t host = (size_t)(strrchr(c->link.peer, ':') - c->link.peer);
-    for (const struct tcp_connection *link = c->link.door->connections; link != NULL; link = link->next) {
-        const struct seata_connection *other = (const struct seata_connection *)link;
-        if (!other->principal.known || strcmp(other->application, c->application) != 0 ||
-            strncmp(link->peer, c->link.peer, host + 1) != 0)
-            continue;
-        c->principal = other->principal;
-        access_renew(c->seata->node->access, &c->principal);
-        return;
-    }
-}
-
-/* NULL: somebody is logged in. */
-static const char *login(struct seata_connection *c, const struct seata_message *m)
-{
-    struct seata *s = c->seata;
-    const char *why = NULL;
-    if (c->principal.anonymous)
-        return NULL;
-    const struct assent_bytes token = seata_logins_find(s->logins, m->extra, node_now_us() / 1000000, &why);
-    if (token.size > 0)
-        access_login(s->node->access, &(struct access_proof){.token = token, .from = c->link.peer},
-                     &c->principal);
-    else if (!c->principal.known && m->type == SEATA_REGISTER_RM)
-        login_as_partner(c);
-    return c->principal.known ? NULL : token.size > 0 ? c->principal.refusal : why;
-}
-
-/* NULL: let in. */
-static const char *judge(struct seata_connection *c, const struct seata_message *m)
-{
-    keep_name(c->application, m->application);
-    keep_name(c->group, m->group);
-    if (c->application[0] == 0)
-        return "its application id is empty, too long or no text";
-    const char *why = login(c, m);
-    if (why != NULL)
-        return why;
-    if (m->type == SEATA_REGISTER_RM && !managers_add(c, m->resources))
-        return "there are too many resources";
-    return NULL;
-}
-
-static void on_register(struct seata_connection *c, int32_t id, const struct seata_message *m)
-{
-    c->version = seata_version(m->version);
-    const char *why = judge(c, m);
-    const struct seata_message answer = {
-        .type = m->type + 1, .identified = why == NULL, .version = bytes_of(SERVER_VERSION)};
-    if (why != NULL) {
-        c->seata->metrics.refused++;
-        log_write(&c->seata->node->logger, LOG_WARNING, "seata_refused", "peer=%s reason=\"%s\"",
-                  c->link.peer, why);
-    } else if (!c->registered) {
-        log_write(&c->seata->node->logger, LOG_DEBUG, "seata_registered", "peer=%s application=%s version=%u",
-                  c->link.peer, c->application, c->version);
-    }
-    c->registered = c->registered || why == NULL;
-    if (why == NULL && m->type == SEATA_REGISTER_RM && !c->manager) {
-        c->manager = true;
-        c->seata->metrics.managers++;
-    }
-    seata_send(c, SEATA_RESPONSE, id, &answer);
 }
 
 static void on_unregister(struct seata_connection *c, int32_t id)
 {
     managers_remove(c);
     seata_send(c, SEATA_RESPONSE, id,
-               &(struct seata_message){
-                   .type = SEATA_UNREGISTER_RM + 1, .identified = 1, .version = bytes_of(SERVER_VERSION)});
+               &(struct seata_message){.type = SEATA_UNREGISTER_RM + 1,
+                                       .identified = 1,
+                                       .version = bytes_of(SEATA_SERVER_VERSION)});
 }
 
 /* ---- requests ---- */
@@ -290,14 +208,14 @@ static void on_message(struct seata_connection *c, int32_t id, const struct seat
     switch (m->type) {
     case SEATA_REGISTER_TM:
     case SEATA_REGISTER_RM:
-        on_register(c, id, m);
+        seata_register(c, id, m);
         return;
     case SEATA_UNREGISTER_RM:
         on_unregister(c, id);
         return;
     case SEATA_BRANCH_COMMIT + 1:
     case SEATA_BRANCH_ROLLBACK + 1:
-        managers_answered(c->seata, id, m);
+        managers_answered(c, id, m);
         return;
     default:
         if (seata_call_takes(m->type))

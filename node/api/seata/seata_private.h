@@ -15,6 +15,8 @@
 #include "node/security/clients.h"
 
 #define SEATA_WHY_BYTES 256
+/* What answers say of this server.  Clients from 2.6 on expect more of one that names a later version. */
+#define SEATA_SERVER_VERSION "2.2.0"
 /* Members of one merged frame.  Clients put into it what their threads ask at one time. */
 #define SEATA_MEMBERS_MAX  4096u
 #define SEATA_MEMBERS_TURN 256u /* begin in one turn of the loop */
@@ -39,7 +41,9 @@ struct seata_connection {
     struct manager_resource *resources;    /* that it serves as a resource manager: managers.c */
     uint32_t asked;                        /* calls to it that wait for their answer */
     bool registered, manager, told;
-    bool unpacking; /* a large body; nothing more is read meanwhile */
+    bool has_login;   /* it has proved its identity itself, not through a transaction manager */
+    bool registering; /* the cluster records its login; nothing more is read meanwhile */
+    bool unpacking;   /* a large body; nothing more is read meanwhile */
 };
 
 /* One frame that waits for its answer, which has the answers of all its members. */
@@ -96,6 +100,11 @@ void seata_send(struct seata_connection *c, enum seata_kind kind, int32_t id, co
 void seata_exchange_answered(struct seata_exchange *x);
 /* Go on with large merged frames.  `over`: what has not begun never will, and gets no answer. */
 void seata_exchanges_begin(struct seata *s, bool over);
+
+/* ---- seata_register.c ---- */
+
+/* Authenticate a transaction manager or resource manager, and answer it, maybe later.  Copies `m`. */
+void seata_register(struct seata_connection *c, int32_t id, const struct seata_message *m);
 
 /* ---- seata_unpack.c ---- */
 
@@ -177,6 +186,6 @@ void managers_remove(struct seata_connection *c);
 /* Once a day: have old undo rows cleared. */
 void managers_clean(struct seata *s, uint64_t now_ms);
 /* A resource manager has answered what it was asked under `id`. */
-void managers_answered(struct seata *s, int32_t id, const struct seata_message *m);
+void managers_answered(struct seata_connection *c, int32_t id, const struct seata_message *m);
 
 #endif /* NODE_SEATA_PRIVATE_H */

@@ -287,7 +287,7 @@ static uint64_t refusals_add(struct refusals *r, uint64_t now_ms)
     return news;
 }
 
-static void count_refused(struct access *a, const char *from, const char *why)
+void access_count_refused(struct access *a, const char *from, const char *why)
 {
     const uint64_t news = refusals_add(&a->logins, uv_now(a->node->loop));
     if (news > 0)
@@ -333,7 +333,7 @@ static void login(struct access *a, const struct access_proof *proof, struct pri
     if (!out->known && !a->has_first && a->keys == NULL && identities_empty(a->identities))
         out->refusal = "no identities exist yet: start the node with --admin-token-file";
     else if (!out->known && (proof->authorization != NULL || proof->token.size > 0))
-        count_refused(a, proof->from, out->refusal != NULL ? out->refusal : "the token is empty");
+        access_count_refused(a, proof->from, out->refusal != NULL ? out->refusal : "the token is empty");
 }
 
 void access_login(struct access *a, const struct access_proof *proof, struct principal *out)

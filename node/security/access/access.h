@@ -23,6 +23,8 @@ void access_close(struct access *access);
 const char *access_exposed(const struct access *access);
 /* Logins refused since the start: a token came that proves nobody. */
 uint64_t access_refused(const struct access *access);
+/* Count and log credentials that a protocol refused by itself; `from` may be NULL. */
+void access_count_refused(struct access *access, const char *from, const char *why);
 /* A request was answered FORBIDDEN because of `why`: count it, and let the log tell of it. */
 void access_forbidden(struct access *access, const struct principal *who, struct assent_bytes why);
 uint64_t access_forbidden_count(const struct access *access);
