@@ -155,6 +155,7 @@ add_library(assent_node STATIC
     api/request/request.c
     api/request/request_access.c
     api/request/request_large.c
+    api/request/request_limits.c
     api/request/request_page.c
     api/request/request_step.c
     api/rpc/rpc.c

@@ -263,6 +263,14 @@ struct client *clients_enter(struct clients *cs, const struct sockaddr *from)
     return use(cs, find(cs, &key, &cs->address), &key, &cs->address);
 }
 
+struct client *clients_enter_name(struct clients *cs, const char *name)
+{
+    if (!cs->counts_names)
+        return NULL;
+    const struct key key = key_of(name, strlen(name));
+    return use(cs, find(cs, &key, &cs->name), &key, &cs->name);
+}
+
 const char *clients_begin(struct clients *cs, const char *name, uint64_t now_ms, struct client **out)
 {
     *out = NULL;

@@ -44,6 +44,9 @@ void clients_leave(struct clients *cs, struct client *c, uint64_t now_ms);
  * not counted.  Else a sentence that says which limit it is at; static. */
 const char *clients_begin(struct clients *cs, const char *name, uint64_t now_ms, struct client **out);
 
+/* The client of `name` until clients_leave(), without counting a request; NULL when names are not counted. */
+struct client *clients_enter_name(struct clients *cs, const char *name);
+
 /* May it make a request now?  Counts the request, or a refusal. */
 bool clients_ask(struct clients *cs, struct client *c, uint64_t now_ms);
 /* May `size` bytes take the place of the `had` that it holds for something?  Counts a refusal. */

@@ -44,39 +44,10 @@ struct grpc_call *grpc_call_new(struct grpc_connection *c, int32_t stream)
     return call;
 }
 
-/* What the messages of a connection count: small ones do not. */
-static uint64_t counted(uint64_t size)
+/* The messages of `call` take `size` bytes from now on.  NULL, or the limit that forbids it. */
+static const char *reserve(struct grpc_call *call, uint64_t size)
 {
-    return size > GRPC_KEPT_BYTES_MAX ? size : 0;
-}
-
-/* The messages that wait in `call` take `size` bytes from now on. */
-static void hold(struct grpc_call *call, uint64_t size)
-{
-    struct grpc_connection *c = call->connection;
-    struct node *node = c->grpc->node;
-    const uint64_t now_ms = uv_now(node->loop), all = c->body_bytes - call->held + size;
-    clients_hold(node->clients, c->link.client, c->body_held, counted(all), now_ms);
-    clients_hold(node->clients, call->identity, counted(call->held), counted(size), now_ms);
-    c->grpc->bodies_held += counted(all) - c->body_held;
-    c->body_held = counted(all);
-    c->body_bytes = all;
-    call->held = size;
-}
-
-/* NULL: there is room for them. */
-static const char *no_room(const struct grpc_call *call, uint64_t size)
-{
-    const struct grpc_connection *c = call->connection;
-    const struct node *node = c->grpc->node;
-    const uint64_t all = c->body_bytes - call->held + size, others = c->grpc->bodies_held - c->body_held;
-    if (counted(all) > 0 && others > 0 && others + all > node->config->http_body_mb * 1024 * 1024)
-        return "the messages of all calls take http-body-mb already";
-    if (!clients_fit(node->clients, c->link.client, c->body_held, counted(all)))
-        return "the requests of this client address take client-body-mb already";
-    if (!clients_fit(node->clients, call->identity, counted(call->held), counted(size)))
-        return "the requests of this identity take identity-body-mb already";
-    return NULL;
+    return tcp_connection_reserve(&call->connection->link, &call->request.principal, &call->buffer, size);
 }
 
 static void release_when_done(struct grpc_call *call)
@@ -84,8 +55,8 @@ static void release_when_done(struct grpc_call *call)
     struct grpc_connection *c = call->connection;
     if (call->stream != 0 || call->busy)
         return;
-    hold(call, 0);
-    clients_leave(c->grpc->node->clients, call->identity, uv_now(c->grpc->node->loop));
+    (void)reserve(call, 0);
+    request_release_identity(c->grpc->node, call->identity);
     *(call->prev ? &call->prev->next : &c->calls) = call->next;
     if (call->next != NULL)
         call->next->prev = call->prev;
@@ -173,6 +144,13 @@ static void on_done(struct request *request)
     const struct text *body = &request->response.body;
     const struct assent_bytes bytes = {(const uint8_t *)body->base, body->size};
     const int status = status_of(request->response.http_status);
+    const char *full = status == GRPC_OK && bytes.size > GRPC_KEPT_BYTES_MAX
+                           ? reserve(call, call->in.size + bytes.size)
+                           : NULL;
+    if (full != NULL) {
+        end(call, GRPC_RESOURCE_EXHAUSTED, bytes_of(full));
+        return;
+    }
     if (status == GRPC_OK)
         grpc_call_send(call, bytes);
     end(call, status, status == GRPC_OK ? bytes_of("") : bytes);
@@ -283,11 +261,9 @@ static int judge_client(struct grpc_call *call, const char **why)
     struct grpc_connection *c = call->connection;
     struct node *node = c->grpc->node;
     struct principal *p = &call->request.principal;
-    const uint64_t now_ms = uv_now(node->loop);
-    if (!clients_ask(node->clients, c->link.client, now_ms)) {
-        *why = "this client address makes more requests a second than client-requests-per-s";
+    *why = request_admit_address(node, c->link.client);
+    if (*why != NULL)
         return GRPC_RESOURCE_EXHAUSTED;
-    }
     if (call->authorization != NULL || node->config->insecure)
         access_login(node->access,
                      &(struct access_proof){.authorization = call->authorization, .from = c->link.peer}, p);
@@ -297,7 +273,7 @@ static int judge_client(struct grpc_call *call, const char **why)
         *why = p->refusal != NULL ? p->refusal : PRINCIPAL_LOG_IN;
         return GRPC_UNAUTHENTICATED;
     }
-    *why = p->known ? clients_begin(node->clients, p->name, now_ms, &call->identity) : NULL;
+    *why = request_admit_identity(node, p, &call->identity);
     return *why != NULL ? GRPC_RESOURCE_EXHAUSTED : GRPC_OK;
 }
 
@@ -334,6 +310,7 @@ void grpc_call_begin(struct grpc_call *call)
         return;
     }
     call->phase = GRPC_BODY;
+    call->message_ms = call->method == NULL ? call->since_ms : 0;
     if (call->deadline_ms > 0)
         grpc_sweep_within(call->connection->grpc, call->deadline_ms - call->since_ms);
 }
@@ -375,13 +352,16 @@ void grpc_call_data(struct grpc_call *call, struct assent_bytes data)
     if (call->phase != GRPC_BODY)
         return;
     call->since_ms = uv_now(call->connection->grpc->node->loop);
-    const char *why = no_room(call, call->in.size + data.size);
+    if (call->message_ms == 0)
+        call->message_ms = call->since_ms;
+    const char *why = reserve(call, call->in.size + data.size);
     if (why != NULL) {
+        text_close(&call->in); /* at once: other calls of the same read may fit then */
+        (void)reserve(call, 0);
         grpc_call_end(call, GRPC_RESOURCE_EXHAUSTED, why);
         return;
     }
     text_put(&call->in, (const char *)data.base, data.size);
-    hold(call, call->in.size);
     if (call->in.overflow) {
         grpc_call_end(call, GRPC_RESOURCE_EXHAUSTED, "there is more than one message of full size");
         return;
@@ -389,6 +369,7 @@ void grpc_call_data(struct grpc_call *call, struct assent_bytes data)
     while (call->phase == GRPC_BODY && next_message(call, &message) && call->method != NULL) {
         call->method->message(call, message);
         consume(&call->in, GRPC_FRAME_BYTES + message.size);
+        call->message_ms = call->in.size > 0 ? call->since_ms : 0;
         if (call->out.size > GRPC_KEPT_BYTES_MAX)
             grpc_call_end(call, GRPC_RESOURCE_EXHAUSTED, "the client asks more than it reads");
     }
@@ -435,10 +416,11 @@ void grpc_call_look(struct grpc_call *call, uint64_t now_ms)
         call->since_ms = now_ms;
     } else if (call->deadline_ms > 0 && now_ms >= call->deadline_ms) {
         grpc_call_end(call, GRPC_DEADLINE_EXCEEDED, "the time of grpc-timeout is over");
+    } else if (call->phase == GRPC_BODY && call->message_ms != 0 &&
+               now_ms - call->message_ms >= config->http_read_s * 1000) {
+        grpc_call_end(call, GRPC_DEADLINE_EXCEEDED, "the message did not come within http-read-s");
     } else if (grpc_health_watches(call)) {
         grpc_health_look(call);
-    } else if (call->phase == GRPC_BODY && call->method == NULL && still_ms >= config->http_read_s * 1000) {
-        grpc_call_end(call, GRPC_DEADLINE_EXCEEDED, "the message did not come within http-read-s");
     } else if (call->phase == GRPC_BODY && still_ms >= config->http_idle_s * 1000) {
         grpc_call_end(call, GRPC_OK, NULL); /* nobody asks any more */
     } else if (call->deadline_ms > 0) {

@@ -15,13 +15,12 @@
 #include "node/api/tcp/tcp_door.h"
 #include "node/base/grpc_wire.h"
 #include "node/replica/context.h"
-#include "node/security/clients.h"
 
 /* Calls of one connection at once: clients send them all over one. */
 #define GRPC_STREAMS_MAX 512u
 /* Names and values of the headers of a call, each with 32 bytes on top (RFC 9113, 6.5.2). */
 #define GRPC_HEADERS_MAX (16u * 1024)
-/* Messages together that a connection holds and nobody counts. */
+/* Unsent messages of a method of the door itself. */
 #define GRPC_KEPT_BYTES_MAX (64u * 1024)
 /* A message for the services of the door itself. */
 #define GRPC_SMALL_BYTES_MAX 4096u
@@ -57,12 +56,13 @@ struct grpc_call {
     bool post, typed, half_closed, responding, counted;
     bool busy;            /* request.c has not let go */
     uint64_t since_ms;    /* the last time that something of it moved */
+    uint64_t message_ms;  /* since then a message is awaited or incomplete; 0: none is */
     uint64_t deadline_ms; /* of the loop's time; 0: none */
     struct client *identity;
-    char *authorization, *ns; /* headers; NULL: none */
-    uint64_t held;            /* bytes of `in` that are counted */
-    struct text in, out;      /* frames */
-    size_t out_at;            /* so much of it was sent */
+    char *authorization, *ns;     /* headers; NULL: none */
+    struct request_buffer buffer; /* `in`, and the response */
+    struct text in, out;          /* frames */
+    size_t out_at;                /* so much of it was sent */
     int status;
     int watched; /* of Watch: what was said last */
     char path[GRPC_PATH_MAX], message[GRPC_TEXT_MAX];
@@ -76,8 +76,6 @@ struct grpc_connection {
     unsigned gathering;
     struct grpc_call *calls;
     uint32_t streams_n;      /* calls whose stream is not gone */
-    uint64_t body_bytes;     /* of all calls */
-    uint64_t body_held;      /* part of grpc.bodies_held */
     struct principal *shown; /* whom its certificate proves; NULL: not asked yet */
     bool greeted, leaving;
 };
@@ -87,7 +85,6 @@ struct grpc {
     struct node *node;
     const struct request_door *const *doors;
     nghttp2_session_callbacks *callbacks;
-    uint64_t bodies_held;
     struct grpc_metrics metrics; /* without what the door counts */
 };
 

@@ -6,6 +6,7 @@
 
 #include "node/api/http/framing.h"
 #include "node/api/http/http_private.h"
+#include "node/api/request/request_limits.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -17,34 +18,35 @@ static uint64_t counted(uint64_t size)
     return size > HTTP_KEPT_BYTES_MAX ? size : 0;
 }
 
+static struct request_buffer get_buffer(const struct exchange *ex)
+{
+    return (struct request_buffer){ex->client, ex->identity, ex->body_held};
+}
+
 /* Is there room for `size` bytes as the body of `ex`, beside all others?  A single one always fits. */
 bool http_fits(const struct exchange *ex, uint64_t size)
 {
     const struct http *http = ex->http;
-    const uint64_t others = http->bodies_held - ex->body_held;
-    return counted(size) == 0 || others == 0 ||
-           others + size <= http->node->config->http_body_mb * 1024 * 1024;
+    const struct request_buffer buffer = get_buffer(ex);
+    return http->bodies_held == ex->body_held ||
+           request_fits_listener(http->node, http->bodies_held, &buffer, counted(size));
 }
 
 /* May its client hold `size` bytes as the body of `ex`, beside all others?  Else `quota` is set. */
 bool http_grants(struct exchange *ex, uint64_t size)
 {
-    struct clients *clients = ex->http->node->clients;
-    if (!clients_fit(clients, ex->client, ex->body_held, counted(size)))
-        ex->quota = "the requests of this client address take client-body-mb already";
-    else if (!clients_fit(clients, ex->identity, ex->body_held, counted(size)))
-        ex->quota = "the requests of this identity take identity-body-mb already";
+    const struct request_buffer buffer = get_buffer(ex);
+    if (ex->quota == NULL)
+        ex->quota = request_check_buffer(ex->http->node, &buffer, counted(size));
     return ex->quota == NULL;
 }
 
 /* The body of `ex` takes `size` bytes from now on. */
 void http_hold(struct exchange *ex, uint64_t size)
 {
-    struct node *node = ex->http->node;
-    clients_hold(node->clients, ex->client, ex->body_held, counted(size), uv_now(node->loop));
-    clients_hold(node->clients, ex->identity, ex->body_held, counted(size), uv_now(node->loop));
-    ex->http->bodies_held += counted(size) - ex->body_held;
-    ex->body_held = counted(size);
+    struct request_buffer buffer = get_buffer(ex);
+    request_hold_buffer(ex->http->node, &ex->http->bodies_held, &buffer, counted(size));
+    ex->body_held = buffer.held;
 }
 
 /* Keep the next piece of a body, or drop it and what came before. */
@@ -140,14 +142,13 @@ static int judge_head(struct exchange *ex)
     const bool chunked = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Transfer-Encoding") != NULL,
                health = is_health_check(ex);
     /* answered when the body has come, so that the connection goes on, unless that would take long */
-    if (!health && !clients_ask(ex->http->node->clients, ex->client, uv_now(ex->http->node->loop)))
-        ex->quota = "this client address makes more requests a second than client-requests-per-s";
+    if (!health)
+        ex->quota = request_admit_address(ex->http->node, ex->client);
     const int denied = ex->quota == NULL ? judge_login(ex, size > 0 || chunked) : ASSENT_OK;
     if (denied != ASSENT_OK)
         return denied;
-    if (ex->quota == NULL && ex->request.principal.known && !health)
-        ex->quota = clients_begin(ex->http->node->clients, ex->request.principal.name,
-                                  uv_now(ex->http->node->loop), &ex->identity);
+    if (ex->quota == NULL && !health)
+        ex->quota = request_admit_identity(ex->http->node, &ex->request.principal, &ex->identity);
     if (ex->uri_size > ROUTES_URI_MAX || size > ASSENT_BODY_BYTES_MAX)
         return ASSENT_TOO_LARGE;
     if ((ex->connection != NULL && ex->connection->reserved && !health) || !http_fits(ex, size)) {

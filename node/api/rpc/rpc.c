@@ -35,6 +35,7 @@ static void let_in(struct tcp_connection *link)
 {
     struct rpc_connection *c = of(link);
     c->rpc = (struct rpc *)link->door;
+    link->principal = &c->principal;
     codec_writer_init(&c->out[0]);
     codec_writer_init(&c->out[1]);
     access_login(c->rpc->node->access, &(struct access_proof){.from = link->peer}, &c->principal);
@@ -42,6 +43,7 @@ static void let_in(struct tcp_connection *link)
 
 static void free_connection(struct tcp_connection *link)
 {
+    (void)tcp_connection_reserve(link, NULL, &of(link)->unsent, 0);
     codec_writer_close(&of(link)->out[0]);
     codec_writer_close(&of(link)->out[1]);
 }
@@ -90,10 +92,6 @@ static size_t take(struct tcp_connection *link, struct assent_bytes in)
         rpc_on_frame(c, kind, id, list);
         done += (size_t)size;
     }
-    if (done == in.size || link->paused)
-        c->frame_ms = 0;
-    else if (done > 0 || c->frame_ms == 0)
-        c->frame_ms = uv_now(c->rpc->node->loop);
     return done;
 }
 
@@ -104,7 +102,11 @@ static void refuse(struct tcp_connection *link, const char *why)
 
 static struct assent_bytes gathered(struct tcp_connection *link)
 {
-    return codec_written(&of(link)->out[of(link)->gathering]);
+    struct rpc_connection *c = of(link);
+    const struct assent_bytes bytes = codec_written(&c->out[c->gathering]);
+    if (bytes.size < c->unsent.held) /* the previous write is complete */
+        (void)tcp_connection_reserve(link, NULL, &c->unsent, bytes.size);
+    return bytes;
 }
 
 static void passed_on(struct tcp_connection *link, bool kept)
@@ -117,13 +119,13 @@ static void passed_on(struct tcp_connection *link, bool kept)
 static void on_sweep(uv_timer_t *timer)
 {
     struct rpc *rpc = timer->data;
-    uint64_t now_ms = uv_now(rpc->node->loop), frame_limit_ms = rpc->node->config->http_read_s * 1000;
+    uint64_t now_ms = uv_now(rpc->node->loop);
     for (struct tcp_connection *link = rpc->door.connections, *next; link != NULL; link = next) {
         const struct rpc_connection *c = of(link);
         next = link->next;
         uint64_t limit_ms = !c->greeted ? GREETING_MS : link->writing ? WRITE_STALL_MS : 0;
         bool late = limit_ms > 0 && now_ms - link->since_ms >= limit_ms;
-        if (!late && (c->frame_ms == 0 || now_ms - c->frame_ms < frame_limit_ms))
+        if (!late && !tcp_connection_is_late(link, now_ms))
             continue;
         rpc->metrics.slow_closed++;
         if (link->tls != NULL && !tls_channel_ready(link->tls))

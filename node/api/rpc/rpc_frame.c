@@ -13,6 +13,8 @@
 
 /* What a RESULT frame holds before the result: list, kind, id, index, term. */
 #define RESULT_HEAD_BYTES 64
+/* A result up to this size is sent even when the buffers are at a limit. */
+#define RESULT_SMALL_BYTES 4096
 
 static struct rpc_call *call_new(struct rpc_connection *c, uint64_t id)
 {
@@ -25,6 +27,9 @@ static struct rpc_call *call_new(struct rpc_connection *c, uint64_t id)
     call->connection = c;
     call->id = id;
     call->query = NULL;
+    call->buffer.held = 0;
+    call->identity = c->admitted;
+    c->admitted = NULL;
     c->link.in_flight++;
     rpc->metrics.in_flight++;
     return call;
@@ -36,6 +41,8 @@ static void call_delete(struct rpc_call *call)
     struct rpc *rpc = c->rpc;
     if (call->query != NULL && call->query != call->small)
         free(call->query);
+    (void)tcp_connection_reserve(&c->link, NULL, &call->buffer, 0);
+    request_release_identity(rpc->node, call->identity);
     call->next = rpc->spare;
     rpc->spare = call;
     rpc->metrics.in_flight--;
@@ -124,7 +131,13 @@ static void run_query(struct rpc_connection *c, uint64_t id, uint64_t index, uin
         return;
     }
     const struct request_reader reader = request_make_reader(node, &c->principal, query, true);
-    put_result(c, id, index, term, request_run_query(node, &c->principal, query), &reader);
+    const struct assent_bytes result = request_run_query(node, &c->principal, query);
+    const char *full =
+        tcp_connection_reserve(&c->link, &c->principal, &c->unsent, c->unsent.held + result.size);
+    if (full != NULL && result.size > RESULT_SMALL_BYTES)
+        put_failed(c, id, ASSENT_BUSY, full);
+    else
+        put_result(c, id, index, term, result, &reader);
     node_sm_leave(node);
 }
 
@@ -190,6 +203,17 @@ static int check_session(struct rpc_connection *c, const struct command *command
     return ASSENT_FORBIDDEN;
 }
 
+/* Count the bytes of a call while it waits. */
+static int reserve_call(struct rpc_call *call, size_t size, char *why, size_t why_size)
+{
+    struct rpc_connection *c = call->connection;
+    const char *full = tcp_connection_reserve(&c->link, &c->principal, &call->buffer, size);
+    if (full == NULL)
+        return ASSENT_OK;
+    snprintf(why, why_size, "%s", full);
+    return ASSENT_BUSY;
+}
+
 static void start_command(struct rpc_connection *c, uint64_t id, struct assent_bytes bytes)
 {
     struct rpc *rpc = c->rpc;
@@ -216,6 +240,8 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
                               sizeof why);
         if (sealed != NULL && upgrade_level(&rpc->node->upgrade) < LEVEL_SEALED)
             status = ASSENT_UPGRADE_PENDING; /* an older leader would send it as it is */
+        if (status == ASSENT_OK)
+            status = reserve_call(call, bytes.size, why, sizeof why);
         if (status == ASSENT_OK)
             status = commit_check_propose(rpc->node, &call->wait.propose, bytes, on_command);
         free(sealed);
@@ -251,6 +277,12 @@ static void start_query(struct rpc_connection *c, uint64_t id, struct assent_byt
         return;
     }
     struct rpc_call *call = call_new(c, id);
+    if (reserve_call(call, bytes.size, why, sizeof why) != ASSENT_OK) {
+        free(respelled);
+        call_delete(call);
+        put_failed(c, id, ASSENT_BUSY, why);
+        return;
+    }
     call->query = bytes.size <= sizeof call->small ? call->small : malloc(bytes.size);
     if (call->query == NULL)
         abort();
@@ -344,36 +376,9 @@ static void login(struct rpc_connection *c, uint64_t id, struct assent_bytes tok
         put_failed(c, id, ASSENT_UNAUTHENTICATED, c->principal.refusal);
 }
 
-/* May this client make a request now?  NULL: yes. */
-static const char *judge_quota(struct rpc_connection *c)
+static void dispatch_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id,
+                           const struct codec_node *list)
 {
-    struct clients *clients = c->rpc->node->clients;
-    const uint64_t now_ms = uv_now(c->rpc->node->loop);
-    struct client *identity = NULL;
-    if (!clients_ask(clients, c->link.client, now_ms))
-        return "this client address makes more requests a second than client-requests-per-s";
-    const char *why =
-        c->principal.known ? clients_begin(clients, c->principal.name, now_ms, &identity) : NULL;
-    clients_leave(clients, identity, now_ms); /* how many are in progress rpc-inflight bounds */
-    return why;
-}
-
-void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, const struct codec_node *list)
-{
-    if (c->greeted == (kind == FRAME_HELLO)) {
-        rpc_refuse(c, id, "the first frame, and only that, is HELLO");
-        return;
-    }
-    if (kind != FRAME_HELLO && kind != FRAME_PING && c->rpc->node->state != NODE_RUNNING) {
-        put_failed(c, id, ASSENT_SHUTDOWN, NULL);
-        return;
-    }
-    const bool asks = kind == FRAME_COMMAND || kind == FRAME_QUERY || kind == FRAME_TSO;
-    const char *quota = asks ? judge_quota(c) : NULL;
-    if (quota != NULL) {
-        put_failed(c, id, ASSENT_BUSY, quota);
-        return;
-    }
     switch (kind) {
     case FRAME_HELLO:
         greet(c, id, list);
@@ -401,4 +406,28 @@ void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, c
         break;
     }
     rpc_refuse(c, id, "a client does not send this frame");
+}
+
+void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, const struct codec_node *list)
+{
+    struct node *node = c->rpc->node;
+    if (c->greeted == (kind == FRAME_HELLO)) {
+        rpc_refuse(c, id, "the first frame, and only that, is HELLO");
+        return;
+    }
+    if (kind != FRAME_HELLO && kind != FRAME_PING && node->state != NODE_RUNNING) {
+        put_failed(c, id, ASSENT_SHUTDOWN, NULL);
+        return;
+    }
+    const bool asks = kind == FRAME_COMMAND || kind == FRAME_QUERY || kind == FRAME_TSO;
+    const char *quota = asks ? request_admit_address(node, c->link.client) : NULL;
+    if (asks && quota == NULL)
+        quota = request_admit_identity(node, &c->principal, &c->admitted);
+    if (quota != NULL) {
+        put_failed(c, id, ASSENT_BUSY, quota);
+        return;
+    }
+    dispatch_frame(c, kind, id, list);
+    request_release_identity(node, c->admitted);
+    c->admitted = NULL;
 }

@@ -17,7 +17,6 @@
 #include "node/leader/tso_service.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
-#include "node/security/clients.h"
 
 /* A sentence on what is wrong with a command. */
 #define WHY_BYTES_MAX 256
@@ -29,7 +28,8 @@ struct rpc_connection {
     struct rpc *rpc;
     struct codec_writer out[2]; /* one gathers, the other is on its way */
     unsigned gathering;
-    uint64_t frame_ms; /* since then a part of a frame is here; 0: there is none */
+    struct request_buffer unsent; /* results of queries in `out` */
+    struct client *admitted;      /* the identity of the current frame, until a call takes it */
     struct principal principal;
     uint64_t session; /* the last one that was found to be theirs */
     bool greeted;
@@ -40,6 +40,8 @@ struct rpc_call {
     struct rpc_connection *connection;
     struct rpc_call *next;
     uint64_t id;
+    struct client *identity;
+    struct request_buffer buffer; /* the command or query */
     union {
         struct raftlog_propose propose;
         struct read_wait read;

@@ -40,6 +40,7 @@ static void let_in(struct tcp_connection *link)
     int size = sizeof own;
     c->seata = (struct seata *)link->door;
     c->opened_ms = c->heard_ms = link->since_ms;
+    link->principal = &c->principal;
     text_init(&c->out[0], OUT_BYTES_MAX);
     text_init(&c->out[1], OUT_BYTES_MAX);
     access_login(c->seata->node->access, &(struct access_proof){.from = link->peer}, &c->principal);
@@ -162,6 +163,8 @@ static const char *overdue(const struct seata_connection *c, uint64_t now_ms)
         return "its credentials are no longer valid";
     if (!c->registered && now_ms - c->opened_ms >= REGISTER_MS)
         return "it does not register";
+    if (tcp_connection_is_late(&c->link, now_ms))
+        return "a frame does not arrive within http-read-s";
     if (!c->link.paused && now_ms - c->heard_ms >= SILENCE_MS)
         return "it says nothing";
     return NULL;

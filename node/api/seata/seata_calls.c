@@ -543,6 +543,7 @@ static struct seata_call *call_new(struct seata_exchange *x, const struct seata_
     call->under_way = call->released = call->again = call->late = call->failing = false;
     call->bytes = call->small;
     call->bytes_size = 0;
+    call->identity = NULL;
     *x->last = call;
     x->last = &call->next;
     return call;
@@ -563,6 +564,12 @@ static bool prepare(struct seata_call *call, const struct seata_message *m)
         (void)failed(call, status, bytes_of(why));
         return false;
     }
+    struct seata_connection *c = call->exchange->connection;
+    const char *full = tcp_connection_reserve(&c->link, &c->principal, &call->buffer, bytes.size);
+    if (full != NULL) { /* never a decision, which is too small to count */
+        seata_call_fail(call, call->operation->failure, bytes_of(full));
+        return false;
+    }
     if (bytes.size > sizeof call->small && (call->bytes = malloc(bytes.size)) == NULL)
         abort();
     memcpy(call->bytes, bytes.base, bytes.size);
@@ -575,16 +582,11 @@ static bool is_above_quota(struct seata_call *call)
 {
     struct node *node = call->seata->node;
     struct seata_connection *c = call->exchange->connection;
-    const uint64_t now_ms = uv_now(node->loop);
-    struct client *identity = NULL;
     if (!call->operation->may_fail)
         return false;
-    const char *why = clients_ask(node->clients, c->link.client, now_ms)
-                          ? NULL
-                          : "this client address makes more requests a second than client-requests-per-s";
-    if (why == NULL && c->principal.known)
-        why = clients_begin(node->clients, c->principal.name, now_ms, &identity);
-    clients_leave(node->clients, identity, now_ms);
+    const char *why = request_admit_address(node, c->link.client);
+    if (why == NULL)
+        why = request_admit_identity(node, &c->principal, &call->identity);
     if (why != NULL)
         seata_call_fail(call, call->operation->failure, bytes_of(why));
     return why != NULL;
@@ -594,7 +596,6 @@ void seata_call_start(struct seata_exchange *x, const struct seata_message *m)
 {
     struct seata_call *call = call_new(x, operation_of(m->type));
     call->seata->metrics.requests++;
-    access_renew(call->seata->node->access, &x->connection->principal);
     if (is_above_quota(call) || !prepare(call, m))
         answered(call);
     else
@@ -603,6 +604,8 @@ void seata_call_start(struct seata_exchange *x, const struct seata_message *m)
 
 void seata_call_release(struct seata_call *call)
 {
+    (void)tcp_connection_reserve(&call->exchange->connection->link, NULL, &call->buffer, 0);
+    request_release_identity(call->seata->node, call->identity);
     call->released = true;
     if (!call->under_way)
         recycle(call);

@@ -12,7 +12,6 @@
 #include "node/replica/context.h"
 #include "node/replica/event_watch.h"
 #include "node/security/access/access.h"
-#include "node/security/clients.h"
 
 #define SEATA_WHY_BYTES 256
 /* What answers say of this server.  Clients from 2.6 on expect more of one that names a later version. */
@@ -148,6 +147,8 @@ struct seata_call {
     const struct seata_operation *operation;
     struct seata_message answer; /* its texts are those below */
     struct event_watch watch;    /* of a commit or rollback */
+    struct client *identity;
+    struct request_buffer buffer; /* `bytes` */
     uint64_t until_ms;
     int64_t reported; /* REPORT: the status */
     bool under_way;   /* the request is */

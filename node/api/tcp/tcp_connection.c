@@ -10,7 +10,53 @@
 #include "common/tls/tls_identity.h"
 #include "node/api/tcp/tcp_door.h"
 #include "node/replica/context.h"
+#include "node/security/access/principal.h"
 #include "node/security/clients.h"
+
+/* Buffers up to this size are not counted: the number of requests in progress bounds them. */
+#define UNCOUNTED_BYTES 4096u
+/* A connection may always hold this much, so that large requests of others do not stop small ones. */
+#define GUARANTEED_BYTES (64u * 1024)
+
+/* ---- limits ---- */
+
+static const char *check_growth(struct tcp_connection *c, const struct request_buffer *b, uint64_t size)
+{
+    if (c->held - b->held + size <= GUARANTEED_BYTES)
+        return NULL;
+    if (!request_fits_listener(c->door->node, c->door->held, b, size))
+        return "the requests and responses of all clients take http-body-mb already";
+    return request_check_buffer(c->door->node, b, size);
+}
+
+const char *tcp_connection_reserve(struct tcp_connection *c, const struct principal *p,
+                                   struct request_buffer *b, uint64_t size)
+{
+    struct node *node = c->door->node;
+    size = size > UNCOUNTED_BYTES ? size : 0;
+    if (size == b->held)
+        return NULL;
+    if (size > b->held && c->closing)
+        return "the connection is closed";
+    const bool begins = b->held == 0; /* afterwards its bytes keep the clients alive */
+    if (begins) {
+        b->address = c->client;
+        b->identity = p != NULL && p->known ? clients_enter_name(node->clients, p->name) : NULL;
+    }
+    const char *why = size > b->held ? check_growth(c, b, size) : NULL;
+    if (why == NULL) {
+        c->held += size - b->held;
+        request_hold_buffer(node, &c->door->held, b, size);
+    }
+    if (begins)
+        request_release_identity(node, b->identity);
+    return why;
+}
+
+bool tcp_connection_is_late(const struct tcp_connection *c, uint64_t now_ms)
+{
+    return c->partial_ms != 0 && now_ms - c->partial_ms >= c->door->node->config->http_read_s * 1000;
+}
 
 /* ---- what came and is not taken yet ---- */
 
@@ -23,22 +69,17 @@ static uint64_t counted(const struct tcp_door *door, size_t capacity)
  * buffers of all connections, or of this client's. */
 static bool resize(struct tcp_connection *c, size_t capacity)
 {
-    struct tcp_door *door = c->door;
-    struct node *node = door->node;
-    const uint64_t had = counted(door, c->in_capacity), has = counted(door, capacity);
-    const uint64_t others = door->in_held - had;
-    if (has > 0 && (others + has > node->config->http_body_mb * 1024 * 1024 ||
-                    !clients_fit(node->clients, c->client, had, has)))
+    if (tcp_connection_reserve(c, c->principal, &c->in_buffer, counted(c->door, capacity)) != NULL)
         return false;
     uint8_t *in = capacity > 0 ? realloc(c->in, capacity) : NULL;
-    if (capacity > 0 && in == NULL)
+    if (capacity > 0 && in == NULL) {
+        (void)tcp_connection_reserve(c, c->principal, &c->in_buffer, counted(c->door, c->in_capacity));
         return false;
+    }
     if (capacity == 0)
         free(c->in);
     c->in = in;
     c->in_capacity = capacity;
-    door->in_held = others + has;
-    clients_hold(node->clients, c->client, had, has, uv_now(node->loop));
     return true;
 }
 
@@ -63,6 +104,10 @@ static void take(struct tcp_connection *c)
     const size_t done = c->door->kind->take(c, (struct assent_bytes){c->in, c->in_size});
     memmove(c->in, c->in + done, c->in_size - done);
     c->in_size -= done;
+    if (c->in_size == 0 || c->paused)
+        c->partial_ms = 0;
+    else if (done > 0 || c->partial_ms == 0)
+        c->partial_ms = uv_now(c->door->node->loop);
     if (c->in_size == 0 && c->in_capacity > c->door->kind->in.kept)
         (void)resize(c, 0);
 }

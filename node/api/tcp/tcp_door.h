@@ -15,6 +15,7 @@
 
 #include "assent/types.h"
 #include "common/tls/tls_channel.h"
+#include "node/api/request/request_limits.h"
 #include "node/base/address.h"
 #include "node/config/config.h"
 
@@ -29,13 +30,14 @@ struct tcp_connection {
     uv_tcp_t tcp;
     struct tcp_door *door;
     struct tcp_connection *next, *prev;
-    struct client *client;       /* NULL: not counted */
-    char peer[ADDRESS_TEXT_MAX]; /* "ip:port" */
-    uint8_t serves;              /* what its address serves (serves.h); 0: everything */
-    uint64_t since_ms;           /* begun, or the write under way began */
-    size_t in_size;              /* bytes that came and are not taken yet */
-    uint32_t in_flight;          /* the door counts what refers to it: it lives so long */
-    struct tls_channel *tls;     /* NULL: plain text, or not known yet */
+    struct client *client;             /* NULL: not counted */
+    const struct principal *principal; /* whose limits its input counts for; NULL: only its address's */
+    char peer[ADDRESS_TEXT_MAX];       /* "ip:port" */
+    uint8_t serves;                    /* what its address serves (serves.h); 0: everything */
+    uint64_t since_ms;                 /* begun, or the write under way began */
+    size_t in_size;                    /* bytes that came and are not taken yet */
+    uint32_t in_flight;                /* the door counts what refers to it: it lives so long */
+    struct tls_channel *tls;           /* NULL: plain text, or not known yet */
     bool let_in, writing, ending, closing, closed;
     bool dirty;  /* it has its turn */
     bool paused; /* it is not read until it has drained */
@@ -46,6 +48,9 @@ struct tcp_connection {
     struct tls_identity *identity; /* NULL: plain text for sure */
     uint8_t *in;
     size_t in_capacity;
+    struct request_buffer in_buffer;
+    uint64_t held;       /* by all its buffers */
+    uint64_t partial_ms; /* since then a part of a frame is here; 0: there is none */
 };
 
 struct tcp_door_kind {
@@ -111,7 +116,7 @@ struct tcp_door {
     /* private from here on */
     uint32_t handles; /* and connections */
     struct tcp_connection *dirty;
-    uint64_t in_held; /* bytes of large input buffers */
+    uint64_t held; /* by the buffers of all connections */
     uint8_t came[TCP_READ_BYTES], plain[TCP_READ_BYTES];
 };
 
@@ -147,6 +152,12 @@ void tcp_connection_begin(struct tcp_connection *c);
 void tcp_connection_pause(struct tcp_connection *c);
 /* Nothing more is read; what is to be said is sent, then it ends. */
 void tcp_connection_end(struct tcp_connection *c);
+/* Let `b`, which begins as zeros, hold `size` bytes for the connection and for `p` (may be NULL); 0 releases
+ * it.  NULL, or the limit that forbids it; then nothing has changed.  Shrinking always succeeds. */
+const char *tcp_connection_reserve(struct tcp_connection *c, const struct principal *p,
+                                   struct request_buffer *b, uint64_t size);
+/* Has a frame been arriving for longer than http-read-s? */
+bool tcp_connection_is_late(const struct tcp_connection *c, uint64_t now_ms);
 void tcp_connection_turn(struct tcp_connection *c);
 void tcp_connection_free(struct tcp_connection *c);
 
