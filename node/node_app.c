@@ -386,6 +386,7 @@ struct databases_config node_app_databases(struct node *node)
 {
     return (struct databases_config){.loop = node->loop,
                                      .ca_file = node->config->tls_ca_file,
+                                     .redacts = node->seal != NULL,
                                      .data = node,
                                      .resource = resource_of,
                                      .tag = tag_of,

@@ -37,6 +37,8 @@ struct conn_answer {
     enum conn_class class;
     const char *error; /* one printable line; "" when DONE */
     char sqlstate[6];  /* of the error; "" without one */
+    unsigned number;   /* MariaDB's for the error; 0: none */
+    bool names_only;   /* the error is known to quote no value */
     uint32_t at;       /* which statement of a list says so, from 0: the one that ended it, or the last */
     int64_t changed;   /* rows that it changed or returned; -1: it is none that counts */
     bool rolled_back;  /* PostgreSQL: a COMMIT or PREPARE that "succeeded" by rolling back */

@@ -111,14 +111,32 @@ static void fail(struct postgresql *pg, enum conn_class class, const char *text)
     conn_line(pg->error, sizeof pg->error, text);
 }
 
+/* Is it a message of the server itself that names objects and no value?  A violated constraint shows its
+ * values in the detail, which is not used. */
+static bool has_names_only(const PGresult *result, const char *sqlstate)
+{
+    static const char *const prefixes[] = {"23", "25", "40", "42501", "53", "55P03", "57"};
+    const char *function = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
+    if (function == NULL || strcmp(function, "exec_stmt_raise") == 0 || strncmp(function, "PLy_", 4) == 0)
+        return false;
+    if (strncmp(sqlstate, "42", 2) == 0 && PQresultErrorField(result, PG_DIAG_STATEMENT_POSITION) != NULL)
+        return true; /* found by the parser, which has no parameters */
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (strncmp(sqlstate, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
 static void fail_result(struct postgresql *pg, const PGresult *result)
 {
     const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
     const char *text = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
     const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
     char line[2 * CONN_ERROR_BYTES_MAX];
-    if (sqlstate != NULL && pg->answer.class == CONN_DONE)
+    if (sqlstate != NULL && pg->answer.class == CONN_DONE) {
         snprintf(pg->answer.sqlstate, sizeof pg->answer.sqlstate, "%s", sqlstate);
+        pg->answer.names_only = has_names_only(result, sqlstate);
+    }
     pg->answer.read_only = strcmp(pg->answer.sqlstate, READ_ONLY_STATE) == 0;
     snprintf(line, sizeof line, "%s%s%s%s%s%s", text != NULL ? text : PQresultErrorMessage(result),
              hint != NULL ? ": " : "", hint != NULL ? hint : "", sqlstate != NULL ? " (" : "",

@@ -82,7 +82,8 @@ struct databases_config {
     /* PEM; trusted in place of the system's certificates where the TLS of a resource is
      * `verify`.  NULL: the system's.  Borrowed. */
     const char *ca_file;
-    void *data; /* of `resource` */
+    bool redacts; /* payloads are secret: errors of branches quote no values (redact.h) */
+    void *data;   /* of `resource` */
     /* The definition of a resource, as sm_resource() gives it. */
     bool (*resource)(void *data, struct assent_bytes name, struct sm_resource *out);
     uint64_t (*tag)(void *data); /* sm_resources_tag() */

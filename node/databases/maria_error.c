@@ -76,11 +76,28 @@ static bool is_read_only(unsigned number, const char *text)
             strstr(text, "-read-only") != NULL);
 }
 
+/* Does the server's message for this error name objects and no value? */
+static bool has_names_only(unsigned number)
+{
+    static const unsigned safe[] = {
+        ER_BAD_FIELD_ERROR,     ER_BAD_NULL_ERROR,    ER_COLUMNACCESS_DENIED_ERROR, ER_CONSTRAINT_FAILED,
+        ER_DATA_TOO_LONG,       ER_LOCK_DEADLOCK,     ER_LOCK_WAIT_TIMEOUT,         ER_NO_DEFAULT_FOR_FIELD,
+        ER_NO_REFERENCED_ROW_2, ER_NO_SUCH_TABLE,     ER_PROCACCESS_DENIED_ERROR,   ER_ROW_IS_REFERENCED_2,
+        ER_SP_DOES_NOT_EXIST,   ER_STATEMENT_TIMEOUT, ER_TABLEACCESS_DENIED_ERROR,  ER_WARN_DATA_OUT_OF_RANGE,
+    };
+    for (size_t i = 0; i < sizeof safe / sizeof safe[0]; i++)
+        if (safe[i] == number)
+            return true;
+    return false;
+}
+
 static bool fail_number(struct mariadb *m, unsigned number, const char *sqlstate, const char *text)
 {
     char line[2 * CONN_ERROR_BYTES_MAX];
     m->deadlocked |= number == ER_LOCK_DEADLOCK || number == ER_XA_RBDEADLOCK;
     snprintf(m->answer.sqlstate, sizeof m->answer.sqlstate, "%s", sqlstate);
+    m->answer.number = number;
+    m->answer.names_only = has_names_only(number);
     m->answer.read_only = is_read_only(number, text);
     if (m->answer.read_only)
         return maria_fail(m, CONN_LOST, CONN_READ_ONLY_ERROR);

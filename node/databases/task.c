@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "assent/limits.h"
+#include "node/databases/redact.h"
 
 /* All statements of a try. */
 #define SQL_BYTES_MAX (2 * STATEMENTS_MAX * STATEMENT_BYTES_MAX)
@@ -238,7 +239,11 @@ static void on_answer(void *data, const struct conn_answer *a)
     }
     if (a->read_only)
         pool_close_unused(r->pool);
-    r->next(r, a);
+    char redacted[CONN_ERROR_BYTES_MAX];
+    struct conn_answer answer = *a;
+    if (r->db->config.redacts && (r->call.at || (r->patient && r->call.statements.size > 0)))
+        answer.error = redact_error(a, redacted);
+    r->next(r, &answer);
 }
 
 void task_run(struct databases_request *r, const struct conn_statement *list, uint32_t n, task_step next)

@@ -39,10 +39,12 @@ static void without_library(void)
     exit(got.outcome == SM_OUTCOME_ERROR && strstr(got.error, "install the package lib") != NULL ? 77 : 1);
 }
 
+bool world_redacts;
+
 static void wing_open(void)
 {
     const struct databases_config config = {
-        .loop = &world_loop, .ca_file = world_ca, .resource = find, .tag = tag};
+        .loop = &world_loop, .ca_file = world_ca, .redacts = world_redacts, .resource = find, .tag = tag};
     assert_int_equal(databases_open(&world_db, &config), ASSENT_OK);
 }
 

@@ -186,6 +186,26 @@ static void dropping_one_leaves_the_others(void **state)
     assert_int_equal(held("drop"), 0);
 }
 
+static void conflicts_quote_no_encrypted_key(void **state)
+{
+    (void)state;
+    struct branch holder = {"key-1", "debit", "{\"id\": \"DE02 of 12\"}",
+                            "update account set balance = 2 where id = :id", .at = true};
+    struct branch second = holder;
+    second.xid = "key-2";
+    second.statements = "update account set balance = 3 where id = :id";
+    world_exec("insert into account values ('DE02 of 12', 1)");
+    expect(world_call(SM_OP_TRY, &holder), SM_OUTCOME_SUCCESS, "");
+    for (int redacts = 1; redacts >= 0; redacts--) {
+        world_redacts = redacts;
+        world_reopen();
+        const struct got *got = world_call(SM_OP_TRY, &second);
+        expect(got, SM_OUTCOME_ERROR, "account is held by the global transaction");
+        assert_int_equal(strstr(got->error, "DE02") == NULL && strstr(got->error, " of 12") == NULL, redacts);
+    }
+    expect(world_call(SM_OP_CANCEL, &holder), SM_OUTCOME_SUCCESS, "");
+}
+
 static int open_world(void **state)
 {
     (void)state;
@@ -206,6 +226,7 @@ int main(void)
         cmocka_unit_test(many_are_cleared_by_few_statements),
         cmocka_unit_test(one_that_waits_holds_up_no_other),
         cmocka_unit_test(dropping_one_leaves_the_others),
+        cmocka_unit_test(conflicts_quote_no_encrypted_key),
     };
     return cmocka_run_group_tests(tests, open_world, world_teardown);
 }

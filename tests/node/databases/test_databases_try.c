@@ -177,6 +177,40 @@ static void refusals_leave_nothing(void **state)
     nothing_is_prepared();
 }
 
+static void errors_quote_no_encrypted_parameter(void **state)
+{
+    (void)state;
+    const struct {
+        const char *statements, *error;
+        bool quotes; /* without encryption */
+    } rows[] = {
+        {"insert into account values ('new', :iban)", PG("SQLSTATE 22P02", "SQLSTATE "), true},
+        {"insert into account values (:iban, 1)", PG("account_pkey", "SQLSTATE 23000, error 1062"),
+         !world_postgresql},
+        {"update account set balance = -1 where id = :iban", PG("check constraint", "account"), false},
+        {"select 1 from missing where 1 = :iban", "missing", false},
+        {"select complain(:iban)", "SQLSTATE 23", true},
+    };
+    account("DE0212030000", "1");
+    world_exec("%s", PG("create function complain(t text) returns int language plpgsql as "
+                        "$$ begin raise exception 'no money at %', t using errcode = '23514'; end $$",
+                        "create function complain(t varchar(40)) returns int no sql "
+                        "begin signal sqlstate '23514' set message_text = t; return 0; end"));
+    for (int redacts = 1; redacts >= 0; redacts--) {
+        world_redacts = redacts;
+        world_reopen();
+        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+            char xid[32];
+            snprintf(xid, sizeof xid, "quoted-%d-%zu", redacts, i);
+            struct branch b = {xid, "debit", "{\"iban\": \"DE0212030000\"}", rows[i].statements, .at = false};
+            const struct got *got = world_call(SM_OP_TRY, &b);
+            expect(got, SM_OUTCOME_FAILURE, redacts ? rows[i].error : "statement 1: ");
+            if ((strstr(got->error, "DE0212") != NULL) != (rows[i].quotes && !redacts))
+                fail_msg("row %zu: %s", i, got->error);
+        }
+    }
+}
+
 static void a_constraint_at_the_end_refuses(void **state)
 {
     (void)state;
@@ -426,6 +460,7 @@ int main(void)
         cmocka_unit_test(business_data_names_no_table_and_no_transaction),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
+        cmocka_unit_test(errors_quote_no_encrypted_parameter),
         cmocka_unit_test(a_constraint_at_the_end_refuses),
         cmocka_unit_test(some_statements_may_change_nothing),
         cmocka_unit_test(a_lock_is_waited_for_and_told),
