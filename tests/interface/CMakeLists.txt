@@ -18,3 +18,8 @@ set_tests_properties(interface_bounds PROPERTIES TIMEOUT 300 LABELS cluster)
 add_test(NAME interface_attempts
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/attempts.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_attempts PROPERTIES TIMEOUT 120 LABELS cluster)
+
+# Every rule of authorization, revocation and limits over every protocol.
+add_test(NAME interface_tenants
+    COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/tenants.py ${CMAKE_BINARY_DIR})
+set_tests_properties(interface_tenants PROPERTIES TIMEOUT 300 LABELS cluster)

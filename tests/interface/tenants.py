@@ -1,0 +1,464 @@
+#!/usr/bin/env python3
+"""Authorization, revocation and limits hold on every protocol, and no tenant changes what another one observes.
+
+    tenants.py BUILD
+
+RULES lists each rule with the protocols that can express it."""
+import contextlib
+import glob
+import hashlib
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import types
+
+from node import PATIENCE_S, free_ports, until
+from protocols import (ADMIN, CLOSED, JWT_SECRET, NOWHERE, PROTOCOLS, Http, Native, Node, Seata, access_key, jwt,
+                       sign_seata_login)
+
+SECRET = "DE02120300000000202051"
+MIB = 1 << 20
+INFLIGHT = 14
+# "bank" has the default namespace, the only one that Seata's requests can use.
+BANK, SHOP, VIEWER = jwt("bank", "admin@"), jwt("shop", "admin@shop"), jwt("viewer", "viewer@")
+STORED = "the-token-of-a-stored-identity"
+UNKNOWN = "a-token-that-nobody-was-given"
+# Routes that a role in any namespace may use.  They neither read nor change a namespace.
+SHARED_ROUTES = {"/api/v1/" + path for path in ("whoami", "settings", "cluster", "tso", "version/compare", "openapi.json")} | {
+    "/livez", "/readyz", "/metrics", "/api/actuator/health", "/api/actuator/metrics", "/api/actuator/info",
+    "/api/openapi.json", "/api/openapi-dtm.json"}
+
+
+def token_of(rule, protocol):
+    """An identity with a quota of its own."""
+    return jwt(f"{rule}-{protocol.__name__}", "client")
+
+
+def expect(answer, *parts):
+    assert any(part in answer for part in parts) if parts else answer == "", f"{answer[:300]!r}, not {parts or 'success'}"
+
+
+def store_identity(node, role, ns=""):
+    node.must("PUT", "/identities/stored", {"grants": [{"namespace": ns, "role": role}],
+                                            "tokenHash": hashlib.sha256(STORED.encode()).hexdigest()})
+
+
+def observe(node, token, ns):
+    """All that a tenant can read of its namespace."""
+    client, seen = Http(node, token, ns), {}
+    for path in ("transaction/same", "transaction/same/tree", "transaction/same/freezes", "transactions",
+                 "transactions?businessKey=same", "transactions/counts", "freezes", "freezes/same",
+                 "freezes?prefix=shop%1f", "freezes?after=sho", "topics", "business", "audit"):
+        status, text = client.ask("GET", "/api/v1/" + path)
+        assert status == 200, f"{path}: {text}"
+        seen[path] = json.loads(text)["data"]
+    return seen
+
+
+def populate(node, token, ns, name):
+    """One of everything, with idempotency keys that each tenant uses alike."""
+    client = Http(node, token, ns)
+    branch = {"branch": "17", "confirmUrl": NOWHERE, "cancelUrl": NOWHERE}
+    for path, body in (("transaction/begin", {"xid": name, "businessKey": "same", "timeoutMs": 0, "customData": SECRET + ns}),
+                       ("freeze", {"xid": name, "resource": name}),
+                       (f"topics/{name}", {"url": "http://127.0.0.1:1/" + ns}),
+                       (f"business/{name}", {"mode": "TCC", "branches": [{**branch, "tryUrl": "http://127.0.0.1:1/" + ns}]})):
+        expect(client.verdict("/api/v1/" + path, body, f"{name}-{path}"))
+
+
+# ---- authorization
+
+
+def a_client_writes_and_its_payload_is_encrypted(world, protocol):
+    client = protocol(world.main, BANK)
+    expect(client.begin("own-" + protocol.__name__))
+    expect(client.join(client.xid, SECRET))
+    path = "/api/v1/transaction/" + client.xid
+    expect(Http(world.main, BANK).ask("GET", path)[1], SECRET)
+    shown = Http(world.main, VIEWER).ask("GET", path)[1]
+    assert SECRET not in shown and "sealedWithKey" in shown, shown
+
+
+def wrong_credentials_are_refused_and_counted(world, protocol):
+    before = world.main.metric("logins_refused_total")
+    assert protocol(world.main, UNKNOWN).begin("unknown") != ""
+    assert world.main.metric("logins_refused_total") > before
+
+
+def a_viewer_cannot_write(world, protocol):
+    expect(protocol(world.main, VIEWER).begin("viewed"), "lacks the role client")
+
+
+def a_tenant_cannot_enter_another_namespace(world, protocol):
+    before = observe(world.main, BANK, "")
+    client = protocol(world.main, SHOP)
+    expect(client.begin("foreign"), "lacks the role client for the default namespace")
+    expect(client.join("same", "x"), "lacks the role client for the default namespace")
+    assert observe(world.main, BANK, "") == before
+
+
+def a_tenant_changes_nothing_that_another_observes(world, protocol):
+    pairs = [((BANK, ""), (SHOP, "shop"))] + ([((SHOP, "shop"), (BANK, ""))] if protocol is not Seata else [])
+    for actor, observer in pairs:
+        before, own = observe(world.main, *observer), observe(world.main, *actor)
+        client = protocol(world.main, *actor)
+        expect(client.begin("both-" + protocol.__name__))
+        expect(client.join("same", "x"))
+        assert client.join("shop\x1fsame", "x") != ""  # as that transaction is stored
+        populate(world.main, *actor, "more-" + protocol.__name__)
+        assert observe(world.main, *observer) == before
+        assert observe(world.main, *actor) != own
+
+
+def every_route_checks_the_namespace(world, protocol):
+    node, checked = world.main, 0
+    document = json.loads(protocol(node, SHOP).ask("GET", "/api/v1/openapi.json")[1])
+    before = observe(node, BANK, "")
+    for path, methods in document["paths"].items():
+        for method in methods if path not in SHARED_ROUTES else ():
+            status, text = protocol(node, SHOP, "bank").ask(method.upper(), re.sub(r"\{\w+\}", "1", path), key="probe")
+            assert status == 403, f"{method} {path}: {status} {text}"
+            checked += 1
+    assert checked > 80 and observe(node, BANK, "") == before
+    assert protocol(node, SHOP, "shop").ask("GET", "/api/v1/transaction/same/evidence")[0] == 403
+    populate(node, SHOP, "shop", "only-shop")
+    node.must("GET", "/transaction/only-shop/evidence", ns="shop")
+
+
+def idempotency_keys_belong_to_a_namespace(world, protocol):
+    key = "key-" + protocol.__name__
+    expect(protocol(world.main, BANK, "shop").open_session(key), "lacks the role client for namespace shop")
+    expect(protocol(world.main, SHOP, "shop").open_session(key + "-own"))
+    unnamed = protocol(world.main, SHOP).open_session(key)
+    expect(unnamed, *([] if protocol is Http else ["lacks the role client for the default namespace"]))
+    expect(Http(world.main, BANK).verdict("/api/v1/transaction/begin", {"timeoutMs": 0}, key))
+
+
+def the_audit_log_shows_identities_to_admins_only(world, protocol):
+    store_identity(world.main, "client")
+    for token in VIEWER, BANK, jwt("operator", "operator"):
+        shown = protocol(world.main, token).read_audit()
+        assert "identity_put" in shown and "business_put" in shown and "stored" not in shown, shown
+    expect(protocol(world.main, ADMIN).read_audit(), "stored")
+    verified = subprocess.run(
+        [world.assentctl, "--endpoints", f"https://127.0.0.1:{world.main.http}", "audit", "verify"], check=True,
+        env={**os.environ, "ASSENT_TOKEN": VIEWER, "ASSENT_CA_FILE": world.main.folder + "/certs/ca.pem"},
+        capture_output=True, text=True, timeout=PATIENCE_S)
+    expect(verified.stdout, "hidden from you")
+
+
+def find_ciphertext(node):
+    for path in glob.glob(f"{node.folder}/{node.name}/log/journal*"):
+        with open(path, "rb") as file:
+            stored = file.read()
+        assert SECRET.encode() not in stored
+        if found := re.search(rb'"(assent-sealed:1:1n:[^"]+)"', stored):
+            return found[1].decode()
+    raise AssertionError("the log holds no ciphertext that is bound to a namespace")
+
+
+def ciphertext_cannot_be_stored(world, protocol):
+    expect(protocol(world.main, BANK).join("same", find_ciphertext(world.main)), "looks like one that a node has sealed")
+
+
+def ciphertext_in_a_query_is_not_decrypted(world, protocol):
+    for tenant in (BANK, ""), (SHOP, "shop"):
+        ciphertext = find_ciphertext(world.main)
+        expect(protocol(world.main, *tenant).read_lock(ciphertext), ciphertext)
+
+
+# ---- revocation
+
+
+def an_open_connection_loses_a_role_and_its_identity(world, protocol):
+    store_identity(world.main, "client")
+    client = protocol(world.main, STORED)
+    expect(client.begin("revoked-" + protocol.__name__))
+    store_identity(world.main, "viewer")
+    expect(client.join(client.xid, "x"), "lacks the role client")
+    world.main.must("DELETE", "/identities/stored")
+    expect(client.join(client.xid, "x"), "not known here", "was removed", *([CLOSED] if protocol is Seata else []))
+
+
+# ---- limits
+
+
+def requests_a_second_are_limited_for_each_identity(world, protocol):
+    def is_limited():
+        with contextlib.suppress(OSError):  # this node also closes connections that stall
+            client = protocol(world.slow, token_of("rate", protocol))
+            return any("identity-requests-per-s" in client.join("none", "x") for _ in range(3))
+
+    def other_is_served():
+        with contextlib.suppress(OSError):
+            return protocol(world.slow, token_of("calm", protocol)).begin("calm") == ""
+    until(is_limited, "a request is refused")
+    until(other_is_served, "another identity is served")
+
+
+def requests_in_progress_are_limited_for_each_identity(world, protocol):
+    token = token_of("inflight", protocol)
+    streams = [Http(world.small, token) for _ in range(INFLIGHT)]
+    assert all(stream.ask("GET", "/api/v1/events")[0] == 200 for stream in streams)
+    expect(protocol(world.small, token).begin("inflight"), "identity-inflight")
+    expect(protocol(world.small, BANK).begin("inflight-" + protocol.__name__))
+
+
+def buffered_bytes_are_limited_for_each_identity(world, protocol):
+    before = world.small.metric("identity_requests_refused_total")
+    client = protocol(world.small, token_of("body", protocol))
+    with contextlib.suppress(OSError):
+        client.announce(5 * MIB)
+        client.feed(bytes(4 * MIB))
+    until(lambda: world.small.metric("identity_requests_refused_total") > before, "the request is refused")
+
+
+def buffered_bytes_are_limited_for_all(world, protocol):
+    """Each request is within the limit of its identity.  With gRPC they share one connection."""
+    clients = [protocol(world.small, BANK)]
+    for i in range(10):
+        clients[-1].token = token_of(f"all{i}", protocol)
+        client = clients[-1].another()
+        clients.append(client)
+        with contextlib.suppress(OSError):
+            client.announce(MIB)
+            client.feed(bytes(MIB - 50_000))
+
+    def is_refused():
+        if issubclass(protocol, Http):  # it drops a body at once, but answers only when that has ended
+            return protocol(world.small, BANK).join("none", "x" * 700_000).startswith(("503", CLOSED))
+        return any(client.has_given_up() for client in clients)
+    until(is_refused, "a request is refused")
+    expect(protocol(world.small, BANK).begin("small-" + protocol.__name__))
+    for client in clients:
+        client.socket.close()
+
+
+def a_request_must_arrive_in_time(world, protocol):
+    def start():
+        with contextlib.suppress(OSError):
+            clients.append(protocol(world.slow, token_of("slow", protocol)))
+            clients[-1].announce(10_000)
+            return not clients[-1].refusal
+
+    def trickle():
+        with contextlib.suppress(OSError):
+            clients[-1].feed(b" ")
+            return clients[-1].has_given_up()
+        return True
+    clients: list = []
+    until(start, "a request begins")
+    until(trickle, "the node ends a request that arrives byte by byte")
+
+
+# ---- Seata's resource managers, on each node of a cluster
+
+
+def connect_service(node, token, application):
+    """The resource manager; as in Seata's client, the transaction manager connects first."""
+    managers = []
+
+    def is_logged_in():  # not during an election
+        managers.append(Seata(node, token, application=application))
+        return not managers[-1].refusal
+    until(is_logged_in, "the transaction manager logs in")
+    manager = Seata(node, token, application=application, resource="r")
+    manager.partner = managers[-1]
+    return manager
+
+
+def commit_at(node, application, xid, ns):
+    """Returns a function that reads the branch."""
+    url = f"seata://{application}/TCC/r"
+    node.must("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0, "retryBaseMs": 100, "branches": [
+        {"branch": "17", "confirmUrl": url, "cancelUrl": url, "payload": SECRET, "timeoutMs": 60_000}]}, ns)
+    node.must("POST", "/transaction/commit", {"xid": xid}, ns)
+    return lambda: node.must("GET", "/transaction/" + xid, ns=ns)["branches"][0]
+
+
+def is_called(node, manager, application, ns):
+    """A manager that is called answers with success; without one the branch records an error."""
+    xid = f"{application}-{time.monotonic_ns()}"
+    read_branch = commit_at(node, application, xid, ns)
+
+    def has_ended():
+        with contextlib.suppress(ConnectionError):
+            for number, body in manager.catch_up():
+                if xid.encode() in body:
+                    manager.answer(number, xid, Seata.COMMITTED)
+        branch = read_branch()
+        return branch["status"] == "CONFIRMED" or branch["attempts"] >= 2
+    until(has_ended, "the branch is called")
+    called = any(xid.encode() in body for _, body in manager.calls)
+    if called:
+        until(lambda: has_ended() and read_branch()["status"] == "CONFIRMED", "the answer confirms the branch")
+    return called
+
+
+def a_resource_manager_serves_its_own_namespace(world, _):
+    for node in world.pair:
+        name = "own-" + node.name
+        manager = connect_service(node, SHOP, name)
+        assert is_called(node, manager, name, "shop")
+        assert not is_called(node, manager, name, "")
+        assert not is_called(node, manager, name, "bank")
+
+
+def a_resource_manager_needs_the_role_client(world, _):
+    node = world.main
+    assert connect_service(node, VIEWER, "viewer").refusal
+    for name, revoke in (("lowered", lambda: store_identity(node, "viewer")),
+                         ("removed", lambda: node.must("DELETE", "/identities/stored"))):
+        store_identity(node, "client")
+        manager = connect_service(node, STORED, name)
+        assert is_called(node, manager, name, "")
+        revoke()
+        assert not is_called(node, manager, name, "")
+    until(manager.has_given_up, "the connection of a removed identity is closed")
+
+
+def a_login_admits_one_resource_manager(world, _):
+    node = world.main
+    instances = [connect_service(node, BANK, "several") for _ in range(2)]
+    assert not any(instance.refusal for instance in instances)
+    assert Seata(node, "", application="several", resource="r").refusal
+    connected = node.metric("seata_managers")
+    instances[0].socket.close()
+    until(lambda: not instances.append(Seata(node, "", application="several", resource="r")) and not instances[-1].refusal,
+          "a resource manager reconnects")
+    assert node.metric("seata_managers") <= connected
+    waiting = [Seata(node, BANK, application="shared")]
+    assert Seata(node, "", application="shared", resource="r", source="127.0.0.2").refusal
+    waiting.append(Seata(node, SHOP, application="shared"))
+    assert Seata(node, "", application="shared", resource="r").refusal  # whose would it be?
+
+
+def only_the_called_connection_answers(world, _):
+    for node in world.pair:
+        xid = "answer-" + node.name
+        manager = connect_service(node, BANK, xid)
+        others = [connect_service(other, BANK, "other-" + xid) for other in world.pair] + [manager.partner]
+        read_branch = commit_at(node, xid, xid, "")
+
+        def has_own_answer():
+            for number, _ in manager.catch_up():
+                for other in others:
+                    other.answer(number, xid, Seata.COMMITTED)
+                    other.catch_up()
+                read_branch()  # what a node has passed on has arrived now
+                manager.answer(number, xid, Seata.COMMIT_RETRYABLE)
+            manager.calls.clear()
+            branch = read_branch()
+            assert branch["status"] != "CONFIRMED"
+            return "the resource manager answered" in (branch["lastError"] or "")
+        until(has_own_answer, "the branch has the answer of the manager that was called")
+
+
+def a_login_cannot_be_replayed(world, _):
+    def log_in(node, login, version, source="127.0.0.1"):
+        """Whether it was accepted; refusals during an election do not count."""
+        verdicts = []
+
+        def is_decided():
+            before = node.metric("logins_refused_total")
+            verdicts.append(not Seata(node, BANK, login=login, version=version, source=source).refusal)
+            return verdicts[-1] or node.metric("logins_refused_total") > before
+        until(is_decided, "the login is accepted, or counted as refused")
+        return verdicts[-1]
+
+    def use_login(version):
+        logins = []
+        until(lambda: not logins.append(sign_seata_login(BANK)) and log_in(world.pair[0], logins[-1], version), "a login")
+        return logins[-1]
+    new, old = use_login("2.0.0"), use_login("1.5.2")
+    for node in world.pair:
+        assert not log_in(node, new, "2.0.0")
+        assert not log_in(node, new, "1.5.2")
+        assert not log_in(node, old, "1.5.2", source="127.0.0.2")
+        assert log_in(node, old, "1.5.2")  # such a client reconnects with its first signature
+
+
+RULES = [
+    (a_client_writes_and_its_payload_is_encrypted, PROTOCOLS),
+    (wrong_credentials_are_refused_and_counted, PROTOCOLS),
+    (a_viewer_cannot_write, PROTOCOLS),
+    (a_tenant_cannot_enter_another_namespace, PROTOCOLS),
+    (a_tenant_changes_nothing_that_another_observes, PROTOCOLS),
+    (every_route_checks_the_namespace, [Http]),
+    (idempotency_keys_belong_to_a_namespace, [Http, Native]),
+    (the_audit_log_shows_identities_to_admins_only, [Http, Native]),
+    (ciphertext_cannot_be_stored, PROTOCOLS),
+    (ciphertext_in_a_query_is_not_decrypted, [Http, Native]),
+    (an_open_connection_loses_a_role_and_its_identity, PROTOCOLS),
+    (requests_a_second_are_limited_for_each_identity, PROTOCOLS),
+    (requests_in_progress_are_limited_for_each_identity, PROTOCOLS),
+    (buffered_bytes_are_limited_for_each_identity, PROTOCOLS),
+    (buffered_bytes_are_limited_for_all, PROTOCOLS),
+    (a_request_must_arrive_in_time, PROTOCOLS),
+    (a_resource_manager_serves_its_own_namespace, [Seata]),
+    (a_resource_manager_needs_the_role_client, [Seata]),
+    (a_login_admits_one_resource_manager, [Seata]),
+    (only_the_called_connection_answers, [Seata]),
+    (a_login_cannot_be_replayed, [Seata]),
+]
+
+
+def write_files(folder, assentctl):
+    for words in ["cert", "init", "--dir", "certs", "127.0.0.1"], ["key", "new", "keys"]:
+        subprocess.run([assentctl, *words], cwd=folder, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_S)
+    quotas = ["rate", "calm", "inflight", "body", "slow", *(f"all{i}" for i in range(10))]
+    tokens = [BANK, SHOP, VIEWER, STORED, *(token_of(rule, Seata) for rule in quotas)]
+    for name, text in ("secret", JWT_SECRET), ("logins", "".join(f"{access_key(token)} {token}\n" for token in tokens)):
+        with open(f"{folder}/{name}", "w", encoding="utf-8") as file:
+            file.write(text)
+
+
+def run(build, folder, nodes):
+    def start(name, options=(), number=1, cluster=None):
+        nodes.append(Node(build, folder, name, number, cluster or f"1=127.0.0.1:{free_ports(1)[0]}", options))
+        return nodes[-1]
+    assentctl = os.path.join(build, "client/ctl/assentctl")
+    write_files(folder, assentctl)
+    pair = "1=127.0.0.1:{},2=127.0.0.1:{}".format(*free_ports(2))
+    world = types.SimpleNamespace(
+        assentctl=assentctl, main=start("main"), pair=[start(f"pair{i}", (), i, pair) for i in (1, 2)],
+        slow=start("slow", {"http-read-s": 1, "identity-requests-per-s": 1}),
+        small=start("small", {"http-read-s": 3600, "http-body-mb": 8, "identity-body-mb": 3, "identity-inflight": INFLIGHT}))
+    until(lambda: all(node.is_ready() for node in nodes), "the nodes are ready")
+    populate(world.main, BANK, "", "same")
+    populate(world.main, SHOP, "shop", "same")
+    failed = 0
+    for rule, protocols in RULES:
+        for protocol in protocols:
+            started = time.monotonic()
+            try:
+                rule(world, protocol)
+                print(f"ok: {rule.__name__} over {protocol.__name__} ({time.monotonic() - started:.1f} s)", flush=True)
+            except (AssertionError, OSError, subprocess.SubprocessError):
+                print(f"FAILED: {rule.__name__} over {protocol.__name__}", flush=True)
+                sys.excepthook(*sys.exc_info())
+                failed += 1
+    assert not any(SECRET in node.log() for node in nodes)
+    return failed
+
+
+def main():
+    nodes: list[Node] = []
+    with tempfile.TemporaryDirectory(prefix="assent-tenants-") as folder:
+        try:
+            failed = run(os.path.abspath(sys.argv[1]), folder, nodes)
+        finally:
+            for node in nodes:
+                node.process.terminate()
+            for node in nodes:
+                if node.process.wait(PATIENCE_S) != 0:
+                    print(f"{node.name} ended with {node.process.returncode}:\n{node.log()[-3000:]}")
+    sys.exit(1 if failed or any(node.process.returncode != 0 for node in nodes) else 0)
+
+
+if __name__ == "__main__":
+    main()
