@@ -346,6 +346,17 @@ static void consume(struct text *t, size_t size)
     t->size -= size;
 }
 
+/* Count `more` bytes of input.  A message that will not fit is refused as soon as its size is known, but a
+ * size alone reserves nothing. */
+static const char *reserve_input(struct grpc_call *call, size_t more)
+{
+    struct assent_bytes message;
+    const uint64_t size = call->in.size + more;
+    (void)grpc_frame_read((struct assent_bytes){(const uint8_t *)call->in.base, call->in.size}, &message);
+    const char *why = message.size > size ? reserve(call, message.size) : NULL;
+    return why != NULL ? why : reserve(call, size);
+}
+
 void grpc_call_data(struct grpc_call *call, struct assent_bytes data)
 {
     struct assent_bytes message;
@@ -354,7 +365,7 @@ void grpc_call_data(struct grpc_call *call, struct assent_bytes data)
     call->since_ms = uv_now(call->connection->grpc->node->loop);
     if (call->message_ms == 0)
         call->message_ms = call->since_ms;
-    const char *why = reserve(call, call->in.size + data.size);
+    const char *why = reserve_input(call, data.size);
     if (why != NULL) {
         text_close(&call->in); /* at once: other calls of the same read may fit then */
         (void)reserve(call, 0);
