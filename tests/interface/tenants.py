@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Authorization, revocation and limits hold on every protocol, and no tenant changes what another one observes.
 
-    tenants.py BUILD
+    tenants.py BUILD [PART OF A RULE'S NAME...]
 
 RULES lists each rule with the protocols that can express it."""
 import contextlib
@@ -117,10 +117,10 @@ def a_tenant_changes_nothing_that_another_observes(world, protocol):
 def every_route_checks_the_namespace(world, protocol):
     node, checked = world.main, 0
     document = json.loads(protocol(node, SHOP).ask("GET", "/api/v1/openapi.json")[1])
-    before = observe(node, BANK, "")
+    before, client = observe(node, BANK, ""), protocol(node, SHOP, "bank")
     for path, methods in document["paths"].items():
         for method in methods if path not in SHARED_ROUTES else ():
-            status, text = protocol(node, SHOP, "bank").ask(method.upper(), re.sub(r"\{\w+\}", "1", path), key="probe")
+            status, text = client.ask(method.upper(), re.sub(r"\{\w+\}", "1", path), key="probe")
             assert status == 403, f"{method} {path}: {status} {text}"
             checked += 1
     assert checked > 80 and observe(node, BANK, "") == before
@@ -230,7 +230,7 @@ def buffered_bytes_are_limited_for_all(world, protocol):
 
     def is_refused():
         if issubclass(protocol, Http):  # it drops a body at once, but answers only when that has ended
-            return protocol(world.small, BANK).join("none", "x" * 700_000).startswith(("503", CLOSED))
+            return protocol(world.small, BANK).join("none", "x" * 2 * MIB).startswith(("503", CLOSED))
         return any(client.has_given_up() for client in clients)
     until(is_refused, "a request is refused")
     expect(protocol(world.small, BANK).begin("small-" + protocol.__name__))
@@ -433,7 +433,8 @@ def run(build, folder, nodes):
     populate(world.main, SHOP, "shop", "same")
     failed = 0
     for rule, protocols in RULES:
-        for protocol in protocols:
+        is_wanted = not sys.argv[2:] or any(part in rule.__name__ for part in sys.argv[2:])
+        for protocol in protocols if is_wanted else ():
             started = time.monotonic()
             try:
                 rule(world, protocol)
