@@ -175,10 +175,10 @@ const struct option_def config_options[] = {
     {"http-idle-s", UINT(http_idle_s), "75", 1, 86400, "s",
      "Close an HTTP connection that has been idle this long."},
     {"http-read-s", UINT(http_read_s), "20", 1, 3600, "s",
-     "Timeout for receiving an HTTP request or a frame of the native protocol."},
+     "Timeout for receiving a request of any protocol."},
     {"http-body-mb", UINT(http_body_mb), "256", 8, 1 << 20, "MiB",
-     "Memory limit for HTTP request bodies and GET responses, and separately for native requests. Beyond it, "
-     "large HTTP requests get 503 and large native ones lose their connection."},
+     "Memory limit for HTTP request bodies and GET responses, and separately for each other protocol. Beyond "
+     "it, large requests are refused or lose their connection."},
     {"rpc-connections", UINT(rpc_connections), "1024", 1, 100000, NULL,
      "Maximum open connections of the native protocol."},
     {"rpc-inflight", UINT(rpc_inflight), "16384", 1, 1 << 20, NULL,
@@ -196,10 +196,10 @@ const struct option_def config_options[] = {
     {"identity-requests-per-s", UINT(identity_requests_per_s), "0", 0, 1000000, NULL,
      "Rate limit per identity on this node; beyond it, requests get 429. 0: no limit."},
     {"identity-inflight", UINT(identity_inflight), "0", 0, 100000, NULL,
-     "Maximum concurrent HTTP requests and event streams per identity; beyond it, requests get 429. 0: no "
+     "Maximum concurrent requests and event streams per identity; beyond it, requests get 429. 0: no "
      "limit."},
     {"identity-body-mb", UINT(identity_body_mb), "0", 0, 1 << 20, "MiB",
-     "Memory limit for HTTP request bodies per identity; beyond it, large requests get 429. 0: only "
+     "Memory limit for request bodies per identity; beyond it, large requests get 429. 0: only "
      "http-body-mb applies."},
     {"dtm-http", LISTENERS(dtm_http), NULL, 0, 0, "host:port",
      "Additional HTTP listen address for DTM clients, which expect port 36789; repeatable."},
