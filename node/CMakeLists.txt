@@ -132,6 +132,7 @@ add_library(assent_node STATIC
     api/grpc/grpc_stream.c
     api/http/answers.c
     api/http/arguments.c
+    api/http/backup_audit.c
     api/http/framing.c
     api/http/http.c
     api/http/http_accept.c
@@ -209,11 +210,14 @@ add_library(assent_node STATIC
     replica/upgrade.c
     security/certificates.c
     security/clients.c
+    security/tls_sessions.c
     security/access/access.c
     security/access/identities.c
+    security/access/key_files.c
     security/access/principal.c
     security/access/signed.c
     security/access/signed_keys.c
+    security/access/subject.c
     telemetry/alert.c
     telemetry/outcomes.c
     telemetry/spans.c)
@@ -226,7 +230,7 @@ endif()
 target_link_libraries(assent_node PUBLIC assent_raftlog assent_statemachine assent_json assent_executor assent_seal
                       PRIVATE assent_at assent_console assent_protos PkgConfig::LIBMICROHTTPD PkgConfig::LIBNGHTTP2
                               PkgConfig::GNUTLS PkgConfig::JANSSON
-                              PkgConfig::LIBJWT_GNUTLS PkgConfig::NETTLE PkgConfig::YAML_0_1
+                              PkgConfig::NETTLE PkgConfig::YAML_0_1
                               PkgConfig::ZLIB PkgConfig::LIBLZ4 PkgConfig::LIBZSTD PkgConfig::LIBXXHASH
                               Threads::Threads)
 

@@ -161,6 +161,7 @@ static void close_handles(struct node *node)
     tso_service_close(node->tso);
     upgrade_close(&node->upgrade);
     seal_watch_close(&node->seal_watch);
+    access_stop(node->access);
     turns_close(&node->turns);
     uv_close((uv_handle_t *)&node->turn, NULL);
     uv_close((uv_handle_t *)&node->awake, NULL);

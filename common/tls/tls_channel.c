@@ -16,9 +16,6 @@
 
 #include "common/tls/tls_identity.h"
 
-/* Where both ends are ours, neither needs older versions. */
-#define PRIORITIES       "NORMAL:-VERS-ALL:+VERS-TLS1.3"
-#define PRIORITIES_OLDER PRIORITIES ":+VERS-TLS1.2"
 /* A block that grew beyond this is given back when it has left. */
 #define BLOCK_BYTES_KEPT (256u * 1024)
 #define BLOCK_BYTES_MIN  (4u * 1024)
@@ -32,13 +29,13 @@ static const struct {
     bool answers, demands; /* a certificate of the other side */
     const char *purpose;   /* that it must be made for */
     const char *protocol;  /* ALPN, so that no door can be taken for another */
-    const char *priorities;
+    bool also_tls12;       /* where both ends are ours, neither needs it */
 } parts[TLS_PARTS] = {
-    [TLS_NODE_CALLS] = {false, true, GNUTLS_KP_TLS_WWW_SERVER, "assent-node", PRIORITIES},
-    [TLS_NODE_ANSWERS] = {true, true, GNUTLS_KP_TLS_WWW_SERVER, "assent-node", PRIORITIES},
-    [TLS_CLIENT] = {false, true, GNUTLS_KP_TLS_WWW_SERVER, "assent", PRIORITIES},
-    [TLS_DOOR] = {true, false, GNUTLS_KP_TLS_WWW_CLIENT, "assent", PRIORITIES},
-    [TLS_GRPC] = {true, false, GNUTLS_KP_TLS_WWW_CLIENT, "h2", PRIORITIES_OLDER},
+    [TLS_NODE_CALLS] = {false, true, GNUTLS_KP_TLS_WWW_SERVER, "assent-node", false},
+    [TLS_NODE_ANSWERS] = {true, true, GNUTLS_KP_TLS_WWW_SERVER, "assent-node", false},
+    [TLS_CLIENT] = {false, true, GNUTLS_KP_TLS_WWW_SERVER, "assent", false},
+    [TLS_DOOR] = {true, false, GNUTLS_KP_TLS_WWW_CLIENT, "assent", false},
+    [TLS_GRPC] = {true, false, GNUTLS_KP_TLS_WWW_CLIENT, "h2", true},
 };
 
 struct block {
@@ -58,7 +55,7 @@ struct tls_channel {
     bool started, ready, dry, goodbye;
     gnutls_typed_vdata_st demands[2];
     char *name;
-    char error[256];
+    char error[320];
 };
 
 bool tls_channel_begins(uint8_t first)
@@ -137,7 +134,8 @@ static int set_up(struct tls_channel *c)
     int rc = gnutls_init(&c->session, (answers ? GNUTLS_SERVER : GNUTLS_CLIENT | GNUTLS_FORCE_CLIENT_CERT) |
                                           GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS);
     if (rc >= 0)
-        rc = gnutls_priority_set_direct(c->session, parts[c->part].priorities, NULL);
+        rc = gnutls_priority_set_direct(c->session,
+                                        tls_identity_priority(c->identity, parts[c->part].also_tls12), NULL);
     if (rc >= 0)
         rc =
             gnutls_credentials_set(c->session, GNUTLS_CRD_CERTIFICATE, tls_identity_credentials(c->identity));
@@ -205,16 +203,11 @@ void tls_channel_free(struct tls_channel *c)
 /* Keep the sentence for what GnuTLS returned, and tell the other side. */
 static void explain(struct tls_channel *c, int rc)
 {
-    gnutls_datum_t text = {NULL, 0};
-    if (rc == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR &&
-        gnutls_certificate_verification_status_print(gnutls_session_get_verify_cert_status(c->session),
-                                                     GNUTLS_CRT_X509, &text, 0) >= 0) {
-        while (text.size > 0 && (text.data[text.size - 1] == ' ' || text.data[text.size - 1] == '\0'))
-            text.size--;
-        (void)snprintf(c->error, sizeof c->error, "its certificate is refused%s%s: %.*s",
-                       c->name != NULL ? " for " : "", c->name != NULL ? c->name : "", (int)text.size,
-                       (const char *)text.data);
-        gnutls_free(text.data);
+    if (rc == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR) {
+        const size_t n = (size_t)snprintf(c->error, sizeof c->error, "its certificate is refused%s%.128s: ",
+                                          c->name != NULL ? " for " : "", c->name != NULL ? c->name : "");
+        tls_identity_explain(c->session, gnutls_session_get_verify_cert_status(c->session), c->error + n,
+                             sizeof c->error - n);
     } else if (rc == GNUTLS_E_CERTIFICATE_REQUIRED || rc == GNUTLS_E_NO_CERTIFICATE_FOUND) {
         (void)snprintf(c->error, sizeof c->error, "it has shown no certificate");
     } else if (rc == GNUTLS_E_NO_APPLICATION_PROTOCOL) {
@@ -374,6 +367,11 @@ struct assent_bytes tls_channel_certificate(const struct tls_channel *c)
     unsigned int n = 0;
     const gnutls_datum_t *list = c->ready ? gnutls_certificate_get_peers(c->session, &n) : NULL;
     return n > 0 ? (struct assent_bytes){list[0].data, list[0].size} : (struct assent_bytes){NULL, 0};
+}
+
+gnutls_session_t tls_channel_session(const struct tls_channel *c)
+{
+    return c->session;
 }
 
 bool tls_channel_names(const struct tls_channel *c, const char *host)

@@ -17,6 +17,7 @@
 
 #include "assent/types.h"
 
+struct gnutls_session_int;
 struct tls_channel;
 struct tls_identity;
 
@@ -70,5 +71,7 @@ void tls_channel_sent(struct tls_channel *channel);
 bool tls_channel_names(const struct tls_channel *channel, const char *host);
 /* The certificate of the other side in DER; empty: it has shown none.  Borrowed. */
 struct assent_bytes tls_channel_certificate(const struct tls_channel *channel);
+/* For tls_identity_verify(); borrowed. */
+struct gnutls_session_int *tls_channel_session(const struct tls_channel *channel);
 
 #endif /* TLS_CHANNEL_H */

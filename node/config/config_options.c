@@ -51,10 +51,15 @@ const struct option_def config_options[] = {
      "Unencrypted PEM private key of --tls-cert-file."},
     {"tls-client-ca-file", TEXT(tls_client_ca_file), NULL, 0, 0, "file",
      "Enable mutual TLS: HTTPS clients need a certificate signed by a CA in this PEM file."},
+    {"tls-priority", TEXT(tls_priority), NULL, 0, 0, NULL,
+     "GnuTLS priority string that restricts the versions and ciphers of listeners and peer connections. "
+     "Default: NORMAL."},
     {"peer-tls", TEXT(peer_tls), NULL, 0, 0, "off|both|required",
      "TLS between nodes; both also accepts plaintext peers. Default: required, or off with --insecure."},
     {"peer-ca-file", TEXT(peer_ca_file), NULL, 0, 0, "file",
      "PEM file of the CAs that sign node certificates. Default: --tls-client-ca-file."},
+    {"peer-name", LIST(peer_name), NULL, 0, 0, "host",
+     "Accept a peer whose certificate holds this host, besides the hosts of known members; repeatable."},
     {"rpc-tls", TEXT(rpc_tls), NULL, 0, 0, "off|both|required",
      "TLS for the native protocol; both lets clients choose. Default: required, or both with --insecure and "
      "a certificate."},

@@ -528,6 +528,16 @@ static int start_evidence(struct leader_call *call, const struct codec_node *arg
     return ASSENT_OK;
 }
 
+static int start_backup_audit(struct leader_call *call, const struct codec_node *args)
+{
+    const struct assent_bytes subject = codec_as_bytes(codec_at(args, 0));
+    if (subject.size == 0 || subject.size >= sizeof call->address)
+        return ASSENT_INVALID;
+    snprintf(call->address, sizeof call->address, "%.*s", (int)subject.size, (const char *)subject.base);
+    const int status = record_make(call, "backup_download", args, 1);
+    return status == ASSENT_OK ? propose_record(call, on_propose) : status;
+}
+
 static int start_special(struct leader_call *call, uint32_t special, const struct codec_node *args)
 {
     if (special == SPECIAL_MANAGER)
@@ -564,6 +574,8 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
     case SPECIAL_AT_DROP:
     case SPECIAL_AT_VERIFY:
         return start_resource(call, args);
+    case SPECIAL_BACKUP_AUDIT:
+        return start_backup_audit(call, args);
     case SPECIAL_EVIDENCE:
         return start_evidence(call, args);
     case SPECIAL_PARTICIPANTS:
@@ -589,6 +601,7 @@ struct need leader_call_needs(uint32_t special)
         [SPECIAL_AT_ENROL] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_AT_DROP] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_AT_VERIFY] = {ROLE_OPERATOR, REACH_CLUSTER},
+        [SPECIAL_BACKUP_AUDIT] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_PARTICIPANTS] = {ROLE_VIEWER, REACH_CLUSTER},
     };

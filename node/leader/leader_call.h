@@ -36,6 +36,7 @@ enum special {
     SPECIAL_MANAGER = 14,        /* any node, for the leader: manager_call.h */
     SPECIAL_MANAGER_ANSWER = 15, /* any node, for any other */
     SPECIAL_EVIDENCE = 16,       /* arguments: xid, namespace */
+    SPECIAL_BACKUP_AUDIT = 17,   /* a backup is downloaded; arguments: subject of the audit row, by */
 };
 
 /* Position of an argument of RESOURCE_TEST: the member that logs in.  Any can, since any may lead. */

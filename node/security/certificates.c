@@ -16,6 +16,7 @@
 
 #include "common/tls/tls_identity.h"
 #include "node/replica/context.h"
+#include "node/security/tls_sessions.h"
 
 #define LOOK_MS 1000
 #define FILES   4 /* certificate, key, authorities of clients and of nodes */
@@ -46,6 +47,7 @@ struct look {
 struct certificates {
     struct node *node;
     struct identities now;
+    struct tls_sessions *sessions;
     struct look look;
     uv_timer_t timer;
     bool reload, closing, timer_closed, expired;
@@ -93,7 +95,8 @@ static bool identities_read(struct identities *made, const struct config *c, cha
 {
     struct tls_files files = {.cert = {"--tls-cert-file", c->tls_cert_file},
                               .key = {"--tls-key-file", c->tls_key_file},
-                              .authorities = {"--tls-client-ca-file", c->tls_client_ca_file}};
+                              .authorities = {"--tls-client-ca-file", c->tls_client_ca_file},
+                              .priority = c->tls_priority};
     *made = (struct identities){tls_identity_read(&files, err, err_size), NULL};
     if (made->doors != NULL && strcmp(c->peer_tls, "off") != 0) {
         files.authorities.name = c->peer_ca_file != NULL ? "--peer-ca-file" : "--tls-client-ca-file";
@@ -121,17 +124,25 @@ static void look_run(uv_work_t *work)
         look->read = now; /* else the next look tries again: a certificate may begin to be valid */
 }
 
+static const struct tls_identity *first_to_expire(const struct identities *of)
+{
+    return of->links != NULL && tls_identity_expires_s(of->links) < tls_identity_expires_s(of->doors)
+               ? of->links
+               : of->doors;
+}
+
 static void adopt(struct certificates *all, const struct identities *made)
 {
     identities_drop(&all->now);
     all->now = *made;
     all->expired = false;
     all->said[0] = 0;
+    tls_sessions_set_identity(all->sessions, made->doors);
     if (made->links != NULL && all->node->log != NULL)
         raftlog_set_tls(all->node->log, made->links);
     log_write(&all->node->logger, LOG_INFO, "http_certificate_changed", "file=\"%s\" days_left=%lld",
               all->node->config->tls_cert_file,
-              (long long)(tls_identity_expires_s(made->doors) - time(NULL)) / 86400);
+              (long long)(certificates_expires_s(all) - time(NULL)) / 86400);
 }
 
 /* Say why new files cannot be used; once, however often they are tried. */
@@ -190,8 +201,8 @@ static void on_timer(uv_timer_t *timer)
     struct certificates *all = timer->data;
     if (!all->expired && time(NULL) > certificates_expires_s(all)) {
         all->expired = true;
-        log_write(&all->node->logger, LOG_ERROR, "http_certificate_expired", "file=\"%s\"",
-                  all->node->config->tls_cert_file);
+        log_write(&all->node->logger, LOG_ERROR, "http_certificate_expired", "file=\"%s\" subject=%s",
+                  all->node->config->tls_cert_file, tls_identity_expiring(first_to_expire(&all->now)));
     }
     look_begin(all);
 }
@@ -218,6 +229,7 @@ int certificates_open(struct certificates **out, struct node *node, char *err, s
         free(all);
         return ASSENT_INVALID;
     }
+    all->sessions = tls_sessions_open(node, all->now.doors);
     uv_timer_init(node->loop, &all->timer);
     all->timer.data = all;
     uv_timer_start(&all->timer, on_timer, LOOK_MS, LOOK_MS);
@@ -235,6 +247,7 @@ static void on_timer_closed(uv_handle_t *timer)
 void certificates_close(struct certificates *all)
 {
     all->closing = true;
+    tls_sessions_close(all->sessions);
     uv_close((uv_handle_t *)&all->timer, on_timer_closed);
 }
 
@@ -250,5 +263,10 @@ struct tls_identity *certificates_of_links(const struct certificates *all)
 
 int64_t certificates_expires_s(const struct certificates *all)
 {
-    return tls_identity_expires_s(all->now.doors);
+    return tls_identity_expires_s(first_to_expire(&all->now));
+}
+
+struct tls_sessions *certificates_sessions(const struct certificates *all)
+{
+    return all->sessions;
 }

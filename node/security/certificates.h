@@ -1,7 +1,8 @@
 /* The certificate of the node, read from files and exchanged while it runs.
  *
  * Every connection that begins takes the newest identity and keeps it to its end, so an exchange
- * breaks none.  The files are read in a thread of libuv's pool. */
+ * breaks none, except those of a CA that was removed (tls_sessions.h).  The files are read in a
+ * thread of libuv's pool. */
 #ifndef NODE_CERTIFICATES_H
 #define NODE_CERTIFICATES_H
 
@@ -11,6 +12,7 @@
 struct certificates;
 struct node;
 struct tls_identity;
+struct tls_sessions;
 
 /* Read the files of --tls-cert-file, --tls-key-file, --tls-client-ca-file and --peer-ca-file, and
  * look for new ones about once a second.  INVALID: `err` says which of them cannot be used, and
@@ -25,10 +27,12 @@ struct tls_identity *certificates_of_doors(const struct certificates *certificat
 /* The same for other nodes.  NULL: --peer-tls is off. */
 struct tls_identity *certificates_of_links(const struct certificates *certificates);
 
+struct tls_sessions *certificates_sessions(const struct certificates *certificates);
+
 /* Read the files now, changed or not. */
 void certificates_reload(struct certificates *certificates);
 
-/* When the certificate expires, in seconds since 1970. */
+/* When the certificate or one of its issuers expires, in seconds since 1970. */
 int64_t certificates_expires_s(const struct certificates *certificates);
 
 #endif /* NODE_CERTIFICATES_H */

@@ -4,7 +4,7 @@
  *   0  a principal as another node writes it: what is read is written again in the same bytes
  *   1  a command, 2 a query, as clients send them: where the head tells a need, it is the one of what is
  *      decoded afterwards, in the same namespace; and what is signed names the login
- *   3  a signed token: nobody gets in without the key */
+ *   3  a signed token: nobody gets in without the key; the same bytes as a certificate's subject */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +15,7 @@
 #include "common/codec/command.h"
 #include "node/security/access/principal.h"
 #include "node/security/access/signed.h"
+#include "node/security/access/subject.h"
 #include "text_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -83,6 +84,7 @@ static void try_token(struct assent_bytes in)
         unlink(path);
     }
     struct principal p = {.known = false};
+    (void)subject_hash(in, p.proof);
     signed_login(keys, &config, in, 1, &p);
     assert(!p.known && p.refusal != NULL && p.grants == 0);
 }

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "common/codec/bytes.h"
+#include "common/tls/tls_identity.h"
 #include "node/api/http/http_private.h"
 #include "node/api/http/origin.h"
 #include "node/api/http/stream.h"
@@ -142,9 +143,9 @@ static void on_connection(void *cls, struct MHD_Connection *mhd, void **context,
         c->client = clients_enter(http->node->clients, peer);
         address_text((const struct sockaddr_storage *)(const void *)peer, c->peer, sizeof c->peer);
         if (http->node->certificates != NULL)
-            c->tls = tls_admit(&http->tls, certificates_of_doors(http->node->certificates),
+            c->tls = tls_admit(&http->tls, http->node,
                                MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session,
-                               c->fd);
+                               c->fd, c->peer);
         http_connection_phase(c, uv_now(http->node->loop), http->node->config->http_read_s * 1000);
         if (http->next_is_reserved) {
             http->reserved_n++;
@@ -496,8 +497,10 @@ static int no_certificate(gnutls_session_t session, const gnutls_datum_t *author
 static bool listener_serve(struct listener *l)
 {
     const bool tls = l->http->node->certificates != NULL;
+    const char *priority =
+        tls ? tls_identity_priority(certificates_of_doors(l->http->node->certificates), true) : NULL;
     struct MHD_OptionItem more[] = {
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (char[]){TLS_PRIORITIES}},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)priority},
         {MHD_OPTION_HTTPS_CERT_CALLBACK, 0, (void *)(uintptr_t)no_certificate},
         {MHD_OPTION_END, 0, NULL},
     };

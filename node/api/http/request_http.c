@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "common/codec/bytes.h"
+#include "node/api/http/backup_audit.h"
 #include "node/api/http/http_metrics.h"
 #include "node/api/http/request_decode.h"
 #include "node/replica/context.h"
@@ -87,6 +88,10 @@ static void request_decoded(struct request *r, int status, const char *why)
     } else if (r->face == NULL && (r->route->kind == ROUTE_LOCAL || r->route->kind == ROUTE_PLAIN)) {
         local_answer(r->node, &r->node->http_requests->pages, r->route, r->captured, &r->principal,
                      &r->response);
+        if (r->response.file != NULL) {
+            backup_audit_begin(r);
+            return;
+        }
     } else if (r->response.stream != NULL) {
         r->response.http_status = 200;
         r->response.content_type = "text/event-stream";

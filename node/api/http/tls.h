@@ -6,7 +6,7 @@
 #include <gnutls/gnutls.h>
 #include <stdint.h>
 
-struct tls_identity;
+struct node;
 
 /* What TLS keeps of a connection. */
 struct tls_session;
@@ -17,13 +17,10 @@ struct tls {
     uint64_t moves;      /* grows whenever something came or went on any connection */
 };
 
-/* TLS 1.2 and later, in the words of GnuTLS. */
-#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
-
 /* Prepare the session of a connection on `fd` before its handshake.  What is returned must live
- * as long as the connection, until tls_leave(). */
-struct tls_session *tls_admit(struct tls *tls, struct tls_identity *identity, gnutls_session_t gnutls,
-                              int fd);
+ * as long as the connection, until tls_leave(); so must `peer`. */
+struct tls_session *tls_admit(struct tls *tls, struct node *node, gnutls_session_t gnutls, int fd,
+                              const char *peer);
 /* The connection has ended.  NULL: nothing happens. */
 void tls_leave(struct tls_session *session);
 

@@ -164,6 +164,9 @@ static void find_out(struct tcp_connection *c, size_t size)
         c->tls = tls_channel_new(c->identity, door->kind->tls, NULL);
         if (c->tls == NULL)
             abort();
+        uv_os_fd_t fd = -1;
+        uv_fileno((uv_handle_t *)&c->tcp, &fd);
+        tls_sessions_add(door->node, &c->tls_entry, c->identity, tls_channel_session(c->tls), fd, c->peer);
         unseal(c, size);
         return;
     }

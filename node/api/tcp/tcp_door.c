@@ -59,6 +59,7 @@ void tcp_connection_close(struct tcp_connection *c)
     if (c->let_in && door->kind->closes != NULL)
         door->kind->closes(c);
     clients_leave(door->node->clients, c->client, uv_now(door->node->loop));
+    tls_sessions_remove(&c->tls_entry);
     uv_close((uv_handle_t *)&c->tcp, on_connection_closed);
 }
 

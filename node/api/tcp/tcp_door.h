@@ -18,6 +18,7 @@
 #include "node/api/request/request_limits.h"
 #include "node/base/address.h"
 #include "node/config/config.h"
+#include "node/security/tls_sessions.h"
 
 struct client;
 struct node;
@@ -46,6 +47,7 @@ struct tcp_connection {
     struct tcp_connection *next_dirty;
     uv_write_t write;
     struct tls_identity *identity; /* NULL: plain text for sure */
+    struct tls_sessions_entry tls_entry;
     uint8_t *in;
     size_t in_capacity;
     struct request_buffer in_buffer;

@@ -355,6 +355,7 @@ export const en = {
     "event.settings": "Settings",
     "event.transfer": "Transfer leadership",
     "event.snapshot": "Snapshot",
+    "event.backup_download": "Download a backup",
     "event.member_add": "Add a node",
     "event.member_promote": "Promote a node",
     "event.member_demote": "Demote a node",

@@ -348,6 +348,7 @@ export const zh = {
     "event.settings": "设置",
     "event.transfer": "移交主节点",
     "event.snapshot": "生成快照",
+    "event.backup_download": "下载备份",
     "event.member_add": "添加节点",
     "event.member_promote": "授予投票权",
     "event.member_demote": "取消投票权",

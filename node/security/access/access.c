@@ -1,8 +1,6 @@
 /* From what a caller brings to a principal. */
 #include "node/security/access/access.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <gnutls/x509.h>
 #include <nettle/base64.h>
 #include <nettle/memops.h>
@@ -10,16 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "common/codec/bytes.h"
 #include "node/base/address.h"
 #include "node/replica/context.h"
 #include "node/security/access/identities.h"
-#include "node/security/access/signed.h"
-
-/* What nobody guesses: 80 bits and more, however they are written. */
-#define TOKEN_BYTES_MIN 20
+#include "node/security/access/key_files.h"
 
 /* Signed tokens that were checked lately, each in a place that its hash names: checking one takes as
  * long as a hundred requests. */
@@ -28,6 +22,9 @@
 /* Refusals are told together: whoever tries tokens must not fill the log. */
 #define TELL_REFUSED_MS 10000
 
+/* Subjects without an identity that the log has named, each in a place that its hash selects. */
+#define UNKNOWN_SUBJECTS_MAX 256
+
 struct refusals {
     uint64_t count, told, told_ms; /* since the start; those in the log, and when it was written */
 };
@@ -35,58 +32,14 @@ struct refusals {
 struct access {
     struct node *node;
     struct identities *identities;
-    struct signed_keys *keys; /* NULL: none */
+    struct key_files files;
     struct principal *seen[SEEN_MAX];
     const char *exposed; /* an address in the configuration; NULL: none */
     struct refusals logins, forbidden;
-    bool has_first; /* --admin-token-file */
-    uint8_t first[PRINCIPAL_PROOF_BYTES];
+    bool subject_logged[UNKNOWN_SUBJECTS_MAX];
 };
 
-/* ---- files ---- */
-
-/* The token in a file, without the line's end. */
-static bool read_first(struct access *a, const char *path, char *err, size_t err_size)
-{
-    char text[SIGNED_BYTES_MAX + 1];
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof text);
-    if (n < 0)
-        snprintf(err, err_size, "--admin-token-file %.200s: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    if (n < 0)
-        return false;
-    struct assent_bytes token = bytes_trimmed((struct assent_bytes){(const uint8_t *)text, (size_t)n});
-    bool good = token.size >= TOKEN_BYTES_MIN && token.size <= SIGNED_BYTES_MAX;
-    if (good)
-        identities_proof_of_token(token, a->first);
-    else
-        snprintf(err, err_size,
-                 "--admin-token-file %.200s: a token has %d to %d bytes; 'openssl rand -hex 32' makes one",
-                 path, TOKEN_BYTES_MIN, SIGNED_BYTES_MAX);
-    explicit_bzero(text, sizeof text);
-    a->has_first = a->has_first || good;
-    return good;
-}
-
-/* What cannot be used leaves what was there. */
-static bool read_files(struct access *a, char *err, size_t err_size)
-{
-    const struct config *config = a->node->config;
-    if (config->admin_token_file != NULL && !read_first(a, config->admin_token_file, err, err_size))
-        return false;
-    struct signed_keys *keys = signed_keys_open(config, err, err_size);
-    if (keys == NULL && err[0] != 0)
-        return false;
-    signed_keys_close(a->keys);
-    a->keys = keys;
-    for (int i = 0; i < SEEN_MAX; i++) { /* what another key has signed counts no more */
-        free(a->seen[i]);
-        a->seen[i] = NULL;
-    }
-    return true;
-}
+/* ---- opening and closing ---- */
 
 /* The first address of a list that is not this machine's alone; NULL: there is none. */
 static const char *public_address(const struct config_list *list)
@@ -125,11 +78,22 @@ int access_open(struct access **out, struct node *node, char *err, size_t err_si
     a->identities = identities_open(node);
     *out = a;
     look_for_exposure(a);
-    if (read_files(a, err, err_size))
+    if (key_files_open(&a->files, node, err, err_size))
         return ASSENT_OK;
     access_close(a);
     *out = NULL;
     return ASSENT_INVALID;
+}
+
+void access_watch(struct access *a)
+{
+    key_files_watch(&a->files);
+}
+
+void access_stop(struct access *a)
+{
+    if (a != NULL)
+        key_files_stop(&a->files);
 }
 
 void access_close(struct access *a)
@@ -138,17 +102,14 @@ void access_close(struct access *a)
         return;
     for (int i = 0; i < SEEN_MAX; i++)
         free(a->seen[i]);
-    signed_keys_close(a->keys);
+    key_files_close(&a->files);
     identities_close(a->identities);
     free(a);
 }
 
 void access_reload(struct access *a)
 {
-    char err[512] = "";
-    const bool good = read_files(a, err, sizeof err);
-    log_write(&a->node->logger, good ? LOG_INFO : LOG_WARNING,
-              good ? "login_keys_read" : "login_keys_refused", "?reason=%s", err);
+    key_files_reload(&a->files);
 }
 
 /* ---- proofs ---- */
@@ -158,34 +119,45 @@ static int64_t now_s(void)
     return node_now_us() / 1000000;
 }
 
-/* `p` has proved to be that identity, until `until_s`. */
-static void become(struct principal *p, const struct principal *known, int64_t until_s)
+/* `p` has proved to be that identity.  Its credential and the end of its login stay. */
+static void become(struct principal *p, const struct principal *known)
 {
-    uint8_t proof[PRINCIPAL_PROOF_BYTES];
-    char from[ADDRESS_TEXT_MAX];
-    memcpy(proof, p->proof, sizeof proof);
-    memcpy(from, p->from, sizeof from);
-    *p = *known;
-    p->until_s = until_s;
-    memcpy(p->proof, proof, sizeof proof);
-    memcpy(p->from, from, sizeof from);
+    p->known = p->stored = true;
+    p->refusal = NULL;
+    p->version = known->version;
+    p->grants = known->grants;
+    memcpy(p->name, known->name, sizeof p->name);
+    memcpy(p->grant, known->grant, known->grants * sizeof p->grant[0]);
 }
 
-/* A token that somebody else has signed. */
+/* A JWT.  If an identity is bound to its subject, that identity's name and roles replace the token's. */
 static void login_by_signature(struct access *a, struct assent_bytes token, struct principal *out)
 {
     struct principal **seen = &a->seen[(out->proof[0] << 8 | out->proof[1]) % SEEN_MAX];
     if (*seen != NULL && memeql_sec((*seen)->proof, out->proof, sizeof out->proof)) {
         *out = **seen;
         access_renew(a, out);
-        return;
+    } else {
+        signed_login(a->files.jwt_keys, a->node->config, token, now_s(), out);
+        if (out->known && *seen == NULL && (*seen = malloc(sizeof **seen)) == NULL)
+            abort();
+        if (out->known)
+            **seen = *out;
     }
-    signed_login(a->keys, a->node->config, token, now_s(), out);
     if (!out->known)
         return;
-    if (*seen == NULL && (*seen = malloc(sizeof **seen)) == NULL)
-        abort();
-    **seen = *out;
+    uint8_t subject[PRINCIPAL_PROOF_BYTES];
+    identities_proof_of_subject(bytes_of(out->name), subject);
+    const struct principal *bound = identities_find(a->identities, subject);
+    if (bound != NULL) {
+        memcpy(out->proof, subject, sizeof subject);
+        become(out, bound);
+    }
+}
+
+static bool is_admin_token(const struct access *a, const uint8_t hash[PRINCIPAL_PROOF_BYTES])
+{
+    return a->files.has_admin_token && memeql_sec(hash, a->files.admin_token_hash, PRINCIPAL_PROOF_BYTES);
 }
 
 static void login_by_token(struct access *a, struct assent_bytes token, struct principal *out)
@@ -197,13 +169,15 @@ static void login_by_token(struct access *a, struct assent_bytes token, struct p
     identities_look(a->identities);
     const struct principal *known = identities_find(a->identities, out->proof);
     if (known != NULL) {
-        become(out, known, INT64_MAX);
-    } else if (a->has_first && memeql_sec(out->proof, a->first, sizeof a->first)) {
+        become(out, known);
+    } else if (is_admin_token(a, out->proof)) {
         out->known = true;
+        out->source = SOURCE_ADMIN_TOKEN;
+        memcpy(out->source_hash, out->proof, sizeof out->proof);
         out->refusal = NULL;
         snprintf(out->name, sizeof out->name, "admin-token-file");
         principal_grant(out, ROLE_ADMIN, true, (struct assent_bytes){NULL, 0});
-    } else if (a->keys != NULL && signed_is(token)) {
+    } else if (a->files.jwt_keys != NULL && signed_is(token)) {
         login_by_signature(a, token, out);
     }
 }
@@ -222,19 +196,37 @@ static bool read_certificate(struct assent_bytes der, gnutls_datum_t *subject, i
     return good;
 }
 
-static void login_by_certificate(struct access *a, struct assent_bytes der, struct principal *out)
+/* Clients that also send a token need no identity for their certificate, so each subject is logged
+ * only once. */
+static void log_unknown_subject(struct access *a, struct assent_bytes subject, const char *from)
 {
-    gnutls_datum_t subject;
+    uint8_t hash[PRINCIPAL_PROOF_BYTES];
+    identities_proof_of_subject(subject, hash);
+    bool *logged = &a->subject_logged[hash[0] % UNKNOWN_SUBJECTS_MAX];
+    if (!*logged)
+        log_write(&a->node->logger, LOG_INFO, "certificate_without_identity", "?peer=%s subject=%.*s",
+                  from != NULL ? from : "", (int)subject.size, (const char *)subject.base);
+    *logged = true;
+}
+
+static void login_by_certificate(struct access *a, const struct access_proof *proof, struct principal *out)
+{
+    gnutls_datum_t text;
     int64_t until_s;
     out->refusal = "no identity has the subject of the client's certificate";
-    if (!read_certificate(der, &subject, &until_s))
+    if (!read_certificate(proof->certificate, &text, &until_s))
         return;
-    identities_proof_of_subject((struct assent_bytes){subject.data, subject.size}, out->proof);
-    gnutls_free(subject.data);
+    const struct assent_bytes subject = {text.data, text.size};
     identities_look(a->identities);
-    const struct principal *known = identities_find(a->identities, out->proof);
-    if (known != NULL)
-        become(out, known, until_s);
+    const struct principal *known = identities_find_subject(a->identities, subject);
+    if (known != NULL) {
+        memcpy(out->proof, known->proof, sizeof out->proof);
+        out->until_s = until_s;
+        become(out, known);
+    } else {
+        log_unknown_subject(a, subject, proof->from);
+    }
+    gnutls_free(text.data);
 }
 
 /* "Basic" holds "name:token" in base64: what clients send whose address is https://name:token@host. */
@@ -318,6 +310,7 @@ static void login(struct access *a, const struct access_proof *proof, struct pri
 {
     out->anonymous = a->node->config->insecure;
     out->known = out->stored = false;
+    out->source = SOURCE_NONE;
     out->grants = 0;
     out->refusal = NULL;
     out->until_s = INT64_MAX;
@@ -329,8 +322,9 @@ static void login(struct access *a, const struct access_proof *proof, struct pri
     else if (proof->token.size > 0)
         login_by_token(a, proof->token, out);
     else if (proof->certificate.size > 0)
-        login_by_certificate(a, proof->certificate, out);
-    if (!out->known && !a->has_first && a->keys == NULL && identities_empty(a->identities))
+        login_by_certificate(a, proof, out);
+    if (!out->known && a->node->config->admin_token_file == NULL && a->files.jwt_keys == NULL &&
+        identities_empty(a->identities))
         out->refusal = "no identities exist yet: start the node with --admin-token-file";
     else if (!out->known && (proof->authorization != NULL || proof->token.size > 0))
         access_count_refused(a, proof->from, out->refusal != NULL ? out->refusal : "the token is empty");
@@ -358,7 +352,7 @@ static void look_up(struct access *a, struct principal *p)
 {
     const struct principal *known = identities_find(a->identities, p->proof);
     if (known != NULL)
-        become(p, known, p->until_s);
+        become(p, known);
     else
         log_out(p, "the identity, or its token, was removed");
 }
@@ -369,6 +363,10 @@ void access_renew(struct access *a, struct principal *p)
         return;
     if (p->until_s != INT64_MAX && p->until_s <= now_s())
         log_out(p, "the token, or the certificate, has expired");
+    else if (p->source == SOURCE_ADMIN_TOKEN && !is_admin_token(a, p->source_hash))
+        log_out(p, "the admin token was replaced or deleted");
+    else if (p->source == SOURCE_JWT_KEY && !signed_keys_contain(a->files.jwt_keys, p->source_hash))
+        log_out(p, "the key that signed the token was removed");
     else if (p->stored && identities_look(a->identities) != p->version)
         look_up(a, p);
 }

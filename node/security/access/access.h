@@ -5,6 +5,8 @@
  *                  protocol
  *   a certificate  whose subject an identity has
  *
+ * An identity with the subject "jwt:SUB" is bound to the JWTs whose claim `sub` is SUB.
+ *
  * A token of ours is a long random text, so its hash is enough to know it again and tells nothing
  * about it.  No token is logged or kept.  Loop thread only. */
 #ifndef NODE_ACCESS_H
@@ -17,6 +19,10 @@ struct node;
 
 /* Read what the options name.  INVALID: `err` says which file cannot be used, and why. */
 int access_open(struct access **access, struct node *node, char *err, size_t err_size);
+/* Reloads the files whenever one changes. */
+void access_watch(struct access *access);
+/* Stops watching the files; the loop must run before access_close().  NULL: nothing happens. */
+void access_stop(struct access *access);
 void access_close(struct access *access);
 /* An address of this node at which other machines find it although it was started with --insecure;
  * NULL: there is none. */
@@ -28,7 +34,7 @@ void access_count_refused(struct access *access, const char *from, const char *w
 /* A request was answered FORBIDDEN because of `why`: count it, and let the log tell of it. */
 void access_forbidden(struct access *access, const struct principal *who, struct assent_bytes why);
 uint64_t access_forbidden_count(const struct access *access);
-/* Read the files again; what cannot be used is logged, and the old keys stay. */
+/* Read the files now, as after a change (key_files.h). */
 void access_reload(struct access *access);
 
 /* Where a request may say who makes it; the first that is there counts.  `from` is no proof: the log tells
@@ -43,8 +49,9 @@ struct access_proof {
 /* Fill `out`.  With --insecure it is the anonymous one, whatever the proof. */
 void access_login(struct access *access, const struct access_proof *proof, struct principal *out);
 
-/* Does the login still hold?  Otherwise `p` is not logged in any more: its token has expired, or the
- * identity was changed or removed.  Cheap while nothing has changed. */
+/* Does the login still hold?  Otherwise `p` is not logged in any more: its token has expired, its
+ * identity was removed, or the admin token or the key of its JWT is no longer configured.  Every
+ * protocol calls this before it uses a principal that it has kept.  Cheap while nothing has changed. */
 void access_renew(struct access *access, struct principal *p);
 
 /* A principal that another node has let in, which had applied the log up to `applied`.  What this

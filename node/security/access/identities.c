@@ -9,6 +9,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/replica/context.h"
+#include "node/security/access/subject.h"
 
 /* What one of them may prove itself by. */
 struct proof {
@@ -93,8 +94,13 @@ static void add(struct identities *ids, const struct sm_identity *id, uint64_t v
         principal_grant(p, id->grant[i].role, id->grant[i].all, id->grant[i].ns);
     for (uint32_t i = 0; i < id->tokens; i++)
         memcpy(add_proof(ids)->hash, id->token[i], PRINCIPAL_PROOF_BYTES);
-    if (id->subject.size > 0)
-        identities_proof_of_subject(id->subject, add_proof(ids)->hash);
+    if (id->subject.size > 0) {
+        uint8_t canonical[PRINCIPAL_PROOF_BYTES];
+        identities_proof_of_subject(id->subject, p->proof);
+        memcpy(add_proof(ids)->hash, p->proof, PRINCIPAL_PROOF_BYTES);
+        if (subject_hash(id->subject, canonical))
+            memcpy(add_proof(ids)->hash, canonical, PRINCIPAL_PROOF_BYTES);
+    }
     ids->n++;
 }
 
@@ -145,8 +151,21 @@ const struct principal *identities_find(const struct identities *ids, const uint
         else
             high = middle;
     }
-    for (; low < ids->proofs && memcmp(ids->proof[low].hash, proof, SOUGHT_BYTES) == 0; low++)
-        if (memeql_sec(ids->proof[low].hash, proof, PRINCIPAL_PROOF_BYTES))
-            return &ids->principal[ids->proof[low].principal];
-    return NULL;
+    const struct principal *found = NULL;
+    for (; low < ids->proofs && memcmp(ids->proof[low].hash, proof, SOUGHT_BYTES) == 0; low++) {
+        if (!memeql_sec(ids->proof[low].hash, proof, PRINCIPAL_PROOF_BYTES))
+            continue;
+        if (found != NULL)
+            return NULL; /* two spellings of one subject */
+        found = &ids->principal[ids->proof[low].principal];
+    }
+    return found;
+}
+
+const struct principal *identities_find_subject(const struct identities *ids, struct assent_bytes subject)
+{
+    uint8_t hash[PRINCIPAL_PROOF_BYTES];
+    identities_proof_of_subject(subject, hash);
+    const struct principal *exact = identities_find(ids, hash);
+    return exact == NULL && subject_hash(subject, hash) ? identities_find(ids, hash) : exact;
 }

@@ -19,6 +19,10 @@ bool identities_empty(struct identities *ids);
 /* Whose proof that is; NULL: nobody's.  Borrowed until the next look. */
 const struct principal *identities_find(const struct identities *ids, const uint8_t *proof);
 
+/* The identity whose subject is this distinguished name in any spelling (subject.h).  An exact match
+ * comes first; several other matches count as none.  Borrowed until the next look. */
+const struct principal *identities_find_subject(const struct identities *ids, struct assent_bytes subject);
+
 /* What proves somebody: the hash of a token, or of the subject of a certificate.  The two never meet,
  * because no token holds a NUL. */
 void identities_proof_of_token(struct assent_bytes token, uint8_t out[PRINCIPAL_PROOF_BYTES]);

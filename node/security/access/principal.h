@@ -31,6 +31,9 @@ struct grant {
     char ns[NAMESPACE_BYTES_MAX];
 };
 
+/* Which file the credential of a login comes from.  The login ends when the file no longer has it. */
+enum principal_source { SOURCE_NONE, SOURCE_ADMIN_TOKEN, SOURCE_JWT_KEY };
+
 /* All by value: it may be copied, and read on another thread. */
 struct principal {
     bool anonymous; /* of --insecure: may do everything, and has no name */
@@ -41,6 +44,8 @@ struct principal {
     int64_t until_s;     /* when the login ends, in seconds since 1970; INT64_MAX: never */
     const char *refusal; /* not logged in although credentials came: why they do not count; static */
     uint8_t proof[PRINCIPAL_PROOF_BYTES]; /* hash of the token, or of the certificate's subject */
+    enum principal_source source;
+    uint8_t source_hash[PRINCIPAL_PROOF_BYTES]; /* of that token or key */
     char from[ADDRESS_TEXT_MAX]; /* "ip:port" of the client, for the log; empty: another node passed it on */
     char name[ASSENT_NAME_BYTES_MAX + 1];
     struct grant grant[PRINCIPAL_GRANTS_MAX];

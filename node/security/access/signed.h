@@ -16,7 +16,12 @@ struct signed_keys;
 /* Read --jwt-key-file and --jwt-secret-file.  NULL with an empty `err`: there are none.  NULL with a
  * sentence: it says which file cannot be used, and why. */
 struct signed_keys *signed_keys_open(const struct config *config, char *err, size_t err_size);
+/* Read the files again.  A deleted file loses its keys; one that cannot be used keeps them.  In both
+ * cases the result is false and `err` names the first such file. */
+bool signed_keys_reload(struct signed_keys **keys, const struct config *config, char *err, size_t err_size);
 void signed_keys_close(struct signed_keys *keys);
+/* Is the key that a principal's `source_hash` names among them? */
+bool signed_keys_contain(const struct signed_keys *keys, const uint8_t hash[PRINCIPAL_PROOF_BYTES]);
 
 /* Has it the form of one? */
 bool signed_is(struct assent_bytes token);

@@ -1,22 +1,21 @@
-/* The keys that JSON Web Tokens are checked by, from three kinds of files: a public key or a
- * certificate as PEM, a set of keys as JSON (JWKS, RFC 7517), a secret. */
+/* The keys that JSON Web Tokens are checked by, from three kinds of files: public keys and
+ * certificates as PEM, a set of keys as JSON (JWKS, RFC 7517), a secret. */
 #include "node/security/access/signed_keys.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <gnutls/abstract.h>
 #include <gnutls/x509.h>
 #include <jansson.h>
 #include <nettle/base64.h>
+#include <nettle/sha2.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/codec/bytes.h"
+#include "common/secret_file.h"
 
-#define FILE_BYTES_MAX   (256u * 1024)
+#define FILE_BYTES_MAX   ((size_t)256 * 1024)
 #define SECRET_BYTES_MIN 32 /* of HS256 (RFC 7518, 3.2) */
 #define RSA_BITS_MIN     2048
 #define PEM_MARK         "-----BEGIN "
@@ -46,16 +45,33 @@ unsigned char *signed_unbase64(const char *text, size_t size, size_t *out_size)
     return NULL;
 }
 
-/* Takes `bytes`. */
-static bool add(struct signed_keys *keys, jwt_alg_t alg, const char *id, unsigned char *bytes, size_t size,
-                char *err, size_t err_size)
+/* Copies `id` and `bytes`. */
+static bool add(struct signed_keys *keys, enum signed_algorithm alg, const char *id,
+                struct assent_bytes bytes, char *err, size_t err_size)
 {
-    if (keys->n == SIGNED_KEYS_MAX) {
-        free(bytes);
+    if (keys->n == SIGNED_KEYS_MAX)
         return wrong(err, err_size, "there are more than %d keys", SIGNED_KEYS_MAX);
-    }
-    keys->key[keys->n++] = (struct signed_key){alg, id != NULL ? strdup(id) : NULL, bytes, (int)size};
+    struct signed_key *key = &keys->key[keys->n++];
+    *key = (struct signed_key){
+        .alg = alg, .id = id != NULL ? strdup(id) : NULL, .bytes = malloc(bytes.size), .size = bytes.size};
+    if (key->bytes == NULL || (id != NULL && key->id == NULL))
+        abort();
+    memcpy(key->bytes, bytes.base, bytes.size);
+    struct sha256_ctx ctx;
+    sha256_init(&ctx);
+    sha256_update(&ctx, bytes.size, bytes.base);
+    sha256_digest(&ctx, sizeof key->hash, key->hash);
     return true;
+}
+
+static void truncate_keys(struct signed_keys *keys, uint32_t n)
+{
+    while (keys->n > n) {
+        struct signed_key *key = &keys->key[--keys->n];
+        explicit_bzero(key->bytes, key->size);
+        free(key->bytes);
+        free(key->id);
+    }
 }
 
 /* A public key of one of the two kinds that are taken. */
@@ -71,37 +87,69 @@ static bool add_public(struct signed_keys *keys, gnutls_pubkey_t key, const char
         gnutls_pubkey_export_ecc_raw2(key, &curve, NULL, NULL, GNUTLS_EXPORT_FLAG_NO_LZ);
     if (kind != GNUTLS_PK_RSA && curve != GNUTLS_ECC_CURVE_SECP256R1)
         return wrong(err, err_size, "a key is for RS256 (RSA) or ES256 (the curve P-256)");
-    gnutls_datum_t pem = {NULL, 0};
-    if (gnutls_pubkey_export2(key, GNUTLS_X509_FMT_PEM, &pem) != 0)
+    gnutls_datum_t der = {NULL, 0};
+    if (gnutls_pubkey_export2(key, GNUTLS_X509_FMT_DER, &der) != 0)
         return wrong(err, err_size, "a key cannot be used");
-    unsigned char *copy = malloc(pem.size + 1);
-    if (copy == NULL)
-        abort();
-    memcpy(copy, pem.data, pem.size);
-    copy[pem.size] = 0;
-    size_t size = pem.size;
-    gnutls_free(pem.data);
-    return add(keys, kind == GNUTLS_PK_RSA ? JWT_ALG_RS256 : JWT_ALG_ES256, id, copy, size, err, err_size);
+    const bool good = add(keys, kind == GNUTLS_PK_RSA ? SIGNED_RS256 : SIGNED_ES256, id,
+                          (struct assent_bytes){der.data, der.size}, err, err_size);
+    gnutls_free(der.data);
+    return good;
 }
 
 /* ---- PEM ---- */
 
-static bool add_pem(struct signed_keys *keys, const gnutls_datum_t *text, char *err, size_t err_size)
+/* A certificate that issued the one before it only completes a chain: its CA must not sign tokens.
+ * `*previous` becomes this certificate. */
+static int import_certificate(gnutls_pubkey_t key, const gnutls_datum_t *block, gnutls_x509_crt_t *previous,
+                              bool *issuer)
 {
-    gnutls_pubkey_t key;
     gnutls_x509_crt_t certificate;
-    gnutls_pubkey_init(&key);
-    bool good = gnutls_pubkey_import(key, text, GNUTLS_X509_FMT_PEM) == 0;
-    if (!good) {
-        gnutls_x509_crt_init(&certificate);
-        good = gnutls_x509_crt_import(certificate, text, GNUTLS_X509_FMT_PEM) == 0 &&
-               gnutls_pubkey_import_x509(key, certificate, 0) == 0;
-        gnutls_x509_crt_deinit(certificate);
+    if (gnutls_x509_crt_init(&certificate) != 0)
+        abort();
+    const int rc = gnutls_x509_crt_import(certificate, block, GNUTLS_X509_FMT_PEM);
+    *issuer = rc == 0 && *previous != NULL && !gnutls_x509_crt_check_issuer(*previous, *previous) &&
+              gnutls_x509_crt_check_issuer(*previous, certificate);
+    if (*previous != NULL)
+        gnutls_x509_crt_deinit(*previous);
+    *previous = certificate;
+    return rc == 0 ? gnutls_pubkey_import_x509(key, certificate, 0) : rc;
+}
+
+static bool has_in_label(const char *block, const char *words)
+{
+    return memmem(block, strcspn(block, "\n"), words, strlen(words)) != NULL;
+}
+
+/* Blocks of other kinds, such as private keys, are ignored. */
+static bool add_pem(struct signed_keys *keys, const char *text, char *err, size_t err_size)
+{
+    const uint32_t before = keys->n;
+    gnutls_x509_crt_t previous = NULL;
+    bool good = true;
+    unsigned number = 1;
+    for (const char *at = strstr(text, PEM_MARK), *next; good && at != NULL; at = next, number++) {
+        next = strstr(at + 1, PEM_MARK);
+        const gnutls_datum_t block = {(unsigned char *)(uintptr_t)at,
+                                      (unsigned)(next != NULL ? (size_t)(next - at) : strlen(at))};
+        const bool certificate = has_in_label(at, "CERTIFICATE-");
+        bool issuer = false;
+        gnutls_pubkey_t key;
+        if (!certificate && !has_in_label(at, "PUBLIC KEY-"))
+            continue;
+        if (gnutls_pubkey_init(&key) != 0)
+            abort();
+        if ((certificate ? import_certificate(key, &block, &previous, &issuer)
+                         : gnutls_pubkey_import(key, &block, GNUTLS_X509_FMT_PEM)) != 0)
+            good = wrong(err, err_size, "PEM block %u is no public key (BEGIN PUBLIC KEY) and no certificate",
+                         number);
+        else if (!issuer)
+            good = add_public(keys, key, NULL, err, err_size);
+        gnutls_pubkey_deinit(key);
     }
-    good = good ? add_public(keys, key, NULL, err, err_size)
-                : wrong(err, err_size, "it holds no public key and no certificate");
-    gnutls_pubkey_deinit(key);
-    return good;
+    if (previous != NULL)
+        gnutls_x509_crt_deinit(previous);
+    return good && keys->n == before ? wrong(err, err_size, "it holds no public key and no certificate")
+                                     : good;
 }
 
 /* ---- JWKS ---- */
@@ -150,7 +198,6 @@ static bool add_jwk(struct signed_keys *keys, const json_t *jwk, char *err, size
 
 static bool add_jwks(struct signed_keys *keys, struct assent_bytes text, char *err, size_t err_size)
 {
-    const uint32_t before = keys->n;
     json_error_t error;
     json_t *set = json_loadb((const char *)text.base, text.size, JSON_REJECT_DUPLICATES, &error);
     json_t *list = json_object_get(set, "keys"), *jwk;
@@ -160,101 +207,104 @@ static bool add_jwks(struct signed_keys *keys, struct assent_bytes text, char *e
         wrong(err, err_size, "it is no set of keys: {\"keys\": [...]}");
     json_array_foreach(list, i, jwk) good = good && add_jwk(keys, jwk, err, err_size);
     json_decref(set);
-    return good && keys->n == before ? wrong(err, err_size, "it holds no key for RS256 or ES256") : good;
+    return good;
 }
 
 /* ---- files ---- */
 
-static unsigned char *read_file(const char *path, size_t *size, char *err, size_t err_size)
+static bool add_secret(struct signed_keys *keys, struct assent_bytes secret, char *err, size_t err_size)
 {
-    unsigned char *text = malloc(FILE_BYTES_MAX + 1);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (text == NULL)
-        abort();
-    ssize_t n = 0, more = fd < 0 ? -1 : 1;
-    while (more > 0 && n <= (ssize_t)FILE_BYTES_MAX) {
-        more = read(fd, text + n, FILE_BYTES_MAX + 1 - (size_t)n);
-        n += more > 0 ? more : 0;
-    }
-    if (more < 0)
-        wrong(err, err_size, "%s", strerror(errno));
-    else if (n > (ssize_t)FILE_BYTES_MAX)
-        wrong(err, err_size, "it is larger than %u KiB", FILE_BYTES_MAX / 1024);
-    if (fd >= 0)
-        close(fd);
-    *size = (size_t)n;
-    if (more == 0 && n <= (ssize_t)FILE_BYTES_MAX)
-        return text;
-    free(text);
-    return NULL;
-}
-
-static bool add_key_file(struct signed_keys *keys, const char *path, char *err, size_t err_size)
-{
-    size_t size;
-    unsigned char *text = read_file(path, &size, err, err_size);
-    if (text == NULL)
-        return false;
-    const struct assent_bytes trimmed = bytes_trimmed((struct assent_bytes){text, size});
-    const gnutls_datum_t datum = {text, (unsigned)size};
-    bool good = trimmed.size > 0 && trimmed.base[0] == '{' ? add_jwks(keys, trimmed, err, err_size)
-                                                           : add_pem(keys, &datum, err, err_size);
-    free(text);
-    return good;
-}
-
-static bool add_secret_file(struct signed_keys *keys, const char *path, char *err, size_t err_size)
-{
-    size_t size;
-    unsigned char *text = read_file(path, &size, err, err_size);
-    if (text == NULL)
-        return false;
-    const struct assent_bytes secret = bytes_trimmed((struct assent_bytes){text, size});
-    bool good = secret.size >= SECRET_BYTES_MIN;
-    if (!good)
-        wrong(err, err_size, "a secret for HS256 has %d bytes or more", SECRET_BYTES_MIN);
+    if (secret.size < SECRET_BYTES_MIN)
+        return wrong(err, err_size, "a secret for HS256 has %d bytes or more", SECRET_BYTES_MIN);
     /* everybody knows a public key: whoever signed with it would be let in */
-    if (good && memmem(secret.base, secret.size, PEM_MARK, sizeof PEM_MARK - 1) != NULL)
-        good = wrong(err, err_size, "it holds a key in PEM: that belongs to --jwt-key-file");
-    unsigned char *copy = good ? malloc(secret.size + 1) : NULL;
-    if (good && copy == NULL)
-        abort();
-    if (good)
-        memcpy(copy, secret.base, secret.size);
-    good = good && add(keys, JWT_ALG_HS256, NULL, copy, secret.size, err, err_size);
-    explicit_bzero(text, size);
-    free(text);
-    return good;
+    if (memmem(secret.base, secret.size, PEM_MARK, sizeof PEM_MARK - 1) != NULL)
+        return wrong(err, err_size, "it holds a key in PEM: that belongs to --jwt-key-file");
+    return add(keys, SIGNED_HS256, NULL, secret, err, err_size);
 }
 
-struct signed_keys *signed_keys_open(const struct config *config, char *err, size_t err_size)
+/* Add the keys of one file.  With `old`, a file that exists but cannot be used keeps the keys it had. */
+static void add_file(struct signed_keys *keys, const struct config *config, uint32_t number,
+                     const struct signed_keys *old, char *err, size_t err_size)
 {
-    const struct config_list *files = &config->jwt_key_file, *secrets = &config->jwt_secret_file;
+    const bool secret = number >= config->jwt_key_file.n;
+    const char *path = secret ? config->jwt_secret_file.item[number - config->jwt_key_file.n]
+                              : config->jwt_key_file.item[number];
+    const uint32_t before = keys->n;
     char why[200] = "";
+    struct secret_file file;
+    const char *unread =
+        secret_file_read(&file, path, FILE_BYTES_MAX, old != NULL ? SECRET_FILE_REGULAR : SECRET_FILE_ANY);
+    const struct assent_bytes text = bytes_trimmed((struct assent_bytes){(uint8_t *)file.text, file.size});
+    bool good;
+    if (unread != NULL)
+        good = wrong(why, sizeof why, "%s", unread);
+    else if (secret)
+        good = add_secret(keys, text, why, sizeof why);
+    else if (text.size > 0 && text.base[0] == '{')
+        good = add_jwks(keys, text, why, sizeof why);
+    else
+        good = add_pem(keys, file.text, why, sizeof why);
+    secret_file_close(&file);
+
+    if (!good) {
+        truncate_keys(keys, before);
+        for (uint32_t i = 0; old != NULL && file.error != ENOENT && i < old->n; i++)
+            if (old->key[i].file == number)
+                (void)add(keys, old->key[i].alg, old->key[i].id,
+                          (struct assent_bytes){old->key[i].bytes, old->key[i].size}, why, sizeof why);
+    } else if (keys->n == before) { /* a valid set from which the last key was removed */
+        good = wrong(why, sizeof why, "it holds no key for RS256 or ES256");
+    }
+    for (uint32_t i = before; i < keys->n; i++)
+        keys->key[i].file = number;
+    if (!good && err[0] == 0)
+        snprintf(err, err_size, "--jwt-%s-file %.200s: %s", secret ? "secret" : "key", path, why);
+}
+
+/* NULL: no file is configured.  `err` is empty if all files could be used. */
+static struct signed_keys *read_files(const struct config *config, const struct signed_keys *old, char *err,
+                                      size_t err_size)
+{
+    const uint32_t files = config->jwt_key_file.n + config->jwt_secret_file.n;
     err[0] = 0;
-    if (files->n + secrets->n == 0)
+    if (files == 0)
         return NULL;
     struct signed_keys *keys = calloc(1, sizeof *keys);
     if (keys == NULL)
         abort();
-    for (uint32_t i = 0; i < files->n + secrets->n; i++) {
-        const bool secret = i >= files->n;
-        const char *path = secret ? secrets->item[i - files->n] : files->item[i];
-        if (secret ? add_secret_file(keys, path, why, sizeof why) : add_key_file(keys, path, why, sizeof why))
-            continue;
-        snprintf(err, err_size, "--jwt-%s-file %.200s: %s", secret ? "secret" : "key", path, why);
-        signed_keys_close(keys);
-        return NULL;
-    }
+    for (uint32_t i = 0; i < files; i++)
+        add_file(keys, config, i, old, err, err_size);
     return keys;
+}
+
+struct signed_keys *signed_keys_open(const struct config *config, char *err, size_t err_size)
+{
+    struct signed_keys *keys = read_files(config, NULL, err, err_size);
+    if (err[0] == 0)
+        return keys;
+    signed_keys_close(keys);
+    return NULL;
+}
+
+bool signed_keys_reload(struct signed_keys **keys, const struct config *config, char *err, size_t err_size)
+{
+    struct signed_keys *old = *keys;
+    *keys = read_files(config, old, err, err_size);
+    signed_keys_close(old);
+    return err[0] == 0;
+}
+
+bool signed_keys_contain(const struct signed_keys *keys, const uint8_t hash[PRINCIPAL_PROOF_BYTES])
+{
+    for (uint32_t i = 0; i < keys->n; i++)
+        if (memcmp(keys->key[i].hash, hash, PRINCIPAL_PROOF_BYTES) == 0)
+            return true;
+    return false;
 }
 
 void signed_keys_close(struct signed_keys *keys)
 {
-    for (uint32_t i = 0; keys != NULL && i < keys->n; i++) {
-        explicit_bzero(keys->key[i].bytes, (size_t)keys->key[i].size);
-        free(keys->key[i].bytes);
-        free(keys->key[i].id);
-    }
+    if (keys != NULL)
+        truncate_keys(keys, 0);
     free(keys);
 }

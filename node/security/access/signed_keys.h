@@ -2,17 +2,19 @@
 #ifndef NODE_SIGNED_KEYS_H
 #define NODE_SIGNED_KEYS_H
 
-#include <jwt.h>
-
 #include "node/security/access/signed.h"
 
 #define SIGNED_KEYS_MAX 64
 
+enum signed_algorithm { SIGNED_HS256, SIGNED_RS256, SIGNED_ES256 };
+
 struct signed_key {
-    jwt_alg_t alg;        /* HS256, RS256 or ES256: the only one it is for */
-    char *id;             /* "kid"; NULL: it has none, and fits every token of its algorithm */
-    unsigned char *bytes; /* the secret, or the public key as PEM */
-    int size;
+    enum signed_algorithm alg; /* the only one it is for */
+    char *id;                  /* "kid"; NULL: it has none, and fits every token of its algorithm */
+    unsigned char *bytes;      /* the secret, or the public key as DER */
+    size_t size;
+    uint8_t hash[PRINCIPAL_PROOF_BYTES]; /* of `bytes` */
+    uint32_t file;                       /* key files are counted first, then secret files */
 };
 
 struct signed_keys {

@@ -15,9 +15,13 @@
 #include <jansson.h>
 #include <jwt.h>
 #include <nettle/base64.h>
+#include <nettle/hmac.h>
 
+#include "certs.h"
 #include "common/codec/bytes.h"
 #include "node/security/access/signed.h"
+#include "node/security/access/signed_keys.h"
+#include "node/security/access/subject.h"
 
 #define NOW    INT64_C(1800000000)
 #define SECRET "a secret of more than 32 bytes, for HS256"
@@ -349,6 +353,165 @@ static void files_that_cannot_be_used_are_named(void **state)
     unlink(empty_set);
 }
 
+static char *sign_with_header(const char *header, const char *claims)
+{
+    struct hmac_sha256_ctx ctx;
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    char *unsigned_token = put_together(header, claims, "");
+    hmac_sha256_set_key(&ctx, strlen(SECRET), (const uint8_t *)SECRET);
+    hmac_sha256_update(&ctx, strlen(unsigned_token) - 1, (uint8_t *)unsigned_token);
+    hmac_sha256_digest(&ctx, sizeof digest, digest);
+    char *signature = base64url(digest, sizeof digest), *token = put_together(header, claims, signature);
+    free(signature);
+    free(unsigned_token);
+    return token;
+}
+
+static void headers_and_roles_are_accepted_whole_or_refused(void **state)
+{
+    (void)state;
+#define HEADER(more) "{\"alg\":\"HS256\"" more "}"
+#define ROLES(list)  CLAIMS(",\"exp\":1900000000,\"assent\":\"" list "\"")
+#define FOUR(name)   "viewer@" name "1 viewer@" name "2 viewer@" name "3 viewer@" name "4 "
+    static const struct {
+        const char *header, *claims, *why;
+    } rows[] = {
+        {HEADER(""), GOOD, NULL},
+        {HEADER(",\"typ\":\"at+jwt\""), GOOD, NULL},
+        {HEADER(",\"typ\":\"application/AT+JWT\""), GOOD, NULL},
+        {HEADER(",\"typ\":\"JOSE\""), GOOD, NULL},
+        {HEADER(",\"typ\":\"logout+jwt\""), GOOD, "(typ)"},
+        {HEADER(",\"crit\":[\"b64\"],\"b64\":false"), GOOD, "(crit)"},
+        {HEADER(""), "not JSON", "(exp)"},
+        {HEADER(""), ROLES(FOUR("a") FOUR("a") FOUR("b") FOUR("c") "viewer@shop client@shop"), NULL},
+        {HEADER(""), ROLES(FOUR("a") FOUR("b") FOUR("c") FOUR("d") "client@shop"), "more than 16"},
+        {HEADER(""), ROLES("client@0123456789012345678901234567890123456789012345678"), "too long"},
+    };
+    struct config config = config_of(NULL, secret_file);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct principal p = try_it(&config, sign_with_header(rows[i].header, rows[i].claims));
+        if (p.known != (rows[i].why == NULL) || (!p.known && strstr(p.refusal, rows[i].why) == NULL))
+            fail_msg("row %zu: %s", i, p.known ? "accepted" : p.refusal);
+        assert_int_equal(principal_role(&p, REACH_NAMESPACE, bytes_of("shop")),
+                         p.known ? ROLE_CLIENT : ROLE_PUBLIC);
+    }
+}
+
+/* In the form of RFC 7518, which libjwt may pad.  One number in 256 begins with a zero byte, which DER
+ * leaves out. */
+static void es256_numbers_may_begin_with_zero(void **state)
+{
+    (void)state;
+    struct config config = config_of(ec_file, NULL);
+    bool found = false;
+    for (int i = 0; i < 100000 && !found; i++) {
+        char *padded = sign(JWT_ALG_ES256, private_pem[EC], NULL, GOOD), *dot = strrchr(padded, '.'), *token;
+        size_t size;
+        unsigned char *numbers = signed_unbase64(dot + 1, strlen(dot + 1), &size), exact[64];
+        memcpy(exact, numbers + size / 2 - 32, 32);
+        memcpy(exact + 32, numbers + size - 32, 32);
+        found = (exact[0] == 0 && exact[1] < 0x80) || (exact[32] == 0 && exact[33] < 0x80);
+        char *signature = base64url(exact, sizeof exact);
+        assert_true(asprintf(&token, "%.*s.%s", (int)(dot - padded), padded, signature) > 0);
+        assert_true(try_it(&config, token).known);
+        free(signature);
+        free(numbers);
+        free(padded);
+    }
+    assert_true(found);
+}
+
+static char *load_text(const char *path)
+{
+    gnutls_datum_t text;
+    assert_int_equal(gnutls_load_file(path, &text), 0);
+    return text_of(text);
+}
+
+static void every_key_of_a_pem_file_counts_but_not_its_ca(void **state)
+{
+    (void)state;
+    struct certs certs;
+    char path[64], *bundle;
+    certs_make(&certs);
+    certs_issue(&certs, "signer", NULL, "ca", 1);
+    char *leaf = load_text(certs_cert(&certs, "signer")), *ca = load_text(certs_cert(&certs, "ca"));
+    char *leaf_key = load_text(certs_key(&certs, "signer")), *ca_key = load_text(certs_key(&certs, "ca"));
+    assert_true(asprintf(&bundle, "\xef\xbb\xbf%s# next\n%s%s%s", public_pem[RSA], leaf, ca, public_pem[EC]) >
+                0);
+    write_file(path, "bundle.pem", bundle);
+    struct config config = config_of(path, NULL);
+    assert_true(try_it(&config, sign(JWT_ALG_RS256, private_pem[RSA], NULL, GOOD)).known);
+    assert_true(try_it(&config, sign(JWT_ALG_ES256, private_pem[EC], NULL, GOOD)).known);
+    assert_true(try_it(&config, sign(JWT_ALG_ES256, leaf_key, NULL, GOOD)).known);
+    assert_false(try_it(&config, sign(JWT_ALG_ES256, ca_key, NULL, GOOD)).known);
+    char *const texts[] = {leaf, ca, leaf_key, ca_key, bundle};
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        free(texts[i]);
+    unlink(path);
+    certs_remove(&certs);
+}
+
+static void a_reload_keeps_keys_only_of_unusable_files(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text; /* NULL: the file is deleted */
+        bool kept;
+    } rows[] = {{"{\"keys\":[", true}, {"", true}, {"{\"keys\":[]}", false}, {NULL, false}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char path[64], err[512];
+        write_file(path, "changing", public_pem[EC]);
+        struct config config = config_of(path, secret_file);
+        struct principal by_key = try_it(&config, sign(JWT_ALG_ES256, private_pem[EC], NULL, GOOD));
+        struct principal by_secret = try_it(&config, sign(JWT_ALG_HS256, SECRET, NULL, GOOD));
+        struct signed_keys *keys = signed_keys_open(&config, err, sizeof err);
+        if (rows[i].text != NULL)
+            write_file(path, "changing", rows[i].text);
+        else
+            unlink(path);
+        for (int again = 0; again < 2; again++) {
+            assert_false(signed_keys_reload(&keys, &config, err, sizeof err));
+            assert_non_null(strstr(err, path));
+            assert_int_equal(signed_keys_contain(keys, by_key.source_hash), rows[i].kept);
+            assert_true(signed_keys_contain(keys, by_secret.source_hash));
+        }
+        signed_keys_close(keys);
+    }
+}
+
+static void subjects_are_equal_only_in_other_spellings(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *a, *b;
+        bool equal;
+    } rows[] = {
+        {"EMAIL=a@b.example,CN=shop", "subject=emailAddress = a@b.example, cn=shop", true},
+        {"EMAIL=a@b", "1.2.840.113549.1.9.1=#1603614062", true},
+        {"CN=支付,O=Müller", "CN=\\E6\\94\\AF\\E4\\BB\\98,O=M\\c3\\bcller", true},
+        {"CN=a+OU=b", "OU=b+CN=a", true},
+        {"O=a\\, Inc.", "O=a\\2C Inc.", true},
+        {"CN=a,OU=b", "OU=b,CN=a", false},
+        {"CN=a,OU=b", "CN=a+OU=b", false},
+        {"CN=a,OU=b", "CN=a\\,OU=b", false},
+        {"CN=a", "CN=A", false},
+        {"CN=a", "CN=a\\ ", false},
+        {"CN=a", "CN=a\\00b", false},
+        {"CN=a", "CN=\\#0c0161", false},
+        {"CN=#0401ff", "CN=\\#0401ff", false},
+    };
+    uint8_t a[PRINCIPAL_PROOF_BYTES], b[PRINCIPAL_PROOF_BYTES];
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_true(subject_hash(bytes_of(rows[i].a), a) && subject_hash(bytes_of(rows[i].b), b));
+        if ((memcmp(a, b, sizeof a) == 0) != rows[i].equal)
+            fail_msg("row %zu", i);
+    }
+    static const char *const malformed[] = {"", "jwt:ann", "CN=a,", "CN=a\\", "=a"};
+    for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
+        assert_false(subject_hash(bytes_of(malformed[i]), a));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -357,6 +520,11 @@ int main(void)
         cmocka_unit_test(claims_that_do_not_fit_are_refused),
         cmocka_unit_test(roles_are_found_where_the_option_says),
         cmocka_unit_test(files_that_cannot_be_used_are_named),
+        cmocka_unit_test(headers_and_roles_are_accepted_whole_or_refused),
+        cmocka_unit_test(es256_numbers_may_begin_with_zero),
+        cmocka_unit_test(every_key_of_a_pem_file_counts_but_not_its_ca),
+        cmocka_unit_test(a_reload_keeps_keys_only_of_unusable_files),
+        cmocka_unit_test(subjects_are_equal_only_in_other_spellings),
     };
     return cmocka_run_group_tests(tests, make_keys, remove_keys);
 }

@@ -1,0 +1,13 @@
+/* Records the download of a backup in the audit log, before its first byte is sent.
+ *
+ * A backup is most needed when the cluster has no leader.  If the row cannot be written, the download
+ * therefore proceeds, and the node logs a warning instead. */
+#ifndef NODE_BACKUP_AUDIT_H
+#define NODE_BACKUP_AUDIT_H
+
+struct request;
+
+/* Takes the place of request_begin() for a request whose response holds the open backup. */
+void backup_audit_begin(struct request *r);
+
+#endif /* NODE_BACKUP_AUDIT_H */
