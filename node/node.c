@@ -254,6 +254,8 @@ static int open_log(struct node *node, char *err, size_t err_size)
     config.advert = bytes_of(node->advert);
     if (node->certificates != NULL)
         config.tls = certificates_of_links(node->certificates);
+    config.tls_names = c->peer_name.item;
+    config.tls_names_n = c->peer_name.n;
     config.tls_only = strcmp(c->peer_tls, "required") == 0;
     struct raftlog_app app = node_app(node);
     int status = raftlog_open(&node->log, node->loop, &config, &app, err, err_size);
@@ -348,6 +350,8 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
         status = certificates_open(&node->certificates, node, err, err_size);
     if (status == ASSENT_OK)
         status = access_open(&node->access, node, err, err_size);
+    if (status == ASSENT_OK)
+        access_watch(node->access);
     if (status == ASSENT_OK)
         status = clients_open(&node->clients, config, err, err_size);
     if (status == ASSENT_OK)

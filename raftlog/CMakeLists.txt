@@ -41,6 +41,7 @@ add_library(assent_raftlog STATIC
     storage/witness.c
     storage/writer.c
     transport/connection.c
+    transport/members.c
     transport/peer.c
     transport/transport.c)
 target_link_libraries(assent_raftlog PUBLIC assent_pure assent_tls raft::raft PkgConfig::LIBUV

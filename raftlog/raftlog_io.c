@@ -129,14 +129,18 @@ static void io_servers(void *data, const struct raft_configuration *configuratio
     uint64_t before[ASSENT_NODES_MAX];
     uint32_t before_n = log->servers_n;
     memcpy(before, log->servers, sizeof before);
+    const char *addresses[ASSENT_NODES_MAX] = {NULL};
     assert(configuration->n <= ASSENT_NODES_MAX);
     log->servers_n = 0;
     for (unsigned i = 0; i < configuration->n; i++) {
         const struct raft_server *s = &configuration->servers[i];
+        addresses[i] = s->address;
         log->servers[log->servers_n++] = s->id;
         if (s->id != log->config.id && log->transport_open)
             transport_connect(log->transport, s->id, s->address);
     }
+    if (log->transport_open)
+        transport_set_members(log->transport, addresses, configuration->n);
     for (uint32_t i = 0; i < before_n && log->transport_open; i++)
         if (!is_server(log, before[i]))
             transport_disconnect(log->transport, before[i]);
@@ -310,7 +314,8 @@ static void on_message(void *data, const struct message *m, const char *address)
         log_check(log, core_receive(log->core, log_now_ms(), m, address));
         break;
     case MESSAGE_PULL:
-        snapshots_serve(log, m);
+        if (is_server(log, m->from)) /* a snapshot holds the whole state */
+            snapshots_serve(log, m);
         break;
     case MESSAGE_CHUNK:
         snapshots_chunk(log, m);

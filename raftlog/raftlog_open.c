@@ -435,6 +435,8 @@ static int open_transport(struct raftlog *log, char *err, size_t err_size)
                                  .advert = log->config.advert,
                                  .tls = log->config.tls,
                                  .tls_only = log->config.tls_only,
+                                 .names = log->config.tls_names,
+                                 .names_n = log->config.tls_names_n,
                                  .level_oldest = log->config.level_oldest,
                                  .level_newest = log->config.level_newest,
                                  .level = log->level};

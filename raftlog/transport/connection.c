@@ -416,6 +416,13 @@ bool connection_names(const struct connection *c, const char *host)
     return c->tls == NULL || tls_channel_names(c->tls, host);
 }
 
+bool connection_revoked(const struct connection *c, const struct tls_identity *identity)
+{
+    return c->identity != NULL && !tls_identity_same_authorities(c->identity, identity) &&
+           (connection_shaking(c) ||
+            tls_identity_verify(identity, tls_channel_session(c->tls)) != TLS_TRUSTED);
+}
+
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
     (void)buf;

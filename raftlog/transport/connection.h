@@ -84,6 +84,9 @@ bool connection_shaking(const struct connection *c);
 bool connection_secure(const struct connection *c);
 /* May the other side speak for this host?  With TLS its certificate must hold the name. */
 bool connection_names(const struct connection *c, const char *host);
+/* Has a newer identity revoked the other side's certificate?  A handshake that began with other
+ * authorities counts as revoked. */
+bool connection_revoked(const struct connection *c, const struct tls_identity *identity);
 /* Call `timeout` once after `ms`; 0 stops. */
 void connection_timeout(struct connection *c, uint32_t ms);
 /* Queue a message; borrows until return (entries by reference, bytes copied).  BUSY: it would

@@ -32,6 +32,7 @@ struct peer *peer_make(struct transport *t, uint64_t id)
             old->resolve == NULL) {
             p = old; /* a stranger that left */
             p->advert_size = 0;
+            p->introduced.n = 0;
             p->levels = (struct levels){0, 0};
             p->speaks_from[0] = '\0';
             p->backoff_ms = 0;
@@ -251,7 +252,7 @@ void peer_try(struct peer *p)
 void peer_greeted(struct peer *p, const struct message *m)
 {
     struct transport *t = p->t;
-    const char *reason = transport_hello_refusal(t, m);
+    const char *reason = transport_hello_refusal(t, p->out, m);
     if (reason == NULL && m->hello.from != p->id)
         reason = "another node answers at this address";
     if (reason != NULL) {
@@ -268,5 +269,7 @@ void peer_greeted(struct peer *p, const struct message *m)
                     t->config.tls == NULL       ? ""
                     : connection_secure(p->out) ? " tls=true"
                                                 : " tls=false");
+    p->wants_members = transport_hello_wants_members(m);
+    members_introduce(t, p);
     t->callbacks.link(t->callbacks.data, p->id, true);
 }

@@ -20,6 +20,8 @@
 /* Connections of strangers are logged, but a port scan may not fill the log. */
 #define REFUSALS_LOGGED    20
 #define REFUSALS_WINDOW_MS 10000
+/* In the response to a HELLO: introduce the members (members.c). */
+#define MEMBERS_KEY "members="
 
 /* ---- small things ---- */
 
@@ -66,6 +68,13 @@ void transport_set_tls(struct transport *t, struct tls_identity *tls)
     struct tls_identity *old = t->config.tls;
     t->config.tls = tls_identity_ref(tls);
     tls_identity_unref(old);
+    static const char revoked[] = "the CAs of the nodes have changed, and do not sign its certificate";
+    for (uint32_t i = t->inbound_n; i > 0; i--)
+        if (connection_revoked(t->inbound[i - 1], tls))
+            on_failed(t->inbound[i - 1], revoked, true);
+    for (uint32_t i = 0; i < t->peers_n; i++)
+        if (t->peers[i]->out != NULL && connection_revoked(t->peers[i]->out, tls))
+            peer_down(t->peers[i], revoked);
 }
 
 static void on_connection_closed(struct connection *c)
@@ -106,7 +115,16 @@ static void hello(struct transport *t, struct connection *c, uint64_t to, uint8_
 
 void transport_hello(struct transport *t, struct connection *c, uint64_t to)
 {
-    hello(t, c, to, 0, t->config.advert);
+    static const char line[] = MEMBERS_KEY "1\n";
+    uint8_t advert[MESSAGE_ADVERT_BYTES_MAX];
+    const size_t size = t->config.advert.size;
+    if (c->outbound || !connection_secure(c) || size + sizeof line - 1 > sizeof advert) {
+        hello(t, c, to, 0, t->config.advert);
+        return;
+    }
+    memcpy(advert, line, sizeof line - 1);
+    memcpy(advert + sizeof line - 1, t->config.advert.base, size);
+    hello(t, c, to, 0, (struct assent_bytes){advert, sizeof line - 1 + size});
 }
 
 /* ---- feature levels ---- */
@@ -147,6 +165,11 @@ struct levels transport_hello_levels(const struct message *m)
             l = (struct levels){(uint32_t)oldest, (uint32_t)newest};
     }
     return l;
+}
+
+bool transport_hello_wants_members(const struct message *m)
+{
+    return advert_line(m->hello.advert, MEMBERS_KEY).size > 0;
 }
 
 static bool supported(const struct transport *t, struct levels l)
@@ -217,7 +240,7 @@ static const char *another_cluster(struct transport *t, const struct message *m)
     return t->refusal;
 }
 
-const char *transport_hello_refusal(struct transport *t, const struct message *m)
+const char *transport_hello_refusal(struct transport *t, const struct connection *c, const struct message *m)
 {
     const struct levels l = transport_hello_levels(m);
     const struct assent_bytes refused = advert_line(m->hello.advert, REFUSED_KEY);
@@ -235,12 +258,13 @@ const char *transport_hello_refusal(struct transport *t, const struct message *m
         return "it belongs to a newer incarnation of the cluster; this node must be wiped and added as a new "
                "one";
     }
-    if (advert_line(m->hello.advert, REMOVED_KEY).size > 0)
+    /* Only a member that we called may tell us so. */
+    if (c->outbound && advert_line(m->hello.advert, REMOVED_KEY).size > 0)
         t->callbacks.removed(t->callbacks.data);
     if (refused.size > 0) {
         snprintf(t->refusal, sizeof t->refusal, "%.*s", (int)refused.size, (const char *)refused.base);
-        for (char *c = t->refusal; *c != 0; c++) /* it stands in quotes in the log */
-            *c = *c == '"' ? '\'' : *c;
+        for (char *at = t->refusal; *at != 0; at++) /* it stands in quotes in the log */
+            *at = *at == '"' ? '\'' : *at;
         return t->refusal;
     }
     if (!supported(t, l)) {
@@ -320,13 +344,17 @@ static void inbound_greeted(struct connection *c, const struct message *m)
     struct transport *t = c->owner;
     assert(t != NULL);
     const char *reason = another_name(t, c, m);
+    /* The leader refuses every node that is no member below, and tells it so. */
+    if (reason == NULL && !members_admit(t, c, m->hello.from) &&
+        !t->callbacks.stranger(t->callbacks.data, m->hello.from))
+        reason = "the certificate holds neither the host of a known member nor a --peer-name";
     if (reason != NULL) {
         hello_refused(t, c, m, reason);
         t->shared.messages_refused++;
         inbound_refuse(c, reason);
         return;
     }
-    reason = transport_hello_refusal(t, m);
+    reason = transport_hello_refusal(t, c, m);
     if (reason == NULL && t->config.cluster_id == 0) {
         if (t->callbacks.adopt(t->callbacks.data, m->hello.cluster_id, m->hello.incarnation) != 0) {
             reason = "its cluster could not be adopted";
@@ -410,6 +438,8 @@ static void on_message(struct connection *c, struct message *m)
         return;
     }
     m->from = p->id;
+    if (m->type == MESSAGE_HELLO && !c->outbound && members_receive(p, m))
+        return;
     if (c->outbound || m->type == MESSAGE_HELLO ||
         (m->type == MESSAGE_RAFT && m->raft.raft.type == RAFT_REQUEST_VOTE &&
          m->raft.raft.request_vote.candidate_id != m->from)) {
@@ -578,6 +608,8 @@ void transport_disconnect(struct transport *t, uint64_t id)
     }
     if (p != NULL && p->in != NULL)
         inbound_close(p->in);
+    if (p != NULL)
+        p->introduced.n = 0;
 }
 
 int transport_send(struct transport *t, uint64_t to, const struct message *message)

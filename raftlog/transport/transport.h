@@ -39,6 +39,9 @@ struct transport_config {
      * peer that does not answer to TLS. */
     struct tls_identity *tls;
     bool tls_only;
+    /* Hosts that identify a node's certificate besides those of the members; borrowed until closed. */
+    char *const *names;
+    uint32_t names_n;
     /* Queue of one peer.  Messages beyond it are dropped, which Raft tolerates.  Default
      * 64 MiB. */
     uint64_t queue_bytes_max;
@@ -66,6 +69,9 @@ int transport_open(struct transport **t, uv_loop_t *loop, const struct transport
                    const struct transport_callbacks *callbacks, char *err, size_t err_size);
 /* The port on which the transport listens. */
 int transport_port(const struct transport *t);
+/* The addresses of all members, this node's included; copied.  With TLS, a peer whose id is unknown
+ * must have a certificate for one of their hosts (members.c). */
+void transport_set_members(struct transport *t, const char *const *addresses, uint32_t n);
 /* Keep a connection to this peer (idempotent; a changed address reconnects). */
 void transport_connect(struct transport *t, uint64_t id, const char *address);
 /* Drop the peer and what it sends; it learns why when it connects again. */
@@ -84,8 +90,8 @@ struct assent_bytes transport_advert(const struct transport *t, uint64_t id);
 bool transport_levels(const struct transport *t, uint64_t id, uint32_t *oldest, uint32_t *newest);
 /* Another level holds: peers that do not support it are cut off. */
 void transport_set_level(struct transport *t, uint32_t level);
-/* Another certificate for connections that begin; referenced.  Only with `tls` in the
- * configuration. */
+/* Another certificate for connections that begin; referenced.  Open ones are closed if its
+ * authorities do not sign their peer's certificate.  Only with `tls` in the configuration. */
 void transport_set_tls(struct transport *t, struct tls_identity *tls);
 void transport_metrics(const struct transport *t, struct raftlog_metrics *m);
 void transport_close(struct transport *t, void (*closed)(void *data), void *data);

@@ -2,6 +2,7 @@
  *
  *   transport.c   who may speak to us; listening, sending, closing
  *   peer.c        the connection we keep to each peer
+ *   members.c     which certificates belong to nodes of the cluster
  *   connection.c  one framed TCP connection (knows neither) */
 #ifndef RAFTLOG_TRANSPORT_PRIVATE_H
 #define RAFTLOG_TRANSPORT_PRIVATE_H
@@ -15,6 +16,11 @@
 /* Feature levels a program supports. */
 struct levels {
     uint32_t oldest, newest;
+};
+
+struct member_list {
+    char address[ASSENT_NODES_MAX][MESSAGE_ADDRESS_BYTES_MAX + 1];
+    uint32_t n;
 };
 
 enum peer_state { PEER_IDLE, PEER_RESOLVING, PEER_CONNECTING, PEER_GREETING, PEER_UP, PEER_WAITING };
@@ -36,7 +42,9 @@ struct peer {
     char speaks_from[MESSAGE_ADDRESS_BYTES_MAX + 1]; /* of its newest HELLO */
     uint8_t advert[MESSAGE_ADVERT_BYTES_MAX];
     size_t advert_size;
-    struct levels levels; /* newest 0: never heard */
+    struct levels levels;          /* newest 0: never heard */
+    bool wants_members;            /* it asked for introductions on `out` */
+    struct member_list introduced; /* the members as it knows them */
 };
 
 /* A name being looked up; outlives the peer's interest in it. */
@@ -60,6 +68,7 @@ struct transport {
     struct connection_shared shared;
     struct peer *peers[PEERS_MAX];
     uint32_t peers_n;
+    struct member_list members;
     struct connection **inbound;
     uint32_t inbound_n;
     uint64_t refused_since_ms;
@@ -79,11 +88,21 @@ struct connection *transport_connection(struct transport *t);
 uint32_t transport_silence_ms(const struct transport *t);
 void transport_hello(struct transport *t, struct connection *c, uint64_t to);
 /* Why a HELLO is refused, or NULL if it is acceptable.  The text lives until the next call. */
-const char *transport_hello_refusal(struct transport *t, const struct message *m);
+const char *transport_hello_refusal(struct transport *t, const struct connection *c, const struct message *m);
 /* What the advert of a HELLO says of feature levels; a program without any knows level 1. */
 struct levels transport_hello_levels(const struct message *m);
+/* Does this response to our HELLO ask for introductions of the members? */
+bool transport_hello_wants_members(const struct message *m);
 /* One thing that closing waits for has ended; the last one frees. */
 void transport_settle(struct transport *t);
+
+/* members.c */
+/* May this inbound connection speak for `id`?  The host of a known id is checked by the caller. */
+bool members_admit(const struct transport *t, const struct connection *c, uint64_t id);
+/* Send the members to a peer, if it is up and has asked for them. */
+void members_introduce(struct transport *t, struct peer *p);
+/* A further HELLO came from a peer.  False: it is no introduction. */
+bool members_receive(struct peer *p, const struct message *m);
 
 /* peer.c */
 struct peer *peer_find(const struct transport *t, uint64_t id);

@@ -148,6 +148,107 @@ static void certificates_are_exchanged_under_load(void **state)
     node_close(&b);
 }
 
+static const char *const first_members[] = {"node-1:9081", "node-2:9081"};
+
+/* `caller` has a valid server certificate for its own address, which `called` may not know. */
+static bool is_admitted(struct node *caller, struct node *called)
+{
+    transport_disconnect(caller->t, called->id);
+    called->refused[0] = '\0';
+    transport_connect(caller->t, called->id, called->address);
+    until(caller->linked || strstr(called->refused, "neither the host of a known member") != NULL);
+    return caller->linked;
+}
+
+static void a_server_certificate_of_the_same_ca_makes_no_node(void **state)
+{
+    (void)state;
+    static char node_1[] = "node-1", node_4[] = "node-4";
+    static const struct {
+        const char *certificate;
+        char *name;
+        uint32_t members;
+        bool admitted;
+    } rows[] = {
+        {"node-4", NULL, 2, false},   {"node-4", node_1, 2, false}, {"node-4", node_4, 2, true},
+        {"shared", NULL, 2, true},    {"node-4", NULL, 0, true}, /* the called node is joining */
+        {"node-4", node_1, 0, false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct node caller, called;
+        struct transport_config config = config_of(2);
+        config.names = &rows[i].name;
+        config.names_n = rows[i].name != NULL;
+        open_as(&caller, 4, REQUIRED, rows[i].certificate, "ca");
+        open_with(&called, config, REQUIRED, "node-2", "ca");
+        transport_set_members(called.t, first_members, rows[i].members);
+        if (is_admitted(&caller, &called) != rows[i].admitted)
+            fail_msg("row %zu", i);
+        node_close(&caller);
+        node_close(&called);
+    }
+}
+
+static void a_lagging_node_learns_of_members_from_its_peers(void **state)
+{
+    (void)state;
+    static const char *const grown[] = {"node-1:9081", "node-2:9081", "node-4:9081"};
+    struct node member, lagging, added;
+    open_as(&member, 1, REQUIRED, "node-1", "ca");
+    open_as(&lagging, 2, REQUIRED, "node-2", "ca");
+    open_as(&added, 4, REQUIRED, "node-4", "ca");
+    transport_set_members(lagging.t, first_members, 2);
+    transport_set_members(member.t, grown, 3);
+    assert_false(is_admitted(&added, &lagging));
+    transport_connect(member.t, 2, lagging.address);
+    until(member.linked);
+    for (uint32_t round = 1; round <= 3; round++) { /* at the start of the link, then at each change */
+        if (round > 1)
+            transport_set_members(member.t, grown, round == 2 ? 2 : 3);
+        assert_int_equal(post(&member, 2, "after the introductions"), 0);
+        until(lagging.posts == round);
+        assert_int_equal(is_admitted(&added, &lagging), round != 2);
+    }
+    assert_int_equal(member.links, 1);
+    node_close(&member);
+    node_close(&lagging);
+    node_close(&added);
+}
+
+static void a_caller_cannot_declare_a_node_removed(void **state)
+{
+    (void)state;
+    static const char advert[] = "removed=1\n";
+    struct node a, b;
+    struct transport_config config = config_of(1);
+    config.advert = (struct assent_bytes){(const uint8_t *)advert, sizeof advert - 1};
+    open_with(&a, config, REQUIRED, "node-1", "ca");
+    open_as(&b, 2, REQUIRED, "node-2", "ca");
+    transport_connect(a.t, 2, b.address);
+    until(a.linked);
+    assert_false(b.removed);
+    node_close(&a);
+    node_close(&b);
+}
+
+static void links_end_when_their_ca_is_removed(void **state)
+{
+    (void)state;
+    struct node a, b;
+    open_as(&a, 1, REQUIRED, "node-1", "ca");
+    open_as(&b, 2, REQUIRED, "node-2", "ca");
+    transport_connect(a.t, 2, b.address);
+    transport_connect(b.t, 1, a.address);
+    until(a.linked && b.linked);
+    struct tls_identity *other = certs_identity(&certs, "node-2", "other");
+    transport_set_tls(b.t, other);
+    tls_identity_unref(other);
+    assert_false(b.linked);
+    until(!a.linked);
+    node_close(&a);
+    node_close(&b);
+}
+
 /* A socket that says what it wants, and is told nothing. */
 static int raw_open(const struct node *n)
 {
@@ -203,11 +304,17 @@ int main(void)
         CLAIM(strangers_are_refused_with_a_sentence_on_both_sides),
         CLAIM(a_cluster_changes_to_tls_node_by_node),
         CLAIM(certificates_are_exchanged_under_load),
+        CLAIM(a_server_certificate_of_the_same_ca_makes_no_node),
+        CLAIM(a_lagging_node_learns_of_members_from_its_peers),
+        CLAIM(a_caller_cannot_declare_a_node_removed),
+        CLAIM(links_end_when_their_ca_is_removed),
         CLAIM(half_a_handshake_holds_nothing),
     };
     certs_make(&certs);
     certs_issue(&certs, "node-1", "node-1,127.0.0.1", "ca", 24);
     certs_issue(&certs, "node-2", "node-2,127.0.0.1", "ca", 24);
+    certs_issue(&certs, "node-4", "node-4,127.0.0.1", "ca", 24);
+    certs_issue(&certs, "shared", "node-1,node-2,node-4", "ca", 24);
     certs_issue(&certs, "elsewhere", "elsewhere.example", "ca", 24);
     certs_issue(&certs, "client", NULL, "ca", 24);
     certs_issue(&certs, "foreign", "node-1,node-2,127.0.0.1", "other", 24);
