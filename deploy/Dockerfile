@@ -23,6 +23,6 @@ COPY deploy/container.yaml /etc/assent/assent.yaml
 USER 900:900
 WORKDIR /var/lib/assent
 EXPOSE 8080 7080 9081
-HEALTHCHECK --interval=10s --timeout=5s --start-period=1m CMD ["assentctl", "--endpoints", "localhost:8080", "ready"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=1m CMD ["assentctl", "--endpoints", "localhost:8080", "ready", "--probe"]
 ENTRYPOINT ["assentd"]
 CMD ["--config", "/etc/assent/assent.yaml"]

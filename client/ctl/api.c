@@ -115,6 +115,10 @@ void api_aim(const struct ctl *ctl, CURL *curl, const char *endpoint, const char
         curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
         curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, ctl->token);
     }
+    if (ctl->unverified) {
+        curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, 0L);
+        curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 0L);
+    }
     if (ctl->ca_file != NULL)
         curl_easy_setopt(curl, CURLOPT_CAINFO, ctl->ca_file);
     if (ctl->cert_file != NULL) {

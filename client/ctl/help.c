@@ -27,9 +27,10 @@
 /* Commands that are more than one call. */
 static const struct help others[] = {
     {"status", "", "", "show the nodes: role, state and replication lag", NULL, NULL},
-    {"ready", "", "", "succeed if every node of --endpoints is ready", NULL,
+    {"ready", "", "[--probe]", "succeed if every node of --endpoints is ready", NULL,
      "For service managers and health checks. Probes each node once and needs no credentials. Otherwise "
-     "prints the reason and exits with status 3."},
+     "prints the reason and exits with status 3. --probe tries both HTTP and HTTPS and accepts any "
+     "certificate."},
     {"events", "", "[--xid XID] [--type TYPE,...] [--after ID] [--amqp URL]", "stream transaction events",
      "businessType mode",
      "Prints one line per event until Ctrl-C; with --json, one object per line. Types: transaction, branch, "
@@ -55,9 +56,11 @@ static const struct help others[] = {
      "Start NEW with --join first; ADDRESS is its peer address. It is added and promoted, then OLD is "
      "removed. Tries for ten minutes, or for --timeout if that is longer. After an interruption, repeat the "
      "command to resume."},
-    {"member", "step-down", "", "transfer leadership away from the node of --endpoints", NULL,
+    {"member", "step-down", "[--wait-for-majority SECONDS]",
+     "transfer leadership away from the node of --endpoints", NULL,
      "Run it before stopping a node. Waits until another node leads. Also succeeds if the node was not the "
-     "leader."},
+     "leader. --wait-for-majority first waits until the other ready voters form a majority, and fails after "
+     "SECONDS."},
     {"snapshot", "save", "FILE", "back up the cluster", NULL,
      "Takes a snapshot on the leader, downloads it to FILE.tmp, verifies its size and checksum, and renames "
      "it."},
@@ -72,7 +75,8 @@ static const struct help others[] = {
      "create an identity and print its token", NULL,
      "Roles: viewer reads, client runs transactions, operator repairs them, admin does everything. Without "
      "@NAMESPACE a role applies to all namespaces. With --subject a client certificate authenticates the "
-     "identity, and no token is created. An existing identity gets these roles and another token.",
+     "identity, or with jwt:SUB a JSON Web Token, and no token is created. "
+     "An existing identity gets these roles and another token.",
      .audited = true},
     {"identity", "token", "NAME", "create another token for an identity", NULL,
      "To revoke the old token, run 'identity remove NAME token=ID' with the ID from 'identity list'."},

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/ctl/ctl.h"
 
@@ -10,6 +11,9 @@
 #define TRANSFER "/api/v1/cluster/transfer"
 #define VIEW     "/api/v1/cluster"
 #define PAUSE_MS 100
+/* Between two probes of the other voters, and the timeout of one. */
+#define MAJORITY_POLL_MS 1000
+#define PROBE_MS         10000
 
 /* The node's own words, if it answered. */
 static void show_unready(const char *endpoint, const struct answer *a)
@@ -21,15 +25,37 @@ static void show_unready(const char *endpoint, const struct answer *a)
     json_decref(said);
 }
 
+/* As an orchestrator probes: by HTTP or HTTPS, whichever the node serves, without verifying its
+ * certificate.  For mutual TLS, the node's own certificate serves if the environment names it. */
+static void probe_health(const struct ctl *ctl, const char *endpoint, struct answer *a)
+{
+    struct ctl probe = *ctl;
+    probe.token = probe.ca_file = NULL;
+    probe.unverified = true;
+    if (probe.cert_file == NULL) {
+        probe.cert_file = getenv("ASSENT_TLS_CERT_FILE");
+        probe.key_file = getenv("ASSENT_TLS_KEY_FILE");
+    }
+    api_get(&probe, endpoint, HEALTH, ctl->timeout_ms, a);
+    if (a->code == EXIT_DONE || a->text != NULL)
+        return;
+    api_close(a);
+    probe.https = !probe.https;
+    api_get(&probe, endpoint, HEALTH, ctl->timeout_ms, a);
+}
+
 enum exit_code ready_main(const struct ctl *ctl, int argc, char **argv)
 {
     enum exit_code code = EXIT_DONE;
-    (void)argv;
-    if (argc > 0)
-        return usage_error("'ready' takes no words; --endpoints names the nodes");
+    const bool probe = argc == 1 && strcmp(argv[0], "--probe") == 0;
+    if (argc > 0 && !probe)
+        return usage_error("'ready' takes only --probe; --endpoints names the nodes");
     for (uint32_t i = 0; i < ctl->endpoints_n; i++) {
         struct answer a;
-        api_get(ctl, ctl->endpoints[i], HEALTH, ctl->timeout_ms, &a);
+        if (probe)
+            probe_health(ctl, ctl->endpoints[i], &a);
+        else
+            api_get(ctl, ctl->endpoints[i], HEALTH, ctl->timeout_ms, &a);
         if (a.code != EXIT_DONE) {
             show_unready(ctl->endpoints[i], &a);
             code = EXIT_UNREACHABLE;
@@ -73,11 +99,74 @@ static enum exit_code tell_end(const struct ctl *ctl, bool done, struct answer *
     return code;
 }
 
+struct voters {
+    size_t all, others_running, others_ready;
+};
+
+static void probe_voter(const struct ctl *ctl, const json_t *member, struct voters *count)
+{
+    const char *address = json_string_value(json_object_get(member, "httpAddress"));
+    struct answer a;
+    if (address == NULL || address[0] == '\0')
+        return;
+    api_get(ctl, address, HEALTH, PROBE_MS, &a);
+    count->others_ready += a.code == EXIT_DONE;
+    count->others_running += a.text != NULL;
+    api_close(&a);
+}
+
+/* Do the other voters lack a ready majority?  Waiting cannot help if fewer than a majority run even
+ * with this node, as when the whole cluster stops, or if there are fewer than three voters. */
+static bool is_needed(const struct ctl *ctl)
+{
+    struct answer a;
+    api_get(ctl, ctl->endpoints[0], VIEW, ctl->timeout_ms, &a);
+    const json_t *members = json_object_get(a.data, "nodes"), *id = json_object_get(a.data, "nodeId");
+    struct voters count = {0};
+    bool votes = false;
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        if (!json_is_true(json_object_get(member, "voter")))
+            continue;
+        count.all++;
+        if (json_equal(json_object_get(member, "id"), id))
+            votes = true;
+        else
+            probe_voter(ctl, member, &count);
+    }
+    api_close(&a);
+    const size_t majority = count.all / 2 + 1;
+    return votes && count.all >= 3 && count.others_ready < majority && count.others_running + 1 >= majority;
+}
+
+/* False: the node is still needed after `seconds`. */
+static bool wait_for_majority(const struct ctl *ctl, long seconds)
+{
+    const int64_t until = ctl_now_ms() + (int64_t)seconds * 1000;
+    for (bool first = true; is_needed(ctl); first = false) {
+        if (ctl_now_ms() >= until)
+            return false;
+        if (first)
+            show_error("%s is needed for a majority: waiting for another voter", ctl->endpoints[0]);
+        ctl_pause(MAJORITY_POLL_MS);
+    }
+    return true;
+}
+
 enum exit_code step_down_main(const struct ctl *ctl, int argc, char **argv)
 {
-    (void)argv;
-    if (argc > 0 || ctl->endpoints_n != 1)
-        return usage_error("'member step-down' takes no words, and one node in --endpoints");
+    int at = 0;
+    char *end = NULL;
+    const char *wait = argc > 0 ? ctl_option(argc, argv, &at, "--wait-for-majority") : NULL;
+    if (argc > (wait != NULL ? at + 1 : 0) || ctl->endpoints_n != 1)
+        return usage_error("'member step-down' takes only --wait-for-majority, and one node in --endpoints");
+    const long seconds = wait != NULL ? strtol(wait, &end, 10) : 0;
+    if (wait != NULL && (end == wait || *end != '\0' || seconds < 0 || seconds > 86400))
+        return usage_error("--wait-for-majority takes 0 to 86400 seconds, not '%s'", wait);
+    if (wait != NULL && !wait_for_majority(ctl, seconds)) {
+        show_error("stopping %s would leave the cluster without a majority", ctl->endpoints[0]);
+        return EXIT_REFUSED;
+    }
     const int64_t until = ctl_now_ms() + ctl->timeout_ms;
     for (;; ctl_pause(PAUSE_MS)) {
         struct answer a;

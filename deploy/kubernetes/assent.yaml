@@ -81,7 +81,8 @@ spec:
   serviceName: assent-nodes
   # The pod assent-2 is node 2.
   ordinals: {start: 1}
-  # No node is ready before a majority runs, so the first start is not one by one.  Updates are.
+  # No node is ready before a majority runs, so OrderedReady would never start the second pod.  Updates go one
+  # pod at a time but may pass over an unready one; the preStop hook then keeps the majority.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -98,7 +99,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 180
+      terminationGracePeriodSeconds: 780
       securityContext:
         runAsNonRoot: true
         runAsUser: 900
@@ -122,7 +123,13 @@ spec:
           command:
             - sh
             - -c
-            - exec assentd --config /etc/assent/assent.yaml $(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
+            - |
+              flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
+              case ",$ASSENT_CLUSTER" in
+              *",$ASSENT_ID="*) ;;
+              *) flags=${flags:-"--join --raft-advertise $ASSENT_HOST:9081"} ;; # not a founding member
+              esac
+              exec assentd --config /etc/assent/assent.yaml $flags
           env:
             - name: ASSENT_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
@@ -156,7 +163,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [assentctl, --token-file, /etc/assent/admin-token, member, step-down]
+                command: [assentctl, --token-file, /etc/assent/admin-token, member, step-down,
+                          --wait-for-majority, "600"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -149,6 +149,11 @@ static void ready_says_why_a_node_does_not_serve(void **state)
     assert_non_null(strstr(complaint, "is not ready: no leader is known"));
     node_stop(&n);
     assert_int_equal(run(T("--endpoints"), n.address, T("ready")), 3);
+    node_start(&n, up, down);
+    assert_int_equal(run(T("--endpoints"), n.address, T("ready"), T("--probe")), 0);
+    assert_int_equal(run(T("--endpoints"), n.address, T("ready"), T("--probe")), 3);
+    assert_non_null(strstr(complaint, "is not ready: no leader is known"));
+    node_stop(&n);
 }
 
 static void a_node_steps_down_before_it_is_stopped(void **state)

@@ -4,8 +4,9 @@
 set -eu
 cd "$1"
 command -v helm >/dev/null || { echo 'SKIPPED: helm is not installed (conda-forge: kubernetes-helm)'; exit 77; }
-out=$(mktemp)
-trap 'rm -f "$out"' EXIT
+work=$(mktemp -d)
+out=$work/out
+trap 'rm -r "$work"' EXIT
 cat >"$out" <<'EOF'
 # Three nodes of assent.  docs/how-to/kubernetes.md says how to use this file.
 # It is what the chart makes by default: change deploy/helm/, then run tests/deploy/chart.sh . write
@@ -33,3 +34,27 @@ expect 'imagePullSecrets[0].name=extra' 1 '^        - name: extra$'
 expect 'extraVolumes[0].name=extra' 1 '^        - name: extra$'
 expect 'extraEnv[0].name=extra,extraVolumeMounts[0].name=extra' 2 '^            - name: extra$'
 helm template assent deploy/helm/assent --set replicas=2 2>&1 | grep -q 'replicas must be odd'
+
+# Growing changes nothing but the number, so no pod restarts.
+helm template assent deploy/helm/assent >"$work/three"
+helm template assent deploy/helm/assent --set replicas=5,initialReplicas=3 >"$work/five"
+sed 's/^  replicas: 3$/  replicas: 5/' "$work/three" | diff -u - "$work/five"
+
+# upgrade REPLICAS READY VALUES: render as `helm upgrade` does; a value stands in for the API server's response.
+cp -rL deploy/helm/assent "$work/chart"
+sed -i 's/lookup "apps[^|]*|/.Values.installed |/' "$work/chart/templates/_helpers.tpl"
+upgrade() {
+    cat >"$work/installed.yaml" <<EOF
+installed:
+  spec: {replicas: $1, template: {spec: {containers: [{env: [{name: ASSENT_CLUSTER, value: "1=a,2=b,3=c"}]}]}}}
+  status: {readyReplicas: $2}
+EOF
+    helm template assent "$work/chart" -f "$work/installed.yaml" --set "$3" 2>"$out"
+}
+upgrade 3 3 replicas=5 | diff -u "$work/five" -
+upgrade 5 5 replicas=5 | diff -u "$work/five" -
+upgrade 3 2 upgradeWhileUnready=true | diff -u "$work/three" -
+upgrade 3 2 image.tag=next || true
+grep -q 'a pod is not ready' "$out"
+upgrade 5 5 replicas=3 || true
+grep -q 'replicas cannot shrink' "$out"

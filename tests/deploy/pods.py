@@ -4,8 +4,8 @@
     pods.py SOURCES BUILD        exit status 77: it needs root, and python3-yaml
 
 A pod finds the others by name and has another address after each start, as in Kubernetes.  One after the other is stopped as
-there: the hook first, then SIGTERM.  In the end one loses its volume and is replaced.  Networks, mounts and users are those
-of this test alone: it runs in namespaces that end with it."""
+there: the hook first, then SIGTERM.  One loses its volume and is replaced, and the set grows to five.  Networks, mounts and users
+are those of this test alone: it runs in namespaces that end with it."""
 import json
 import os
 import shutil
@@ -117,9 +117,12 @@ class Pod:
         with urllib.request.urlopen(url, timeout=5, context=anybody) as answer:
             return bool(answer.status == 200)
 
-    def stop(self) -> None:
+    def begin_stop(self) -> "subprocess.Popen[Any]":
+        return self.run(self.spec["lifecycle"]["preStop"]["exec"]["command"])
+
+    def stop(self, hook: "subprocess.Popen[Any] | None" = None) -> None:
         assert self.process is not None
-        hook = self.run(self.spec["lifecycle"]["preStop"]["exec"]["command"])
+        hook = hook or self.begin_stop()
         assert hook.wait(PATIENCE_S) == 0, "the hook before the stop failed"
         assert self.world.leader() != self.number, "the pod still leads after its hook"
         self.process.send_signal(signal.SIGTERM)
@@ -182,6 +185,46 @@ class World:
         until("all nodes see each other", lambda: all(node["state"] == "UP" for node in self.nodes()))
 
 
+def update_waits_for_an_unready_pod(world: World) -> None:
+    """Kubernetes deletes the last pod although the first one is down."""
+    down, last = world.pods[0], world.pods[-1]
+    down.stop()
+    until("two nodes serve", lambda: all(pod.probe("readinessProbe") for pod in world.pods[1:]))
+    hook = last.begin_stop()
+    until("the hook waits", lambda: "is needed for a majority" in world.read(f"{last.name}/log"))
+    world.ctl("clock", "tick")
+    assert hook.poll() is None, "the hook lets a second pod stop"
+    gives_up = last.run([*last.spec["lifecycle"]["preStop"]["exec"]["command"][:-1], "0"])
+    assert gives_up.wait(PATIENCE_S) == 1, "the hook does not report that its wait ran out"
+    down.start()
+    last.stop(hook)
+    world.ctl("clock", "tick")
+    last.start()
+    world.settles()
+    print(f"{last.name} stopped only after {down.name} was back")
+
+
+def grow_to_five(world: World) -> None:
+    """As docs/how-to/kubernetes.md says; chart.sh shows that the new pods have the template of the old ones."""
+    for number in (4, 5):
+        world.pods.append(Pod(world, number))
+        world.pods[-1].start()
+    for pod in world.pods[3:]:
+        until(f"{pod.name} runs", lambda: pod.probe("livenessProbe"))
+        world.ctl("member", "add", str(pod.number), f"{pod.name}.{DOMAIN}:9081")
+        until(f"{pod.name} is ready", lambda: pod.probe("readinessProbe"))
+        world.ctl("member", "promote", str(pod.number))
+    world.settles()
+    assert [node["voter"] for node in world.nodes()] == [True] * 5, world.nodes()
+    for pod in (world.pods[3], world.pods[0]):
+        pod.stop()
+    world.ctl("clock", "tick")
+    for pod in (world.pods[3], world.pods[0]):
+        pod.start()
+    world.settles()
+    print("five nodes serve, also while two are down")
+
+
 def play(world: World) -> None:
     for pod in world.pods:
         pod.start()
@@ -193,16 +236,18 @@ def play(world: World) -> None:
         pod.start()
         world.settles()
         print(f"{pod.name} was started anew, at {pod.address}")
+    update_waits_for_an_unready_pod(world)
     lost = world.pods[1]
     lost.stop()
     lost.new_volume()
     with open(f"{lost.dir}/etc/assent-replaced/{lost.name}", "w", encoding="utf-8") as file:
-        file.write(f"--id 4 --join --raft-advertise {lost.name}.{DOMAIN}:9081")
+        file.write(f"--id 102 --join --raft-advertise {lost.name}.{DOMAIN}:9081")
     lost.start()
-    world.ctl("member", "replace", "2", "4", f"{lost.name}.{DOMAIN}:9081")
+    world.ctl("member", "replace", "2", "102", f"{lost.name}.{DOMAIN}:9081")
     world.settles()
-    assert sorted(node["id"] for node in world.nodes()) == [1, 3, 4], world.nodes()
-    print(f"{lost.name} lost its volume, and is node 4 now")
+    assert sorted(node["id"] for node in world.nodes()) == [1, 3, 102], world.nodes()
+    print(f"{lost.name} lost its volume, and is node 102 now")
+    grow_to_five(world)
 
 
 def inside(sources: str, build: str) -> int:

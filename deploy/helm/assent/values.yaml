@@ -1,5 +1,13 @@
-# 3 survive the loss of one node, 5 the loss of two.  Chosen once, at the installation.
+# 3 survive the loss of one node, 5 the loss of two.  It can grow: docs/how-to/kubernetes.md.
 replicas: 3
+# The replicas at the installation.  Default: read from the installed release.  Set it before growing if you use
+# `helm template` or a tool built on it.
+initialReplicas: null
+
+# How long a stopping pod keeps running while the others have no majority without it.
+majorityWaitSeconds: 600
+# Lets `helm upgrade` proceed while a pod is not ready.
+upgradeWhileUnready: false
 
 image:
   repository: assent
@@ -15,7 +23,7 @@ token:
   secret: assent-token  # admin-token
   # The secret with the key `token` that Prometheus uses; the role viewer is enough.  Default: the admin token.
   monitoringSecret: ""
-# Without TLS and logins, and without these secrets: for a cluster of your own machine.
+# No TLS, no authentication and no secrets: for development.
 insecure: false
 
 # Further options of assentd: docs/reference/configuration.md.
@@ -29,7 +37,7 @@ extraVolumes: []
 extraVolumeMounts: []
 #  - {name: keys, mountPath: /etc/assent-keys, readOnly: true}
 
-# Doors for clients of other coordinators, with their ports.  Seata's clients and DTM's for Go know no TLS.
+# Ports for clients of other coordinators.  Seata's clients and DTM's Go client do not support TLS.
 doors: {}
 #  seata: 8091
 #  dtm-http: 36789

@@ -3,9 +3,26 @@ app.kubernetes.io/name: assent
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{- /* A node as all pods of the cluster find it, of whatever namespace.  Kubernetes fills in $(...). */}}
+{{- /* The installed StatefulSet as JSON; empty at the installation and under `helm template`. */}}
+{{- define "assent.installed" -}}
+{{ lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | toJson }}
+{{- end }}
+
+{{- /* The founding members.  The list identifies the cluster, so it never changes; later pods join.
+       Kubernetes fills in $(...). */}}
 {{- define "assent.cluster" -}}
-{{- range $i := untilStep 1 (int (add .Values.replicas 1)) 1 -}}
+{{- $founders := int (.Values.initialReplicas | default .Values.replicas) }}
+{{- with include "assent.installed" . | fromJson }}
+{{- range (index .spec.template.spec.containers 0).env }}
+{{- if eq .name "ASSENT_CLUSTER" }}
+{{- $founders = len (splitList "," .value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if gt $founders (int .Values.replicas) }}
+{{- fail "replicas cannot be less than at the installation" }}
+{{- end }}
+{{- range $i := untilStep 1 (int (add $founders 1)) 1 -}}
 {{ if gt $i 1 }},{{ end }}{{ $i }}={{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-nodes.$(POD_NAMESPACE).svc:9081
 {{- end }}
 {{- end }}

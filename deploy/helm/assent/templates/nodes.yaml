@@ -1,15 +1,15 @@
 {{- $insecure := .Values.insecure }}
-{{- /* With another list no node would start. */}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- range (index .spec.template.spec.containers 0).env }}
-{{- if and (eq .name "ASSENT_CLUSTER") (ne .value (include "assent.cluster" $)) }}
-{{- fail "replicas is chosen at the installation and never changed: docs/how-to/kubernetes.md" }}
-{{- end }}
-{{- end }}
-{{- else }}
-{{- if ne (mod .Values.replicas 2) 1 }}
+{{- $installed := include "assent.installed" . | fromJson }}
+{{- $before := int (dig "spec" "replicas" 0 $installed) }}
+{{- if and (ne (mod .Values.replicas 2) 1) (ne (int .Values.replicas) $before) }}
 {{- fail "replicas must be odd: an even number of nodes tolerates no more failures than one node fewer" }}
 {{- end }}
+{{- if lt (int .Values.replicas) $before }}
+{{- fail "replicas cannot shrink: the pods would stop while they are still voters" }}
+{{- end }}
+{{- /* With the policy Parallel, Kubernetes begins a rolling update even if a pod with a lower ordinal is unready. */}}
+{{- if and (lt (int (dig "status" "readyReplicas" 0 $installed)) $before) (not .Values.upgradeWhileUnready) }}
+{{- fail "a pod is not ready, and an update would stop a second one: repair it first, or set upgradeWhileUnready" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -21,7 +21,8 @@ spec:
   serviceName: {{ .Release.Name }}-nodes
   # The pod {{ .Release.Name }}-2 is node 2.
   ordinals: {start: 1}
-  # No node is ready before a majority runs, so the first start is not one by one.  Updates are.
+  # No node is ready before a majority runs, so OrderedReady would never start the second pod.  Updates go one
+  # pod at a time but may pass over an unready one; the preStop hook then keeps the majority.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "assent.labels" . | nindent 6 }}
@@ -37,7 +38,7 @@ spec:
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
-      terminationGracePeriodSeconds: 180
+      terminationGracePeriodSeconds: {{ add .Values.majorityWaitSeconds 180 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 900
@@ -68,7 +69,13 @@ spec:
           command:
             - sh
             - -c
-            - exec assentd --config /etc/assent/assent.yaml $(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
+            - |
+              flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
+              case ",$ASSENT_CLUSTER" in
+              *",$ASSENT_ID="*) ;;
+              *) flags=${flags:-"--join --raft-advertise $ASSENT_HOST:9081"} ;; # not a founding member
+              esac
+              exec assentd --config /etc/assent/assent.yaml $flags
           env:
             - name: ASSENT_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
@@ -110,7 +117,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [assentctl, {{ if not $insecure }}--token-file, /etc/assent/admin-token, {{ end }}member, step-down]
+                command: [assentctl, {{ if not $insecure }}--token-file, /etc/assent/admin-token, {{ end }}member, step-down,
+                          --wait-for-majority, "{{ int .Values.majorityWaitSeconds }}"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
