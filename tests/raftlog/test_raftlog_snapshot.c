@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "nodes.h"
+#include "raftlog/raftlog_private.h"
 
 /* Files of snapshots that went, and how many of them on the thread of the loop, which is the test's. */
 static unsigned removed, removed_on_loop;
@@ -306,6 +307,27 @@ static void writes_go_on_while_a_snapshot_is_taken_and_installed(void **state)
     assert_int_equal(f->restores, 1);
 }
 
+static void only_members_are_served_a_snapshot(void **state)
+{
+    (void)state;
+    cluster_open_short_log(2, 0);
+    struct node *n = await_leader();
+    write_some(n, 3);
+    const struct taking t = take(n);
+    assert_int_equal(t.status, 0);
+    struct transport_callbacks peers;
+    log_transport_callbacks(n->log, &peers);
+    struct message pull = {.type = MESSAGE_PULL,
+                           .from = 9,
+                           .chunk = {.index = t.snapshot.index, .term = t.snapshot.term, .size = 16}};
+    const uint32_t serving = n->log->snapshots.serves_n;
+    peers.message(peers.data, &pull, "127.0.0.1:1");
+    assert_int_equal(n->log->snapshots.serves_n, serving);
+    pull.from = 3 - n->id;
+    peers.message(peers.data, &pull, "127.0.0.1:1");
+    assert_int_equal(n->log->snapshots.serves_n, serving + 1);
+}
+
 int main(int argc, char **argv)
 {
 #define CLAIM(f) cmocka_unit_test_setup_teardown(f, nodes_set_up, nodes_tear_down)
@@ -317,6 +339,7 @@ int main(int argc, char **argv)
         CLAIM(a_failed_dump_keeps_the_log),
         CLAIM(a_damaged_snapshot_is_refused_at_start),
         CLAIM(an_empty_node_installs_a_snapshot_in_chunks),
+        CLAIM(only_members_are_served_a_snapshot),
         CLAIM(a_changed_snapshot_is_replaced),
         CLAIM(a_truncated_snapshot_is_replaced),
         CLAIM(a_missing_snapshot_is_replaced),
