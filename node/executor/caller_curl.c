@@ -32,6 +32,55 @@
 #define POLL_EVENTS        64     /* sockets served per loop iteration */
 #define CONNECT_TIMEOUT_MS 3000L
 
+struct socket_state {
+    bool wanted;       /* libcurl waits for it */
+    struct link *link; /* of HTTP/1.1, that keeps it between calls; may be NULL */
+};
+
+/* NULL: out of memory. */
+static struct socket_state *find_socket(struct router *r, size_t fd)
+{
+    if (fd >= r->curl.n_sockets) {
+        const size_t n = 2 * fd + 256;
+        struct socket_state *larger = realloc(r->curl.sockets, n * sizeof(*larger));
+        if (larger == NULL)
+            return NULL;
+        memset(larger + r->curl.n_sockets, 0, (n - r->curl.n_sockets) * sizeof(*larger));
+        r->curl.sockets = larger;
+        r->curl.n_sockets = n;
+    }
+    return &r->curl.sockets[fd];
+}
+
+static void forget_socket(struct link *l)
+{
+    struct router *r = l->router;
+    if (l->fd < r->curl.n_sockets && r->curl.sockets[l->fd].link == l)
+        r->curl.sockets[l->fd].link = NULL;
+}
+
+/* A link ends with its connection, so that the next one is opened at the pace of caller_route.c. */
+static void watch_idle_socket(struct link *l)
+{
+    curl_socket_t fd = CURL_SOCKET_BAD;
+    long connects = 0;
+    curl_easy_getinfo(l->easy, CURLINFO_NUM_CONNECTS, &connects);
+    if (connects == 0 && !l->origin->tls) /* a plain connection is cheap to replace */
+        return;
+    curl_easy_getinfo(l->easy, CURLINFO_ACTIVESOCKET, &fd);
+    forget_socket(l);
+    struct socket_state *state = fd != CURL_SOCKET_BAD ? find_socket(l->router, (size_t)fd) : NULL;
+    if (state == NULL) {
+        link_retire(l);
+        return;
+    }
+    l->fd = (size_t)fd;
+    state->link = l;
+    struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
+    if (connects > 0) /* libcurl has not asked for it if it never had to wait */
+        epoll_ctl(l->router->curl.epoll, EPOLL_CTL_ADD, fd, &event);
+}
+
 /* ---- results ---- */
 
 /* Results that say nothing of the host. */
@@ -65,6 +114,7 @@ static void end_request(struct link *l, CURLcode result)
         return;
     }
     if (t != NULL && (result == CURLE_OK || response_is_closed(&t->response))) {
+        watch_idle_socket(l);
         transfer_complete(t);
         return;
     }
@@ -106,8 +156,11 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     for (int i = 0; i < n; i++) {
         int fd = ready[i].data.fd;
         uint32_t broken = ready[i].events & (EPOLLERR | EPOLLHUP);
-        if (!r->curl.wanted[fd]) { /* an idle connection that its host closes: libcurl checks before use */
+        const struct socket_state state = r->curl.sockets[fd];
+        if (!state.wanted) { /* an idle connection that its host closes, or one that is nghttp2's now */
             epoll_ctl(r->curl.epoll, EPOLL_CTL_DEL, fd, NULL);
+            if (state.link != NULL && state.link->load == 0)
+                link_retire(state.link);
             continue;
         }
         int flags = (ready[i].events & EPOLLIN || broken ? CURL_CSELECT_IN : 0) |
@@ -136,20 +189,6 @@ static int on_timeout(CURLM *multi, long ms, void *data)
     return 0;
 }
 
-static bool grow_wanted(struct router *r, size_t fd)
-{
-    size_t n = r->curl.wanted_n > 0 ? r->curl.wanted_n : 256;
-    while (n <= fd)
-        n *= 2;
-    bool *larger = realloc(r->curl.wanted, n * sizeof(*larger));
-    if (larger == NULL)
-        return false;
-    memset(larger + r->curl.wanted_n, 0, (n - r->curl.wanted_n) * sizeof(*larger));
-    r->curl.wanted = larger;
-    r->curl.wanted_n = n;
-    return true;
-}
-
 /* Between two calls a kept connection stays in the set, unwanted; a descriptor that was closed has left it by
  * itself, so one that comes back may be another one, and is added again.
  *
@@ -157,11 +196,11 @@ static bool grow_wanted(struct router *r, size_t fd)
 static int on_socket(CURL *easy, curl_socket_t socket, int what, void *data, void *socket_data)
 {
     struct router *r = data;
-    size_t fd = (size_t)socket;
+    struct socket_state *state = find_socket(r, (size_t)socket);
     (void)easy, (void)socket_data;
-    if (fd >= r->curl.wanted_n && !grow_wanted(r, fd))
+    if (state == NULL)
         return 0;
-    r->curl.wanted[fd] = what != CURL_POLL_REMOVE;
+    state->wanted = what != CURL_POLL_REMOVE;
     if (what == CURL_POLL_REMOVE)
         return 0;
     struct epoll_event event = {.events = (what & CURL_POLL_IN ? EPOLLIN : 0u) |
@@ -201,7 +240,7 @@ void sockets_stop(struct router *r)
     uv_close((uv_handle_t *)&r->curl.timer, NULL);
     uv_close((uv_handle_t *)&r->curl.poll, NULL);
     close(r->curl.epoll);
-    free(r->curl.wanted);
+    free(r->curl.sockets);
 }
 
 /* ---- connections ---- */
@@ -424,6 +463,7 @@ const char *link_open_handles(struct link *l)
 
 void link_close_handles(struct link *l)
 {
+    forget_socket(l);
     if (l->easy != NULL)
         curl_multi_remove_handle(l->router->curl.multi, l->easy);
     curl_easy_cleanup(l->easy);

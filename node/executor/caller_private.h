@@ -75,6 +75,7 @@ struct link {
     uint64_t expires_ms;
     CURL *easy;
     CURLSH *share;
+    size_t fd; /* of HTTP/1.1, when a response last ended */
     struct curl_slist *connect_to;
     struct http2 *http2;
     bool chose_http2; /* the server, by ALPN */
@@ -132,8 +133,8 @@ struct router {
         uv_timer_t timer;
         int epoll; /* libcurl's sockets; the loop watches it through `poll` */
         uv_poll_t poll;
-        bool *wanted; /* by descriptor: libcurl waits for it */
-        size_t wanted_n;
+        struct socket_state *sockets; /* by descriptor */
+        size_t n_sockets;
     } curl;
 };
 

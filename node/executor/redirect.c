@@ -46,17 +46,18 @@ static CURLUcode resolve(char *url, size_t size, const char *location, bool *els
 }
 
 /* Users cannot set headers that begin with Assent-.  The others here describe the body or the call. */
-static bool may_leave_origin(struct assent_bytes name)
+static bool may_leave_origin(const struct caller_request *request, const struct caller_header *h)
 {
     static const char own[] = "Assent-";
-    static const char *const others[] = {
-        "Content-Type",  "TE",     "grpc-timeout", "dtm-gid", "dtm-trans_type",
-        "dtm-branch_id", "dtm-op", "dtm-dtm"};
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
-        if (header_is(name, others[i]))
+    static const char *const of_grpc[] = {
+        "TE", "grpc-timeout", "dtm-gid", "dtm-trans_type", "dtm-branch_id", "dtm-op", "dtm-dtm"};
+    for (size_t i = 0; request->grpc && i < sizeof(of_grpc) / sizeof(of_grpc[0]); i++)
+        if (header_is(h->name, of_grpc[i]))
             return true;
-    return name.size >= strlen(own) && header_is((struct assent_bytes){name.base, strlen(own)}, own) &&
-           !header_is(name, "Assent-Signature");
+    if (h->name.size >= strlen(own) && header_is((struct assent_bytes){h->name.base, strlen(own)}, own))
+        return !header_is(h->name, "Assent-Signature");
+    return header_is(h->name, "Content-Type") ||
+           (header_is(h->name, "Accept") && header_is(h->value, "application/json"));
 }
 
 bool redirect_follow(struct redirect *r, struct caller_request *request, int status, const char *location)
@@ -70,7 +71,7 @@ bool redirect_follow(struct redirect *r, struct caller_request *request, int sta
         return false;
     }
     for (uint32_t i = 0; i < request->n_headers; i++)
-        if (!r->elsewhere || may_leave_origin(request->headers[i].name))
+        if (!r->elsewhere || may_leave_origin(request, &request->headers[i]))
             r->headers[n++] = request->headers[i];
     request->url = (struct assent_bytes){(const uint8_t *)r->url, strlen(r->url)};
     request->headers = r->headers;

@@ -1,7 +1,6 @@
 /* The world of an executor's test. */
 #include "executor_world.h"
 
-#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -179,10 +178,8 @@ void world_log_start(struct world *w)
 
 void world_turns(struct world *w, int n)
 {
-    while (n-- > 0) {
+    while (n-- > 0)
         uv_run(&w->loop, UV_RUN_NOWAIT);
-        sched_yield(); /* to the caller's thread */
-    }
 }
 
 struct executor_metrics world_metrics(struct world *w)

@@ -460,6 +460,18 @@ static void idle_connections_are_closed_when_they_expire(void **state)
     until(w, server.open == 0);
 }
 
+static void an_idle_connection_that_the_server_ends_is_closed(void **state)
+{
+    struct world *w = *state;
+    uv_os_fd_t fd;
+    open_caller(w, (struct caller_config){.connection_s = 600});
+    play(fine, strlen(fine), sizeof(server.script), false);
+    assert_int_equal(post(w).status, 200);
+    assert_int_equal(uv_fileno((uv_handle_t *)&server.peers->tcp, &fd), 0);
+    assert_int_equal(shutdown(fd, SHUT_WR), 0);
+    until(w, server.open == 0);
+}
+
 /* ---- the two threads ---- */
 
 #define CALLS 300
@@ -514,6 +526,7 @@ int main(void)
         T(a_host_that_refuses_has_taken_nothing),
         T(a_new_connection_replaces_the_oldest_idle_one_at_the_limit),
         T(idle_connections_are_closed_when_they_expire),
+        T(an_idle_connection_that_the_server_ends_is_closed),
         T(dropped_calls_never_call_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

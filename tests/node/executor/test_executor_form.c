@@ -228,6 +228,9 @@ static void ids_reach_participants_unchanged(void **state)
         {"shop\x1f"
          "caf\xc3\xa9",
          "01", "caf%C3%A9", "01", true},
+        {"华东\x1f"
+         "a:b",
+         "01", "a%3Ab", "01", true},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct call_form f;

@@ -194,7 +194,7 @@ static void a_hanging_host_keeps_its_share_and_no_more(void **state)
     struct executor_metrics m = world_metrics(w);
     assert_int_equal(m.queued, 8192);
     assert_int_equal(executor_count_backlog(w->ex), 9000 - 32);
-    assert_int_equal(w->p.held, 32);
+    until(w, w->p.held == 32);
     participant_release(&w->p);
     finish(w);
     assert_int_equal(w->p.requests, 9000);
