@@ -25,6 +25,7 @@ metadata:
 data:
   assent.yaml: |
     admin-token-file: /etc/assent/admin-token
+    bootstrap-wait-s: 31536000
     data: /var/lib/assent
     http:
     - 0.0.0.0:8080
@@ -95,7 +96,7 @@ spec:
         app.kubernetes.io/instance: assent
       annotations:
         # Other options restart the nodes, one after the other.
-        checksum/config: 51d19f248d8908a7efe23e304d4fd3553e9c18e6f42154da3a10803b310e9026
+        checksum/config: 3fe84579a17dc711b11f39348ccf17ecb6060217fe5439ea771ddbc9a775fd80
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -119,7 +120,7 @@ spec:
         - name: assentd
           image: assent:0.2.0
           imagePullPolicy: IfNotPresent
-          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/how-to/kubernetes.md.
+          # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
           command:
             - sh
             - -c

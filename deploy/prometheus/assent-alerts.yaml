@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} is down.
           description: >-
-            Three nodes tolerate only one failure. Restart the node, or replace it under a new id if its disk is lost.
+            Three nodes tolerate only one failure. Restart the node, on an empty directory if its disk is lost.
           runbook: docs/how-to/membership.md#replace-a-node
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0

@@ -4,8 +4,8 @@
     pods.py SOURCES BUILD        exit status 77: it needs root, and python3-yaml
 
 A pod finds the others by name and has another address after each start, as in Kubernetes.  One after the other is stopped as
-there: the hook first, then SIGTERM.  One loses its volume and is replaced, and the set grows to five.  Networks, mounts and users
-are those of this test alone: it runs in namespaces that end with it."""
+there: the hook first, then SIGTERM.  One loses its volume and rejoins, is then replaced, and the set grows to five.  Networks,
+mounts and users are those of this test alone: it runs in namespaces that end with it."""
 import json
 import os
 import shutil
@@ -238,6 +238,11 @@ def play(world: World) -> None:
         print(f"{pod.name} was started anew, at {pod.address}")
     update_waits_for_an_unready_pod(world)
     lost = world.pods[1]
+    lost.stop()
+    lost.new_volume()
+    lost.start()
+    world.settles()
+    print(f"{lost.name} lost its volume, and has rejoined by itself")
     lost.stop()
     lost.new_volume()
     with open(f"{lost.dir}/etc/assent-replaced/{lost.name}", "w", encoding="utf-8") as file:

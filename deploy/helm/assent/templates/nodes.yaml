@@ -65,7 +65,7 @@ spec:
         - name: assentd
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # A pod that lost its volume gets another number, in a ConfigMap of this name: docs/how-to/kubernetes.md.
+          # A ConfigMap may add options for one pod, such as --join: docs/how-to/kubernetes.md.
           command:
             - sh
             - -c
