@@ -237,6 +237,11 @@ struct assent_bytes caller_answer(const struct caller_call *call)
     return text(call->response->body);
 }
 
+uint64_t caller_answer_size(const struct caller_call *call)
+{
+    return caller_answer(call).size;
+}
+
 bool caller_unreachable(const struct caller_call *call)
 {
     return call->response->unreachable;
