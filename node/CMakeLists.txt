@@ -87,6 +87,9 @@ add_library(assent_executor STATIC
     executor/executor_result.c
     executor/host.c
     executor/jsonrpc.c
+    executor/lean.c
+    executor/lean_answer.c
+    executor/lean_request.c
     executor/networks.c
     executor/participants.c
     executor/place.c

@@ -82,6 +82,7 @@ struct caller_config {
     /* Where calls may go, and the proxy.  NULL: directly, to all but link-local addresses. */
     const struct networks *networks;
     bool insecure; /* verify no certificate */
+    bool libcurl;  /* make all HTTP/1.1 calls by libcurl, none by lean.c */
     /* A connection is not used again when it is older, so that calls follow a name to its new addresses.  0:
      * CALLER_CONNECTION_S. */
     uint32_t connection_s;

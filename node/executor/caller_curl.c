@@ -1,4 +1,4 @@
-/* libcurl on the I/O thread: it opens every connection, and carries the calls of HTTP/1.1.
+/* libcurl on the I/O thread: it opens every connection, and carries the HTTP/1.1 calls that lean.c does not.
  *
  * The happy path: libcurl asks to watch a socket (on_socket) and to be woken (on_timeout) -> uv tells about
  * both (the sockets are an epoll set of their own, which costs less than a uv_poll_t each) ->
@@ -17,6 +17,7 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,12 +106,29 @@ static void begin_http2(struct link *l)
         link_failed(l, false, "an HTTP/2 session cannot be started");
 }
 
+/* The link keeps only the socket: libcurl's handles take ten times its memory. */
+static void begin_lean(struct link *l)
+{
+    curl_socket_t fd = CURL_SOCKET_BAD;
+    curl_easy_getinfo(l->easy, CURLINFO_ACTIVESOCKET, &fd);
+    const int own = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    epoll_ctl(l->router->curl.epoll, EPOLL_CTL_DEL, fd, NULL); /* closing would not, since `own` is open */
+    link_close_handles(l);
+    if (own >= 0 && lean_open(l, own))
+        link_connected(l);
+    else
+        link_failed(l, false, "this node is out of memory or has too many open files");
+}
+
 static void end_request(struct link *l, CURLcode result)
 {
     struct caller_transfer *t = TAILQ_FIRST(&l->transfers);
     struct origin *o = l->origin;
-    if (result == CURLE_OK && l->kind == LINK_HTTP2) {
-        begin_http2(l);
+    if (result == CURLE_OK && t == NULL) {
+        if (l->kind == LINK_LEAN)
+            begin_lean(l);
+        else
+            begin_http2(l);
         return;
     }
     if (t != NULL && (result == CURLE_OK || response_is_closed(&t->response))) {
@@ -469,4 +487,7 @@ void link_close_handles(struct link *l)
     curl_easy_cleanup(l->easy);
     curl_share_cleanup(l->share);
     curl_slist_free_all(l->connect_to);
+    l->easy = NULL;
+    l->share = NULL;
+    l->connect_to = NULL;
 }

@@ -3,6 +3,7 @@
  *   caller.c        the queues between the owner's loop and the thread
  *   caller_route.c  calls wait at their origin for a connection; deadlines, redirects, the proxy
  *   caller_curl.c   libcurl opens every connection and speaks HTTP/1.1
+ *   lean.c          a faster HTTP/1.1 on such a connection, for common plain calls
  *   caller_http2.c  nghttp2 speaks HTTP/2 on such a connection, for gRPC and for https hosts that offer it
  *
  * Events only record what has happened.  router_run() starts calls, writes frames and closes connections once
@@ -17,6 +18,7 @@
 #include "node/executor/caller.h"
 #include "node/executor/caller_response.h"
 #include "node/executor/caller_trust.h"
+#include "node/executor/lean_request.h"
 #include "node/executor/networks.h"
 
 #define ORIGIN_BUCKETS    1024
@@ -49,12 +51,14 @@ struct caller_transfer {
         size_t body_sent;
         uint64_t reads; /* of the connection when the stream began */
     } stream;
+    struct lean_request lean;
     struct caller_response response;
 };
 TAILQ_HEAD(transfer_queue, caller_transfer);
 
 enum link_kind {
     LINK_HTTP1,
+    LINK_LEAN,
     LINK_HTTP2,
     LINK_LOOKUP /* connects nowhere; it collects the addresses of a name that is called through the proxy */
 };
@@ -78,6 +82,7 @@ struct link {
     size_t fd; /* of HTTP/1.1, when a response last ended */
     struct curl_slist *connect_to;
     struct http2 *http2;
+    struct lean *lean;
     bool chose_http2; /* the server, by ALPN */
     bool proxied;
     bool refused; /* by our own rules or files; `refusal` says why */
@@ -90,7 +95,8 @@ struct origin {
     LIST_ENTRY(origin) bucket;
     TAILQ_ENTRY(origin) changed;
     bool is_changed;
-    bool tls, grpc, anonymous;
+    bool tls, grpc, anonymous, lean;
+    bool unusual; /* lean.c has not understood one of its responses */
     enum { PROTOCOL_UNKNOWN, PROTOCOL_HTTP1, PROTOCOL_HTTP2 } protocol;
     struct transfer_queue waiting;
     struct link_queue available; /* the most recently used first */
@@ -175,19 +181,28 @@ void link_update(struct link *link);
 void link_retire(struct link *link);
 /* The connection is established, TLS included. */
 void link_connected(struct link *link);
-/* A link of HTTP/2 or a lookup has ended without a connection. */
+/* A link without a transfer has ended without a connection. */
 void link_failed(struct link *link, bool unreachable, const char *error);
 
 /* ---- caller_curl.c ---- */
 
 bool sockets_open(struct router *r);
 void sockets_stop(struct router *r);
-/* Give the link its handles.  Those of HTTP/2 and lookups begin to connect.  NULL, or why not. */
+/* Give the link its handles.  All but those of LINK_HTTP1 begin to connect.  NULL, or why not. */
 const char *link_open_handles(struct link *link);
 void link_close_handles(struct link *link);
 /* False: out of memory. */
 bool http1_start(struct link *link, struct caller_transfer *t);
 void http1_detach(struct link *link);
+
+/* ---- lean.c ---- */
+
+/* Takes `fd` always.  False: out of memory. */
+bool lean_open(struct link *link, int fd);
+void lean_close(struct link *link);
+/* Send `t->lean`. */
+void lean_start(struct link *link, struct caller_transfer *t);
+void lean_detach(struct link *link);
 
 /* ---- caller_http2.c ---- */
 

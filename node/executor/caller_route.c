@@ -89,7 +89,8 @@ static const char *parse_origin(struct origin *o)
 }
 
 /* NULL: `*why` says why. */
-static struct origin *find_origin(struct router *r, const struct caller_transfer *t, const char **why)
+static struct origin *find_origin(struct router *r, const struct caller_transfer *t, bool lean,
+                                  const char **why)
 {
     const struct caller_request *request = &t->copy->request;
     const size_t size = url_origin_size(request->url),
@@ -97,7 +98,7 @@ static struct origin *find_origin(struct router *r, const struct caller_transfer
     struct origin *o;
     LIST_FOREACH (o, &r->origins[bucket], bucket)
         if (o->url_size == size && o->grpc == request->grpc && o->anonymous == t->anonymous &&
-            memcmp(o->url, request->url.base, size) == 0)
+            o->lean == lean && memcmp(o->url, request->url.base, size) == 0)
             return o;
     *why = "out of memory";
     if ((o = calloc(1, sizeof(*o) + size + 1)) == NULL)
@@ -106,6 +107,7 @@ static struct origin *find_origin(struct router *r, const struct caller_transfer
     o->url_size = size;
     o->grpc = request->grpc;
     o->anonymous = t->anonymous;
+    o->lean = lean;
     const char *error = parse_origin(o);
     if (error != NULL ||
         (networks_has_proxy_for(r->networks, o->host) && (o->proxy = calloc(1, sizeof(*o->proxy))) == NULL)) {
@@ -181,6 +183,8 @@ static void close_link(struct link *l)
     l->origin->n_links--;
     if (l->http2 != NULL)
         http2_close(l);
+    if (l->lean != NULL)
+        lean_close(l);
     link_close_handles(l);
     free(l);
 }
@@ -226,6 +230,8 @@ static void detach_transfer(struct caller_transfer *t)
         l->load--;
         if (l->kind == LINK_HTTP2)
             http2_detach(l, t);
+        else if (l->kind == LINK_LEAN)
+            lean_detach(l);
         else
             http1_detach(l);
         link_update(l);
@@ -242,6 +248,7 @@ static void finish_transfer(struct caller_transfer *t)
     if (t->deadline != NULL)
         uv_close((uv_handle_t *)t->deadline, free_handle);
     t->deadline = NULL;
+    lean_request_close(&t->lean);
     LIST_REMOVE(t, active);
     TAILQ_INSERT_TAIL(&t->router->finished, t, queue);
 }
@@ -250,7 +257,7 @@ void transfer_fail(struct caller_transfer *t, bool unreachable, const char *erro
 {
     snprintf(t->response.failure, sizeof(t->response.failure), "%s", error);
     t->response.unreachable = unreachable;
-    if (t->link != NULL && t->link->kind == LINK_HTTP1)
+    if (t->link != NULL && t->link->kind != LINK_HTTP2)
         link_retire(t->link);
     detach_transfer(t);
     finish_transfer(t);
@@ -259,7 +266,16 @@ void transfer_fail(struct caller_transfer *t, bool unreachable, const char *erro
 static void queue_transfer(struct caller_transfer *t)
 {
     const char *why = NULL;
-    struct origin *o = find_origin(t->router, t, &why);
+    struct router *r = t->router;
+    const struct caller_request *request = &t->copy->request;
+    struct lean_url url;
+    const bool lean = !r->config.libcurl && !request->grpc && lean_url_split(request->url, &url) &&
+                      lean_request_make(&t->lean, &url, request);
+    struct origin *o = find_origin(r, t, lean, &why);
+    if (o != NULL && lean && (o->unusual || o->proxy != NULL)) {
+        o->used_ms = uv_now(&r->loop);
+        o = find_origin(r, t, false, &why);
+    }
     response_reset(&t->response);
     if (o == NULL) {
         char error[RESPONSE_FAILURE_BYTES];
@@ -437,7 +453,9 @@ static void start_transfer(struct link *l, struct caller_transfer *t)
     TAILQ_INSERT_TAIL(&l->transfers, t, queue);
     l->load++;
     link_update(l);
-    if (!(l->kind == LINK_HTTP2 ? http2_start(l, t) : http1_start(l, t)))
+    if (l->kind == LINK_LEAN)
+        lean_start(l, t);
+    else if (!(l->kind == LINK_HTTP2 ? http2_start(l, t) : http1_start(l, t)))
         transfer_fail(t, false, "the request cannot be sent: bad URL, or out of memory");
 }
 
@@ -446,6 +464,8 @@ static bool needs_link(const struct origin *o)
     const uint32_t connecting = o->n_connecting - (o->proxy != NULL && o->proxy->looking_up);
     if (o->protocol == PROTOCOL_UNKNOWN)
         return connecting == 0;
+    if (o->lean)
+        return connecting < CONNECTING_MAX && connecting < o->n_waiting;
     return connecting < CONNECTING_MAX &&
            (o->protocol == PROTOCOL_HTTP1 || connecting * o->streams_max < o->n_waiting);
 }
@@ -471,7 +491,11 @@ static bool serve_origin(struct router *r, struct origin *o)
             return true;
         if (o->tls && opened == HANDSHAKES_MAX)
             return false;
-        l = open_link(r, o, o->protocol == PROTOCOL_HTTP1 ? LINK_HTTP1 : LINK_HTTP2, &why);
+        l = open_link(r, o,
+                      o->lean                         ? LINK_LEAN
+                      : o->protocol == PROTOCOL_HTTP1 ? LINK_HTTP1
+                                                      : LINK_HTTP2,
+                      &why);
         opened += l != NULL;
         if (l == NULL)
             transfer_fail(t, false, why);
@@ -514,7 +538,8 @@ static void forget_origins(struct router *r, uint64_t now_ms)
     for (size_t i = 0; i < ORIGIN_BUCKETS; i++) {
         for (struct origin *o = LIST_FIRST(&r->origins[i]), *next; o != NULL; o = next) {
             next = LIST_NEXT(o, bucket);
-            const uint64_t kept_ms = o->tls && o->protocol != PROTOCOL_UNKNOWN ? ORIGIN_KEPT_MS : 0;
+            const uint64_t kept_ms =
+                o->unusual || (o->tls && o->protocol != PROTOCOL_UNKNOWN) ? ORIGIN_KEPT_MS : 0;
             if (o->n_links > 0 || o->n_waiting > 0 || o->is_changed || now_ms < o->used_ms + kept_ms)
                 continue;
             LIST_REMOVE(o, bucket);

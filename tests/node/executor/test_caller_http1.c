@@ -1,5 +1,5 @@
 /* Calls by HTTP/1.1 to a server on the loop that sends a script in pieces, and the hand-over between the loop
- * and the I/O thread. */
+ * and the I/O thread: by the fast path (lean.c), by libcurl, and one against the other. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -200,7 +200,8 @@ static void on_called(struct caller_call *call, int status, const char *error)
         memcpy(s->answer, answer.base, answer.size);
 }
 
-static struct caller *caller; /* open: the teardown closes it */
+static struct caller *caller, *reference; /* open: the teardown closes them */
+static bool by_libcurl;                   /* `caller` does not take the fast path */
 
 static void close_caller(struct world *w)
 {
@@ -215,6 +216,7 @@ static void close_caller(struct world *w)
 static void open_caller(struct world *w, struct caller_config config)
 {
     close_caller(w);
+    config.libcurl = by_libcurl;
     assert_int_equal(caller_open(&caller, &w->loop, &config), ASSENT_OK);
 }
 
@@ -257,6 +259,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     close_caller(*state);
+    caller = reference;
+    reference = NULL;
+    close_caller(*state);
     server_close();
     return world_teardown(state);
 }
@@ -286,47 +291,49 @@ static void expect(struct world *w, const char *script, size_t size, bool closes
     until(w, server.open == 0);
 }
 
-static void responses_end_as_their_framing_says(void **state)
-{
 #define OK      "HTTP/1.1 200 OK\r\n"
 #define CHUNKED OK "Transfer-Encoding: chunked\r\n\r\n"
-    static const struct {
-        const char *script;
-        bool closes;
-        int status;
-        const char *text;
-    } rows[] = {
-        {OK "Content-Length: 2\r\n\r\n{}", false, 200, "{}"},
-        {OK "Content-Length: 2\r\n\r\n{}", true, 200, "{}"},
-        {OK "Connection: keep-alive\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\n{}", false, 200,
-         "{}"},
-        {"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\n{}", false, 200, "{}"},
-        {"HTTP/1.1 200 OK\nContent-Length: 2\n\nab", false, 200, "ab"},
-        {"HTTP/1.1 204 No Content\r\n\r\n", false, 204, ""},
-        {OK "\r\nuntil the FAILURE end", true, 200, "until the FAILURE end"},
-        {CHUNKED "3\r\nFAI\r\n4;x=y\r\nLURE\r\n0\r\nX-Sum: 1\r\n\r\n", false, 200, "FAILURE"},
-        {"HTTP/1.1 100 Continue\r\n\r\n" OK "Content-Length: 2\r\n\r\n{}", false, 200, "{}"},
-        {"HTTP/1.1 103 Early Hints\r\nConnection: keep-alive\r\nContent-Encoding: gzip\r\n\r\n"
-         "HTTP/1.1 409 No\r\nContent-Length: 2\r\n\r\nno",
-         false, 409, "no"},
-        {OK "Content-Encoding: identity\r\nContent-Length: 2\r\n\r\nab", false, 200, "ab"},
-        {OK "Content-Encoding: gzip\r\nContent-Length: 0\r\n\r\n", false, 200, ""},
-        {"HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: 2\r\n\r\nno", false, 302, "no"},
-        {"HTTP/1.1 307 Moved\r\nContent-Length: 2\r\n\r\nno", false, 307, "no"},
-        {"HTTP/1.1 307 Moved\r\nLocation: ftp://127.0.0.1/\r\nContent-Length: 0\r\n\r\n", true, 0, "scheme"},
-        {OK "Content-Encoding: compress\r\nContent-Length: 2\r\n\r\nab", true, 0, "unsupported"},
-        {OK "Content-Encoding: gzip, gzip\r\nContent-Length: 2\r\n\r\nab", true, 0, "unsupported"},
-        {OK "Content-Encoding: gzip\r\nContent-Length: 2\r\n\r\nab", true, 0, "corrupt"},
-        {OK "Content-Length: 5\r\n\r\nab", true, 0, NULL},
-        {CHUNKED "2\r\nab\r\n", true, 0, NULL},
-        {CHUNKED "zz\r\nab\r\n", true, 0, NULL},
-        {OK "Content-Le", true, 0, NULL},
-        {"HTTP/1.1 103 Early Hints\r\n\r\n", true, 0, NULL},
-        {"what is this\r\n\r\n", true, 0, NULL},
-        {"", true, 0, "Empty reply"},
-    };
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
-        expect(*state, rows[i].script, strlen(rows[i].script), rows[i].closes, rows[i].status, rows[i].text);
+static const struct {
+    const char *script;
+    bool closes;
+    int status;
+    const char *text;
+} scripts[] = {
+    {OK "Content-Length: 2\r\n\r\n{}", false, 200, "{}"},
+    {OK "Content-Length: 2\r\n\r\n{}", true, 200, "{}"},
+    {OK "Connection: keep-alive\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\n{}", false, 200, "{}"},
+    {"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\n{}", false, 200, "{}"},
+    {"HTTP/1.1 200 OK\nContent-Length: 2\n\nab", false, 200, "ab"},
+    {"HTTP/1.1 204 No Content\r\n\r\n", false, 204, ""},
+    {OK "\r\nuntil the FAILURE end", true, 200, "until the FAILURE end"},
+    {CHUNKED "3\r\nFAI\r\n4;x=y\r\nLURE\r\n0\r\nX-Sum: 1\r\n\r\n", false, 200, "FAILURE"},
+    {"HTTP/1.1 100 Continue\r\n\r\n" OK "Content-Length: 2\r\n\r\n{}", false, 200, "{}"},
+    {"HTTP/1.1 103 Early Hints\r\nConnection: keep-alive\r\nContent-Encoding: gzip\r\n\r\n"
+     "HTTP/1.1 409 No\r\nContent-Length: 2\r\n\r\nno",
+     false, 409, "no"},
+    {OK "Content-Encoding: identity\r\nContent-Length: 2\r\n\r\nab", false, 200, "ab"},
+    {OK "Content-Encoding: gzip\r\nContent-Length: 0\r\n\r\n", false, 200, ""},
+    {"HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: 2\r\n\r\nno", false, 302, "no"},
+    {"HTTP/1.1 307 Moved\r\nContent-Length: 2\r\n\r\nno", false, 307, "no"},
+    {"HTTP/1.1 307 Moved\r\nLocation: ftp://127.0.0.1/\r\nContent-Length: 0\r\n\r\n", true, 0, "scheme"},
+    {OK "Content-Encoding: compress\r\nContent-Length: 2\r\n\r\nab", true, 0, "unsupported"},
+    {OK "Content-Encoding: gzip, gzip\r\nContent-Length: 2\r\n\r\nab", true, 0, "unsupported"},
+    {OK "Content-Encoding: gzip\r\nContent-Length: 2\r\n\r\nab", true, 0, "corrupt"},
+    {OK "Content-Length: 5\r\n\r\nab", true, 0, NULL},
+    {CHUNKED "2\r\nab\r\n", true, 0, NULL},
+    {CHUNKED "zz\r\nab\r\n", true, 0, NULL},
+    {OK "Content-Le", true, 0, NULL},
+    {"HTTP/1.1 103 Early Hints\r\n\r\n", true, 0, NULL},
+    {"what is this\r\n\r\n", true, 0, NULL},
+    {"", true, 0, "Empty reply"},
+};
+#define SCRIPTS (sizeof(scripts) / sizeof(scripts[0]))
+
+static void responses_end_as_their_framing_says(void **state)
+{
+    for (size_t i = 0; i < SCRIPTS; i++)
+        expect(*state, scripts[i].script, strlen(scripts[i].script), scripts[i].closes, scripts[i].status,
+               scripts[i].text);
 }
 
 static void compressed_responses_count_only_when_complete(void **state)
@@ -472,6 +479,146 @@ static void an_idle_connection_that_the_server_ends_is_closed(void **state)
     until(w, server.open == 0);
 }
 
+/* ---- the fast path against libcurl ---- */
+
+static void open_both(struct world *w)
+{
+    open_caller(w, (struct caller_config){0});
+    assert_int_equal(caller_open(&reference, &w->loop, &(struct caller_config){.libcurl = true}), ASSENT_OK);
+}
+
+static struct seen ask_by(struct world *w, struct caller *by, struct caller_request request)
+{
+    struct seen s = {0};
+    struct caller_call call = {.data = &s};
+    request.keep_max = sizeof(s.answer) - 1;
+    if (caller_start(by, &call, &request, on_called) == ASSENT_OK)
+        until(w, s.over);
+    return s;
+}
+
+static uint64_t seed;
+
+static uint32_t draw(uint32_t n)
+{
+    seed ^= seed << 13; /* xorshift64 */
+    seed ^= seed >> 7;
+    seed ^= seed << 17;
+    return (uint32_t)(seed >> 16) % n;
+}
+
+/* A row with a few bytes changed, lost or doubled. */
+static size_t spoil(char *out)
+{
+    static const char bytes[] = "\r\n :;,=0179afTx-\t\x80\x01";
+    const char *text = scripts[draw(SCRIPTS)].script;
+    size_t size = strlen(text);
+    memcpy(out, text, size);
+    for (uint32_t n = draw(4); n > 0 && size > 0; n--) {
+        size_t at = draw((uint32_t)size);
+        switch (draw(3)) {
+        case 0:
+            out[at] = bytes[draw(sizeof(bytes) - 1)];
+            break;
+        case 1:
+            memmove(out + at, out + at + 1, size - at - 1);
+            size--;
+            break;
+        case 2:
+            memmove(out + at + 1, out + at, size - at);
+            size++;
+            break;
+        }
+    }
+    return size;
+}
+
+/* The fast path accepts a response only as libcurl does.  One that it does not understand fails once, without
+ * being sent again; the next call is libcurl's. */
+static void spoilt_responses_end_alike(void **state)
+{
+    struct world *w = *state;
+    const char *from = getenv("ASSENT_SEED"), *runs = getenv("ASSENT_RUNS");
+    const uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
+    const uint64_t n = runs != NULL ? strtoull(runs, NULL, 10) : 200;
+    char url[60], text[4096];
+    snprintf(url, sizeof(url), "http://127.0.0.1:%u/a", server.port);
+    const struct caller_request request = {.url = bytes_of(url), .timeout_ms = 40000};
+    open_both(w);
+    for (uint64_t i = first; i < first + n; i++) {
+        seed = i * 0x9e3779b97f4a7c15u;
+        const size_t size = spoil(text);
+        if (memmem(text, size, "//", 2) != NULL) /* a redirect could lead anywhere */
+            continue;
+        play(text, size, draw(2) ? sizeof(server.script) : 1 + draw(40), true);
+        const uint32_t requests = server.requests;
+        struct seen a = ask_by(w, caller, request);
+        assert_int_equal(server.requests, requests + 1);
+        until(w, server.open == 0);
+        if (strstr(a.error, "not valid HTTP") != NULL) {
+            a = ask_by(w, caller, request);
+            assert_null(strstr(a.error, "not valid HTTP"));
+            open_caller(w, (struct caller_config){0});
+        }
+        const struct seen b = ask_by(w, reference, request);
+        until(w, server.open == 0);
+        if (a.status != b.status || (a.status != 0 && strcmp(a.answer, b.answer) != 0))
+            fail_msg("ASSENT_SEED=%llu: fast path %d \"%s\", libcurl %d \"%s\" of\n%.*s",
+                     (unsigned long long)i, a.status, a.error, b.status, b.error, (int)size, text);
+    }
+}
+
+/* Up to `n` bytes, mostly from `usual`. */
+static struct assent_bytes invent(char **at, uint32_t n, const char *usual, const char *rare)
+{
+    struct assent_bytes text = {(const uint8_t *)*at, draw(n + 1)};
+    for (size_t i = 0; i < text.size; i++)
+        *(*at)++ = draw(60) > 0 ? usual[draw((uint32_t)strlen(usual))] : rare[draw((uint32_t)strlen(rare))];
+    return text;
+}
+
+static void requests_are_the_same_bytes(void **state)
+{
+    static const char *const names[] = {"Content-Type",  "accept",    "User-Agent", "Accept-Encoding",
+                                        "Authorization", "Cookie",    "Host",       "Expect",
+                                        "Range",         "Connection"};
+    static const char ok[] = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
+    struct world *w = *state;
+    play(ok, strlen(ok), sizeof(server.script), false);
+    open_both(w);
+    for (uint64_t i = 1; i <= 500; i++) {
+        char room[2048], *at = room, url[600], first[sizeof(server.request)];
+        struct caller_header headers[6];
+        seed = i * 0x9e3779b97f4a7c15u;
+        struct assent_bytes path =
+            invent(&at, 40, "abcXYZ019-_/&=?", ".%2Ee#[] ~!$'()*+,;:@\"<>|\\^`{}\x7f\xc3");
+        snprintf(url, sizeof(url), "http://127.0.0.1:%u/%.*s", server.port, (int)path.size,
+                 (const char *)path.base);
+        struct caller_request request = {.url = bytes_of(url),
+                                         .headers = headers,
+                                         .n_headers = draw(7),
+                                         .timeout_ms = 20000,
+                                         .get = draw(2) > 0};
+        for (uint32_t k = 0; k < request.n_headers; k++) {
+            headers[k].name =
+                draw(3) > 0 ? invent(&at, 8, "abcXYZ019-_", ".!~ ") : bytes_of(names[draw(draw(2) ? 6 : 10)]);
+            headers[k].value = invent(&at, 20, "abcXYZ019-_/=;, ", "\t\"\xc3\xa9:\r\n");
+        }
+        if (!request.get)
+            request.body = invent(&at, 100, "{}[]\":abc", "\r\n");
+        memset(server.request, 0, sizeof(server.request));
+        struct seen a = ask_by(w, caller, request);
+        memcpy(first, server.request, sizeof(first));
+        memset(server.request, 0, sizeof(server.request));
+        struct seen b = ask_by(w, reference, request);
+        bool same = strcmp(first, server.request) == 0 && a.status == b.status;
+        if (!same)
+            print_error("%llu: %s\nfast path, %d:\n%s\nlibcurl, %d:\n%s\n", (unsigned long long)i, url,
+                        a.status, first, b.status, server.request);
+        assert_true(same);
+    }
+}
+
 /* ---- the two threads ---- */
 
 #define CALLS 300
@@ -529,5 +676,12 @@ int main(void)
         T(an_idle_connection_that_the_server_ends_is_closed),
         T(dropped_calls_never_call_back),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    static const struct CMUnitTest differential[] = {
+        T(spoilt_responses_end_alike),
+        T(requests_are_the_same_bytes),
+    };
+    const int failed = cmocka_run_group_tests_name("fast path", tests, NULL, NULL) +
+                       cmocka_run_group_tests(differential, NULL, NULL);
+    by_libcurl = true;
+    return failed + cmocka_run_group_tests_name("libcurl", tests, NULL, NULL);
 }
