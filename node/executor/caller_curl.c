@@ -175,6 +175,11 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         int fd = ready[i].data.fd;
         uint32_t broken = ready[i].events & (EPOLLERR | EPOLLHUP);
         const struct socket_state state = r->curl.sockets[fd];
+        if (!state.wanted && ready[i].events == EPOLLOUT) { /* libcurl's last wish is out of date */
+            struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
+            epoll_ctl(r->curl.epoll, EPOLL_CTL_MOD, fd, &event);
+            continue;
+        }
         if (!state.wanted) { /* an idle connection that its host closes, or one that is nghttp2's now */
             epoll_ctl(r->curl.epoll, EPOLL_CTL_DEL, fd, NULL);
             if (state.link != NULL && state.link->load == 0)
