@@ -30,7 +30,7 @@ UNKNOWN = "a-token-that-nobody-was-given"
 # Routes that a role in any namespace may use.  They neither read nor change a namespace.
 SHARED_ROUTES = {"/api/v1/" + path for path in ("whoami", "settings", "cluster", "tso", "version/compare", "openapi.json")} | {
     "/livez", "/readyz", "/metrics", "/api/actuator/health", "/api/actuator/metrics", "/api/actuator/info",
-    "/api/openapi.json", "/api/openapi-dtm.json"}
+    "/api/health", "/api/openapi.json", "/api/openapi-dtm.json"}
 
 
 def token_of(rule, protocol):
@@ -280,32 +280,31 @@ def commit_at(node, application, xid, ns):
     return lambda: node.must("GET", "/transaction/" + xid, ns=ns)["branches"][0]
 
 
-def is_called(node, manager, application, ns):
-    """A manager that is called answers with success; without one the branch records an error."""
+def expect_call(node, manager, application, ns, is_due):
+    """A manager that is called confirms the branch; without one the branch records an error."""
     xid = f"{application}-{time.monotonic_ns()}"
     read_branch = commit_at(node, application, xid, ns)
 
     def has_ended():
-        with contextlib.suppress(ConnectionError):
-            for number, body in manager.catch_up():
-                if xid.encode() in body:
-                    manager.answer(number, xid, Seata.COMMITTED)
         branch = read_branch()
-        return branch["status"] == "CONFIRMED" or branch["attempts"] >= 2
+        with contextlib.suppress(ConnectionError):
+            manager.catch_up()
+        while manager.calls:
+            number, body = manager.calls.pop()
+            if xid.encode() in body:
+                assert is_due and SECRET.encode() in body, f"{application} was called for namespace {ns!r}"
+                manager.answer(number, xid, Seata.COMMITTED)
+        return branch["status"] == "CONFIRMED" if is_due else branch["lastError"]
     until(has_ended, "the branch is called")
-    called = any(xid.encode() in body for _, body in manager.calls)
-    if called:
-        until(lambda: has_ended() and read_branch()["status"] == "CONFIRMED", "the answer confirms the branch")
-    return called
 
 
 def a_resource_manager_serves_its_own_namespace(world, _):
     for node in world.pair:
         name = "own-" + node.name
         manager = connect_service(node, SHOP, name)
-        assert is_called(node, manager, name, "shop")
-        assert not is_called(node, manager, name, "")
-        assert not is_called(node, manager, name, "bank")
+        expect_call(node, manager, name, "shop", is_due=True)
+        expect_call(node, manager, name, "", is_due=False)
+        expect_call(node, manager, name, "bank", is_due=False)
 
 
 def a_resource_manager_needs_the_role_client(world, _):
@@ -315,9 +314,9 @@ def a_resource_manager_needs_the_role_client(world, _):
                          ("removed", lambda: node.must("DELETE", "/identities/stored"))):
         store_identity(node, "client")
         manager = connect_service(node, STORED, name)
-        assert is_called(node, manager, name, "")
+        expect_call(node, manager, name, "", is_due=True)
         revoke()
-        assert not is_called(node, manager, name, "")
+        expect_call(node, manager, name, "", is_due=False)
     until(manager.has_given_up, "the connection of a removed identity is closed")
 
 
