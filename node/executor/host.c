@@ -19,10 +19,13 @@
 #include "node/executor/executor_private.h"
 
 /* Routes of a host.  As many again are told apart by their first segment; the rest share one route. */
-#define ROUTES_MAX      64u
-#define IDLE_MAX        1024u  /* routes without work, kept for their breaker and window */
-#define IDLE_MS         60000u /* after which the window of such a route is out of date */
-#define MANAGER_OPEN_MS 1000u  /* longest pause for a resource manager of Seata's */
+#define ROUTES_MAX       64u
+#define IDLE_MAX         1024u  /* routes without work, kept for their breaker and window */
+#define IDLE_MS          60000u /* after which the window of such a route is out of date */
+#define SHEDDING_OPEN_MS 100u   /* longest pause of a route whose host is overloaded, but answers */
+#define ALIVE_MS         1000u  /* a host counts as answering for so long, plus twice its latency */
+#define CALM_ANSWERS     128u   /* or four for each slot: a route has stopped shedding */
+#define MANAGER_OPEN_MS  1000u  /* longest pause for a resource manager of Seata's */
 /* A call to a database waits for a pooled connection within its time limit, so more would only time out. */
 #define DATABASE_CALLS  32u
 #define FLOWS_PER_ROUTE 2u /* on average, at `hosts_max` routes */
@@ -72,9 +75,38 @@ static void entry_free(struct schedule *s, struct entry *e)
 
 /* ---- hosts and routes ---- */
 
+static void begin_shedding(struct host *h, struct route *r)
+{
+    if (h->shedding.routes++ == 0)
+        h->shedding.window = r->window;
+    else
+        window_resize(&h->shedding.window, h->shedding.window.size + r->calling);
+    h->shedding.calling += r->calling;
+    r->sheds = true;
+}
+
+static void end_shedding(struct host *h, struct route *r)
+{
+    struct window *shared = &h->shedding.window;
+    if (!r->sheds)
+        return;
+    window_resize(shared, shared->size - MIN(shared->size, r->calling));
+    window_resize(&r->window, r->calling);
+    h->shedding.routes--;
+    h->shedding.calling -= r->calling;
+    r->sheds = false;
+}
+
+static void reset_route(struct host *h, struct route *r)
+{
+    end_shedding(h, r);
+    window_init(&r->window);
+}
+
 static void route_free(struct schedule *s, struct route *r)
 {
     struct host *h = (struct host *)r->entry.owner;
+    end_shedding(h, r);
     TAILQ_REMOVE(&s->idle, r, idle_link);
     TAILQ_REMOVE(&h->routes, r, link);
     s->idle_n--;
@@ -129,7 +161,7 @@ static bool route_evict(struct executor *ex, struct host *h)
     const uint64_t now_ms = uv_now(ex->config.loop);
     struct route *r;
     TAILQ_FOREACH (r, &h->routes, link) {
-        const bool healthy = r->breaker.failures == 0 && !r->window.overloaded;
+        const bool healthy = r->breaker.failures == 0 && !r->window.overloaded && !r->sheds;
         if (r->entry.users == 0 && (healthy || now_ms - r->idle_since_ms > IDLE_MS)) {
             route_free(&ex->schedule, r);
             return true;
@@ -199,7 +231,7 @@ static struct flow *flow_add(struct executor *ex, struct route *r, struct assent
         TAILQ_REMOVE(&s->idle, r, idle_link);
         s->idle_n--;
         if (uv_now(ex->config.loop) - r->idle_since_ms > IDLE_MS)
-            window_init(&r->window);
+            reset_route((struct host *)r->entry.owner, r);
     }
     struct flow *f = entry_add(s, &r->entry, key, sizeof(*f));
     f->route = r;
@@ -287,7 +319,7 @@ static void breaker_close(struct executor *ex, struct breaker *b)
     *b = (struct breaker){0};
 }
 
-static void breaker_count_failure(struct executor *ex, const struct host *h, struct breaker *b)
+static void breaker_count_failure(struct executor *ex, struct breaker *b, uint32_t open_ms_max)
 {
     const enum breaker_state state = breaker_state(ex, b);
     if (ex->config.breaker_failures == 0 || state == BREAKER_OPEN)
@@ -296,11 +328,32 @@ static void breaker_count_failure(struct executor *ex, const struct host *h, str
         return;
     MARK_IF(BREAKER_OPENS_AGAIN, state == BREAKER_HALF_OPEN);
     MARK(BREAKER_OPENS);
-    /* A resource manager that comes back has connected by itself, and expects its calls within a second. */
-    const uint32_t open_ms = ex->config.breaker_open_ms;
-    b->until_ms =
-        uv_now(ex->config.loop) + (manager_url(h->entry.key) ? MIN(open_ms, MANAGER_OPEN_MS) : open_ms);
+    b->until_ms = uv_now(ex->config.loop) + MIN(ex->config.breaker_open_ms, open_ms_max);
     ex->metrics.breaker_opened++;
+}
+
+static void count_answer(struct host *h, struct route *r, uint64_t took_us, uint32_t timeout_ms,
+                         uint64_t now_ms)
+{
+    struct window *shared = &h->shedding.window;
+    window_count_answer(&r->window, r->calling, took_us, timeout_ms, now_ms);
+    r->shed_last = false;
+    if (!r->sheds)
+        return;
+    window_count_answer(shared, h->shedding.calling, took_us, timeout_ms, now_ms);
+    h->shedding.alive_until_ms = now_ms + ALIVE_MS + 2 * shared->average_us / 1000;
+    if (++r->calm > MAX(CALM_ANSWERS, 4 * shared->size))
+        end_shedding(h, r);
+}
+
+static void count_shed(struct host *h, struct route *r, uint64_t now_ms)
+{
+    if (r->shed_last && !r->sheds && h->calls_max == 0)
+        begin_shedding(h, r);
+    if (r->sheds)
+        window_count_shed(&h->shedding.window, h->shedding.calling, now_ms);
+    r->shed_last = true;
+    r->calm = 0;
 }
 
 void host_judge(struct executor *ex, struct call *c, enum host_answer answer)
@@ -311,27 +364,30 @@ void host_judge(struct executor *ex, struct call *c, enum host_answer answer)
     const bool answered = answer == HOST_ANSWERS || answer == HOST_IS_BUSY;
     /* Nine tenths of the limit count: timers are coarse, and a participant that was told it ends first. */
     const bool timed_out = !answered && took_us >= (uint64_t)c->slot.timeout_ms * 900;
+    const bool overloaded = h->shedding.routes > 0 && now_ms < h->shedding.alive_until_ms;
+    /* A resource manager that comes back has connected by itself, and expects its calls within a second. */
+    const uint32_t open_ms_max = manager_url(h->entry.key) ? MANAGER_OPEN_MS : UINT32_MAX;
 
-    if (answer == HOST_ANSWERS && breaker_state(ex, &r->breaker) == BREAKER_HALF_OPEN)
-        window_init(&r->window); /* it was an outage, not overload */
+    if (answer == HOST_ANSWERS && !overloaded && breaker_state(ex, &r->breaker) == BREAKER_HALF_OPEN)
+        reset_route(h, r); /* it was an outage */
     if (timed_out)
         window_count_timeout(&r->window, c->slot.answers);
     else if (answer == HOST_ANSWERS)
-        window_count_answer(&r->window, r->calling, took_us, c->slot.timeout_ms, now_ms);
+        count_answer(h, r, took_us, c->slot.timeout_ms, now_ms);
     else if (answer != HOST_IS_GONE)
-        window_count_shed(&r->window, r->calling, now_ms);
+        count_shed(h, r, now_ms);
 
     if (answered) {
         breaker_close(ex, &h->breaker);
         breaker_close(ex, &r->breaker);
     } else if (timed_out && r->impatient) {
-        breaker_count_failure(ex, h, &r->breaker);
+        breaker_count_failure(ex, &r->breaker, open_ms_max);
     } else if (answer == HOST_IS_GONE) {
-        breaker_count_failure(ex, h, &h->breaker);
+        breaker_count_failure(ex, &h->breaker, open_ms_max);
     } else {
         if (h->breaker.until_ms != 0)
             breaker_close(ex, &h->breaker);
-        breaker_count_failure(ex, h, &r->breaker);
+        breaker_count_failure(ex, &r->breaker, overloaded && !timed_out ? SHEDDING_OPEN_MS : open_ms_max);
     }
 }
 
@@ -353,7 +409,8 @@ void hosts_count(const struct executor *ex, struct executor_metrics *out)
         TAILQ_FOREACH (r, &h->routes, link) {
             if (r->breaker.failures > 0)
                 count_breaker(ex, &r->breaker, out);
-            out->routes_overloaded += h->calls_max == 0 && r->entry.users > 0 && r->window.overloaded;
+            out->routes_overloaded +=
+                h->calls_max == 0 && r->entry.users > 0 && (r->window.overloaded || r->sheds);
         }
         if (out->hosts > before || h->calling + h->queued > 0 || h->breaker.failures > 0)
             count_breaker(ex, &h->breaker, out);

@@ -211,6 +211,9 @@ static bool flow_may_start(struct executor *ex, struct flow *f, uint64_t *wake_m
     const enum breaker_state breaker = flow_breaker(ex, f);
     if (breaker == BREAKER_OPEN || !executor_allows(ex, f) || !call_limit_allows(f->limit, now_ms, wake_ms))
         return false;
+    if (f->route->sheds &&
+        !window_allows(&f->host->shedding.window, f->host->shedding.calling, now_ms, wake_ms))
+        return false;
     if (breaker == BREAKER_HALF_OPEN) /* the probe of a route does not wait for the calls of other routes */
         return (f->host->breaker.until_ms != 0 ? f->host->calling : f->route->calling) == 0;
     if (f->host->calls_max != 0)
@@ -251,6 +254,9 @@ void flow_take_slot(struct executor *ex, struct flow *f, struct call *c, const s
     ex->schedule.load += c->slot.weight;
     ex->metrics.in_flight++;
     window_count_start(&f->route->window, now_ms);
+    f->host->shedding.calling += f->route->sheds;
+    if (f->route->sheds)
+        window_count_start(&f->host->shedding.window, now_ms);
     count_slow_calls(&ex->schedule, f->route);
     call_limit_take(f->limit, now_ms);
 }
@@ -262,6 +268,7 @@ void flow_release_slot(struct executor *ex, struct call *c)
     f->calling--;
     f->route->calling--;
     f->host->calling--;
+    f->host->shedding.calling -= f->route->sheds;
     ex->schedule.load -= c->slot.weight;
     ex->metrics.in_flight--;
     call_limit_release(c->slot.limit);
@@ -278,17 +285,10 @@ static struct call *next_call(const struct flow *f)
     return started != NULL ? started : f->queues[PRIORITY_NEW].first;
 }
 
-/* Overloaded routes of a host may be one service, whose capacity started transactions need first. */
-static bool must_yield(const struct schedule *s, const struct flow *f)
-{
-    return f->queues[PRIORITY_STARTED].n == 0 && f->calling > 0 && f->host->calls_max == 0 &&
-           f->route->window.overloaded && f->host_tenant->backlog_round == s->round;
-}
-
 /* The lowest goes first. */
 static uint64_t rank_flow(const struct flow *f, bool scarce)
 {
-    const bool shares_host = f->host->calls_max != 0 || f->limit != NULL;
+    const bool shares_host = f->host->calls_max != 0 || f->limit != NULL || f->route->sheds;
     const uint64_t flows = scarce ? f->tenant->entry.users : shares_host ? f->host_tenant->entry.users : 1;
     return f->calling * flows * (f->queues[PRIORITY_STARTED].n > 0 ? 1 : NEW_WEIGHT);
 }
@@ -300,7 +300,7 @@ static struct flow *pick_flow(struct executor *ex, struct flow **ready, uint64_t
     struct flow *best = NULL;
     uint64_t best_rank = 0;
     for (struct flow *f; (f = *ready) != NULL; ++*compared) {
-        if (next_call(f) == NULL || must_yield(&ex->schedule, f) || !flow_may_start(ex, f, wake_ms)) {
+        if (next_call(f) == NULL || !flow_may_start(ex, f, wake_ms)) {
             *ready = f->ready_next;
             continue;
         }
@@ -318,10 +318,7 @@ static struct flow *pick_flow(struct executor *ex, struct flow **ready, uint64_t
 static struct flow *gather_flows(struct schedule *s)
 {
     struct flow *ready = NULL, **last = &ready, *f;
-    s->round++;
     TAILQ_FOREACH (f, &s->flows[FLOWS_ACTIVE], link) {
-        if (f->queues[PRIORITY_STARTED].n > 0 && f->route->window.overloaded)
-            f->host_tenant->backlog_round = s->round;
         if (count_queued(f) > 0) {
             *last = f;
             last = &f->ready_next;

@@ -4,6 +4,9 @@
  *   route    a path of it, with ids left out       circuit breaker; an adaptive limit (window.h)
  *   flow     a namespace's calls to a route        two queues: of started transactions, and of new ones
  *
+ * Routes of a host that shed calls may be one service, so they also share a second window.  Within it started
+ * transactions go first.
+ *
  * Calls whose time limit is shorter than the default have routes of their own for each namespace, so that
  * their timeouts affect nobody else.
  *
@@ -52,6 +55,11 @@ struct host {
     struct breaker breaker;
     uint32_t calling, queued;
     uint32_t calls_max; /* 0: the windows of its routes decide */
+    struct {            /* of its routes that shed calls */
+        struct window window;
+        uint32_t routes, calling;
+        uint64_t alive_until_ms; /* one of them has answered lately */
+    } shedding;
 };
 
 struct route {
@@ -61,15 +69,15 @@ struct route {
     struct breaker breaker;
     struct window window;
     uint32_t calling;
-    uint32_t slow_calls; /* its part of the schedule's */
-    bool impatient;      /* for calls with a short time limit */
+    uint32_t slow_calls;   /* its part of the schedule's */
+    uint32_t calm;         /* answers since it shed a call */
+    bool shed_last, sheds; /* its last call; it shares its host's second window */
+    bool impatient;        /* for calls with a short time limit */
 };
 
 /* A namespace, as a whole or at one host. */
 struct tenant {
     struct entry entry;
-    uint64_t
-        backlog_round; /* the last round in which its started transactions waited for overloaded routes */
 };
 
 enum priority { PRIORITY_STARTED, PRIORITY_NEW, PRIORITY_NR };
@@ -130,7 +138,7 @@ struct schedule {
     uint32_t load;             /* calls in progress, by weight */
     uint32_t slow_calls;       /* in progress on routes that take longer than SLOW_CALL_US */
     uint64_t sleep_until_ms;   /* of the first sleeping flow */
-    uint64_t starts, round;    /* counters of calls and of schedule_start_calls() */
+    uint64_t starts;           /* of calls, so far */
     struct call_limit *limits; /* longest prefix first */
     uint32_t limits_n;
     uint64_t limits_revision;

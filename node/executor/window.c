@@ -27,6 +27,12 @@ void window_init(struct window *w)
     *w = (struct window){.size = WINDOW_INITIAL, .ceiling = 2 * WINDOW_INITIAL, .answers = w->answers};
 }
 
+void window_resize(struct window *w, uint32_t size)
+{
+    w->size = MIN(MAX(size, WINDOW_MIN), WINDOW_MAX);
+    raise_ceiling(w, 0);
+}
+
 bool window_allows(struct window *w, uint32_t calling, uint64_t now_ms, uint64_t *wake_ms)
 {
     if (calling >= w->size && w->size < WINDOW_UNANSWERED_MAX && !w->overloaded && !w->queueing) {

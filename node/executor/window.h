@@ -45,6 +45,8 @@ void window_init(struct window *w);
 /* May another call start beside `calling` others?  If that changes by time alone, lowers `*wake_ms`. */
 bool window_allows(struct window *w, uint32_t calling, uint64_t now_ms, uint64_t *wake_ms);
 void window_count_start(struct window *w, uint64_t now_ms);
+/* Set the size, within its bounds. */
+void window_resize(struct window *w, uint32_t size);
 
 /* The end of a call; `calling` still includes it. */
 void window_count_answer(struct window *w, uint32_t calling, uint64_t took_us, uint32_t timeout_ms,

@@ -140,12 +140,13 @@ static void short_timeouts_open_only_their_own_breaker(void **state)
     assert_int_equal(world_metrics(w).hosts_open, 1);
 }
 
-static void rejections_lower_the_limit_of_their_path(void **state)
+static void rejections_lower_the_limit(void **state)
 {
     struct world *w = *state;
     world_executor(w, (struct executor_config){.timeout_ms = NO_TIMEOUT_MS});
-    commit_many(w, "", 400, w->p.port, "/status/429", "");
-    until(w, world_metrics(w).routes_overloaded == 1);
+    commit_many(w, "", 200, w->p.port, "/status/429", "");
+    commit_many(w, "", 200, w->p.port, "/down", ""); /* the two share it */
+    until(w, world_metrics(w).routes_overloaded == 2);
     until(w, world_metrics(w).in_flight == WINDOW_MIN && world_metrics(w).queued > 0);
 }
 
@@ -359,7 +360,7 @@ int main(void)
         T(namespaces_share_slots_equally),
         T(started_sagas_finish_before_new_ones_begin),
         T(short_timeouts_open_only_their_own_breaker),
-        T(rejections_lower_the_limit_of_their_path),
+        T(rejections_lower_the_limit),
         T(the_backlog_includes_work_in_the_store),
         T(a_limit_changes_while_calls_are_in_progress),
         T(a_prefix_without_a_path_names_the_whole_port),
