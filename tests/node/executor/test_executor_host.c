@@ -152,7 +152,8 @@ static void twenty_thousand_due_at_a_dead_host_hold_up_nobody(void **state)
 {
     struct world *w = *state;
     world_executor(
-        w, (struct executor_config){.per_host_max = 32, .breaker_failures = 5, .breaker_open_ms = 300});
+        w, (struct executor_config){
+               .per_host_max = 32, .timeout_ms = 600000, .breaker_failures = 5, .breaker_open_ms = 300});
     executor_stop(w->ex);
     w->p.down = true;
     backlog(w, "dead", 100, "127.0.0.1", w->p.port, "/ok");
@@ -206,7 +207,9 @@ static void many_dead_hosts_cost_their_names(void **state)
 {
     struct world *w = *state;
     char address[20], prefix[20];
-    world_executor(w, (struct executor_config){.breaker_failures = 1, .breaker_open_ms = 100000});
+    world_executor(
+        w, (struct executor_config){
+               .in_flight_max = 64, .timeout_ms = 600000, .breaker_failures = 1, .breaker_open_ms = 1000000});
     executor_stop(w->ex);
     for (int i = 0; i < 150; i++) {
         snprintf(address, sizeof(address), "127.0.1.%d", i + 1);
@@ -257,7 +260,7 @@ static void a_dead_service_does_not_hold_up_its_neighbour(void **state)
     world_commit(w, "new", w->p.port, "/ok", "");
     until(w, world_stands(w, "new", "COMMITTED"));
     assert_int_equal(world_metrics(w).hosts_open, 1);
-    assert_true(w->failures <= 32); /* the dead one is left alone all the same */
+    assert_true(w->failures <= 32 + 2); /* two start before the third failure opens the breaker */
     backlog(w, "live", 5, "127.0.0.1", w->p.port, "/ok");
     until(w, pending(w) == 2000);
 }
