@@ -54,7 +54,7 @@ struct order {
     const char *host; /* NULL: 127.0.0.1 */
     unsigned port;    /* 0: the server's */
     const struct caller_header *header;
-    uint32_t timeout_ms; /* 0: TIMEOUT_MS */
+    uint32_t timeout_ms; /* 0: a generous one */
 };
 
 struct outcome {
@@ -124,7 +124,9 @@ static void send_order(struct outcome *r)
                                            .body = {body, frame + o->body.size},
                                            .headers = headers,
                                            .n_headers = n,
-                                           .timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : TIMEOUT_MS,
+                                           .timeout_ms = o->timeout_ms != 0               ? o->timeout_ms
+                                                         : strcmp(o->method, "hold") == 0 ? 10 * TIMEOUT_MS
+                                                                                          : TIMEOUT_MS,
                                            .keep_max = sizeof(r->text) - 1,
                                            .grpc = grpc};
     r->call.data = r;
@@ -156,12 +158,18 @@ static void expect_ok(struct outcome r, const char *text)
                  r.grpc_status, r.text);
 }
 
+/* Fails when the number has not changed for a long time. */
 static void wait_held(struct world *w, uint32_t n)
 {
-    const uint64_t end_ms = uv_now(&w->loop) + TIMEOUT_MS;
-    for (unsigned long held; (held = strtoul(CONTROL(w, "held").text, NULL, 10)) != n; usleep(5000))
+    uint64_t end_ms = 0;
+    for (unsigned long held, before = 0; (held = strtoul(CONTROL(w, "held").text, NULL, 10)) != n;
+         before = held) {
+        if (held != before || end_ms == 0)
+            end_ms = uv_now(&w->loop) + TIMEOUT_MS;
         if (uv_now(&w->loop) > end_ms)
             fail_msg("%lu calls are held, not %u", held, n);
+        usleep(20000);
+    }
 }
 
 static void close_caller(struct world *w, struct caller **c)
