@@ -78,10 +78,11 @@ def metrics(sources: Path, exposed: str) -> str:
              for function, name, kind, text in METRIC.findall(code) if not name.startswith(("dtm_", "assent_"))}
     for name, text, kind in re.findall(r"^# HELP (\w+) (.*)\n# TYPE \1 (\w+)$", exposed, re.MULTILINE):
         found[name] = (kind, text)
+    series = re.findall(r"(assent_\w+)\{([^}]*)", code)
     rows = []
     for name, (kind, text) in sorted(found.items()):
-        labels = re.findall(r'(\w+)=\\"', "".join(re.findall(rf"\b{name}\{{([^}}]*)", code)))
-        rows.append((f"`{name}`" + "".join(f" by `{label}`" for label in dict.fromkeys(labels)), kind, text))
+        labels = dict.fromkeys(re.findall(r'(\w+)=\\"', " ".join(inside for own, inside in series if own == name)))
+        rows.append((f"`{name}{{{','.join(labels)}}}`" if labels else f"`{name}`", kind, text))
     return page("Metrics", "Each node serves these at `GET /metrics`. "
                 "[Monitoring](../how-to/monitoring.md) explains which to watch.", table(("metric", "type", "meaning"), rows))
 
