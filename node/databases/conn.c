@@ -54,9 +54,12 @@ void conn_line(char *out, size_t size, const char *text)
         else if (n > 0 && out[n - 1] != ' ')
             out[n++] = ' ';
     }
+    if (((unsigned char)*text & 0xc0) == 0x80) { /* cut inside a character: its beginning goes too */
+        while (n > 0 && ((unsigned char)out[n - 1] & 0xc0) == 0x80)
+            n--;
+        n -= n > 0;
+    }
     while (n > 0 && out[n - 1] == ' ')
-        n--;
-    while (n > 0 && *text != 0 && (unsigned char)out[n - 1] >= 0x80) /* perhaps a part of a character */
         n--;
     out[n] = 0;
 }

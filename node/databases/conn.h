@@ -17,7 +17,7 @@
 #include "assent/types.h"
 #include "node/databases/rows.h"
 
-#define CONN_ERROR_BYTES_MAX 256
+#define CONN_ERROR_BYTES_MAX 4224
 #define CONN_READ_ONLY_ERROR "the server is read-only: it is a standby or a former primary"
 
 /* What became of a statement, or of connecting. */

@@ -17,7 +17,7 @@
 
 #include "statemachine/statemachine.h"
 
-#define DATABASES_ERROR_BYTES_MAX 256
+#define DATABASES_ERROR_BYTES_MAX 4224
 
 struct databases;
 struct databases_request; /* one request under way */

@@ -172,7 +172,7 @@ static void on_there(struct forward_wait *wait, int status, struct assent_bytes 
     struct manager_call *call = wait->data;
     struct codec_arena arena;
     struct result result;
-    char text[256] = "";
+    char text[CALL_ERROR_BYTES_MAX] = "";
     (void)detail;
     call->away = false;
     if (!was_asked(status)) {
@@ -381,7 +381,7 @@ void manager_call_pass_on(struct node *node, uint32_t asked, int32_t id, uint8_t
 
 bool manager_call_answer(struct node *node, const struct codec_node *args)
 {
-    char error[256];
+    char error[CALL_ERROR_BYTES_MAX];
     const struct assent_bytes text = codec_as_bytes(codec_at(args, ANSWER_ERROR));
     snprintf(error, sizeof error, "%.*s", (int)text.size, (const char *)text.base);
     return node->manager_calls->ops->take(node, (int32_t)codec_as_int(codec_at(args, ANSWER_ID)),

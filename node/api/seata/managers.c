@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/api/seata/seata_private.h"
 #include "node/leader/manager_call.h"
 
@@ -324,11 +325,8 @@ bool managers_take(struct node *node, int32_t id, uint8_t branch_status, const c
 void managers_answered(struct seata_connection *c, int32_t id, const struct seata_message *m)
 {
     struct seata *s = c->seata;
-    char error[SEATA_WHY_BYTES];
-    const size_t size = m->message.size < sizeof error ? m->message.size : sizeof error - 1;
-    if (size > 0)
-        memcpy(error, m->message.base, size);
-    error[size] = 0;
+    char error[CALL_ERROR_BYTES_MAX];
+    text_clean(error, sizeof error, m->message);
     const uint8_t branch_status = (uint8_t)m->branch_status;
     const uint32_t asked = (uint32_t)id >> ID_BITS;
     if (take_answer(s->node, c, id, branch_status, error[0] != 0 ? error : NULL))

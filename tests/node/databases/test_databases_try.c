@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "skip.h"
 
 #define TAKE "update account set balance = balance - :amount where id = :from and balance >= :amount"
@@ -44,6 +45,21 @@ static void nothing_is_prepared(void)
     world_wait(&got);
     if (got.rows != 0)
         fail_msg("%s is still prepared", got.cell[0]);
+}
+
+static void a_long_chinese_error_is_cut_between_characters(void **state)
+{
+    (void)state;
+    world_exec("%s", PG("create function sold_out() returns int language plpgsql as "
+                        "$$ begin raise exception '%', repeat('库存不足', 1000); end $$",
+                        "create function sold_out() returns int no sql begin "
+                        "declare m varchar(120) character set utf8mb4 default repeat('库存不足', 30); "
+                        "signal sqlstate '45000' set message_text = m; return 0; end"));
+    const struct branch b = {.xid = "sold-out", .branch = "take", .statements = "select sold_out()"};
+    const struct got *got = world_call(SM_OP_TRY, &b);
+    if (strstr(got->error, "库存不足库存不足") == NULL || !text_is_utf8(bytes_of(got->error)) ||
+        strlen(got->error) < PG(4096u, 360u))
+        fail_msg("%s", got->error);
 }
 
 static void a_try_waits_for_the_decision(void **state)
@@ -458,6 +474,7 @@ int main(void)
         cmocka_unit_test(statements_are_prepared_once),
         cmocka_unit_test(a_late_try_is_refused),
         cmocka_unit_test(business_data_names_no_table_and_no_transaction),
+        cmocka_unit_test(a_long_chinese_error_is_cut_between_characters),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
         cmocka_unit_test(errors_quote_no_encrypted_parameter),

@@ -75,6 +75,7 @@ static void the_status_decides(void **state)
     } rows[] = {
         {"Ok", "COMMITTED", "COMMITTED", NULL},
         {"Refuse", "ROLLED_BACK", "ROLLED_BACK", "gRPC 10 ABORTED: no stock"},
+        {"Short", "ROLLED_BACK", "ROLLED_BACK", "gRPC 10 ABORTED: 库存\nat?"},
         {"Old", "RUNNING", "RUNNING", "gRPC 10 ABORTED: ONGOING"},
         {"Fail", "RUNNING", "RUNNING", "gRPC 13 INTERNAL"},
         {"Mute", "RUNNING", "RUNNING", "HTTP 200 without a status of gRPC"},
@@ -97,6 +98,24 @@ static void the_status_decides(void **state)
                 assert_string_equal(w->error, rows[i].error);
         }
     }
+}
+
+static void a_reply_reaches_the_compensation_as_a_further_field(void **state)
+{
+    static const char expected[] = "[1]\xfa\x7f\x2b{\"resultKind\":\"BINARY\",\"result\":\"CgNwLTE=\"}";
+    struct world *w = *state;
+    struct assent_bytes message;
+    world_run(w, COMMAND_FEATURE_LEVEL, "{'level':8}");
+    world_executor(w, (struct executor_config){0});
+    world_run(
+        w, COMMAND_SAGA_SUBMIT,
+        "{'xid':'t','steps':[{'actionUrl':'grpc://127.0.0.1:%u/a.B/Pay','payload':[1],'keepResult':true,"
+        "'compensateUrl':'grpc://127.0.0.1:%u/a.B/Ok'},{'actionUrl':'grpc://127.0.0.1:%u/a.B/Refuse'}]}",
+        p.port, p.port, p.port);
+    until(w, world_stands(w, "t", "ROLLED_BACK"));
+    assert_int_equal(grpc_frame_read((struct assent_bytes){p.body, p.body_size}, &message), GRPC_FRAME_WHOLE);
+    assert_int_equal(message.size, sizeof expected - 1);
+    assert_memory_equal(message.base, expected, message.size);
 }
 
 static void what_goes_on_is_called_again(void **state)
@@ -293,6 +312,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(a_call_has_the_payload_and_says_whose_it_is),
         T(the_status_decides),
+        T(a_reply_reaches_the_compensation_as_a_further_field),
         T(what_goes_on_is_called_again),
         T(calls_share_the_connections_that_are_there),
         T(a_connection_that_ended_is_replaced),

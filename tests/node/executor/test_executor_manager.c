@@ -112,6 +112,22 @@ static void an_answer_ends_repeats_or_stops_the_branch(void **state)
     }
 }
 
+/* Older nodes refuse a report that is long or not UTF-8, and with it all others of its command. */
+static void what_a_resource_manager_says_becomes_the_error(void **state)
+{
+    struct world *w = *state;
+    char said[3000] = "库存不足\xff";
+    const size_t size = strlen(said);
+    memset(said + size, 'x', sizeof said - size - 1);
+    world_executor(w, (struct executor_config){.manager_call = ask, .manager_drop = drop});
+    decide(w, "t", "TCC/pay", "commit");
+    answer(ASSENT_OK, 7, said);
+    until(w, world_stands(w, "t", "SUSPENDED"));
+    assert_int_equal(sm_ask(&w->h, QUERY_TXN, "{'xid':'t'}"), ASSENT_OK);
+    assert_non_null(strstr(sm_text(&w->h, "lastError"), "CommitFailed_Unretryable: 库存不足?xx"));
+    assert_int_equal(strlen(sm_text(&w->h, "lastError")), 255);
+}
+
 /* The engine of a saga knows better which way it went. */
 static void an_engine_goes_its_own_way(void **state)
 {
@@ -244,6 +260,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
     const struct CMUnitTest tests[] = {
         TEST(an_answer_ends_repeats_or_stops_the_branch),
+        TEST(what_a_resource_manager_says_becomes_the_error),
         TEST(an_engine_goes_its_own_way),
         TEST(a_branch_that_its_database_does_not_know_ends_in_time),
         TEST(xaer_nota_proves_only_a_rollback_at_the_registering_connection),

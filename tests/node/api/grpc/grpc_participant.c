@@ -15,7 +15,7 @@ struct grpc_peer {
     struct grpc_peer *next;
     nghttp2_session *session;
     char in[65536];
-    bool mute;
+    bool mute, pays;
     char status[4], message[32];
 };
 
@@ -25,22 +25,25 @@ static nghttp2_nv pair(const char *name, const char *value)
                         NGHTTP2_NV_FLAG_NONE};
 }
 
-/* An empty message, then the status. */
+/* A message, then the status. */
 static ssize_t read_out(nghttp2_session *session, int32_t stream, uint8_t *to, size_t room, uint32_t *flags,
                         nghttp2_data_source *source, void *data)
 {
     struct grpc_peer *peer = data;
     nghttp2_nv trailers[2] = {pair("grpc-status", peer->status), pair("grpc-message", peer->message)};
     (void)source;
-    assert(room >= 5);
+    static const uint8_t payment[] = {0, 0, 0, 0, 5, 0x0a, 3, 'p', '-', '1'}; /* in its frame */
+    assert(room >= sizeof payment);
     memset(to, 0, 5);
+    if (peer->pays)
+        memcpy(to, payment, sizeof payment);
     *flags |= NGHTTP2_DATA_FLAG_EOF;
     if (!peer->mute) {
         *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
         int rv = nghttp2_submit_trailer(session, stream, trailers, 2);
         assert(rv == 0);
     }
-    return 5;
+    return peer->pays ? (ssize_t)sizeof payment : 5;
 }
 
 static void choose(struct grpc_peer *peer)
@@ -50,7 +53,8 @@ static void choose(struct grpc_peer *peer)
     } rows[] = {{"Ok", "0", ""},          {"Refuse", "10", "no%20stock"},
                 {"Old", "10", "ONGOING"}, {"Later", "9", "soon"},
                 {"Fail", "13", ""},       {"Down", "14", ""},
-                {"Mute", "0", ""},        {"Once", "13", "again"}};
+                {"Mute", "0", ""},        {"Once", "13", "again"},
+                {"Pay", "0", ""},         {"Short", "10", "%E5%BA%93%E5%AD%98%0Aat%1B"}};
     struct grpc_participant *p = peer->p;
     const char *method = strrchr(p->path, '/') + 1;
     size_t i = 0;
@@ -61,6 +65,7 @@ static void choose(struct grpc_peer *peer)
     if ((strcmp(method, "Later") == 0 || strcmp(method, "Once") == 0) && p->tries++ > 0)
         i = 0;
     peer->mute = strcmp(method, "Mute") == 0;
+    peer->pays = strcmp(method, "Pay") == 0;
     snprintf(peer->status, sizeof peer->status, "%s", rows[i].status);
     snprintf(peer->message, sizeof peer->message, "%s", rows[i].message);
 }

@@ -3,6 +3,8 @@
  *
  *   Ok                OK, with an empty message
  *   Refuse            ABORTED "no stock"
+ *   Short             ABORTED, in Chinese
+ *   Pay               OK, with "p-1" in field 1
  *   Old               ABORTED "ONGOING"
  *   Later             FAILED_PRECONDITION the first time, then OK
  *   Fail              INTERNAL
