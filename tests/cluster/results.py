@@ -27,7 +27,7 @@ class Participant(http.server.BaseHTTPRequestHandler):
     script = {"/ok": (200, b""), "/no": (409, b"no"), "/later": (202, b'{"ticket":1}'),
               "/pay": (200, json.dumps(PAYMENT, ensure_ascii=False, indent=1).encode()),
               "/trace": (409, TRACE.encode())}
-    calls = {}
+    calls: dict[tuple[str, ...], bytes] = {}
     release = threading.Event()
 
     def do_POST(self):
@@ -133,6 +133,7 @@ def a_saga_passes_a_result_on(w):
 
 def every_kind_of_response_has_a_form(w):
     mark = "assent-sealed:1:1:AAAA"
+    rows: dict[str, tuple[bytes, str, object]]
     rows = {"text": ("已支付 \"p-1\"".encode(), "TEXT", "已支付 \"p-1\""),
             "binary": (b"\xff\x00\x01", "BINARY", base64.b64encode(b"\xff\x00\x01").decode()),
             "empty": (b"", "EMPTY", None), "headers": (b"[1]", "JSON", [1]),
@@ -189,7 +190,7 @@ def an_acknowledgement_brings_the_result(w):
           {"xid": "async", "branch": "charge", "outcome": "success", "result": PAYMENT})
     w.wait("async", "COMMITTED")
     equal(got("async", "ship", "action")["results"], {"charge": PAYMENT})
-    assert f"result of charge (JSON)\n  {{\"paymentId\":" in w.ctl("txn", "show", "async")
+    assert 'result of charge (JSON)\n  {"paymentId":' in w.ctl("txn", "show", "async")
 
 
 def json_rpc_has_results_and_errors(w):
