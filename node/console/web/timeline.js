@@ -187,6 +187,12 @@ function told(e) {
 }
 
 /**
+ * Of an error or a reason that may hold a stack trace.
+ * @param {string} text
+ */
+const firstLine = (text) => [...text.split("\n")[0]].slice(0, 300).join("");
+
+/**
  * Everything that is known to have happened, the newest first: events while they are kept, acts
  * for ever.
  * @param {any} tx
@@ -195,7 +201,7 @@ function told(e) {
 export function story(tx, events) {
     const rows = events
         .filter((e) => e.event !== "act" && e.event !== "gap")
-        .map((e) => ({ at: e.timeMs * 1000, ...told(e), why: (e.detail ?? "").split("\n")[0].slice(0, 300), by: "" }));
+        .map((e) => ({ at: e.timeMs * 1000, ...told(e), why: firstLine(e.detail ?? ""), by: "" }));
     for (const a of tx.timeline ?? []) {
         const known = events.some((e) => e.event === "transaction");
         if (["created", "decided", "finished"].includes(a.event) && known) continue;
@@ -208,7 +214,7 @@ export function story(tx, events) {
                 a.after && [" ", badge(a.after)],
             ],
             bad: false,
-            why: a.reason,
+            why: a.by ? a.reason : firstLine(a.reason ?? ""),
             by: a.by,
         });
     }
