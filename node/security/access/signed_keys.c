@@ -203,7 +203,9 @@ static bool add_jwks(struct signed_keys *keys, struct assent_bytes text, char *e
     json_t *list = json_object_get(set, "keys"), *jwk;
     size_t i;
     bool good = json_is_array(list);
-    if (!good)
+    if (set == NULL)
+        wrong(err, err_size, "invalid JSON in line %d: %s", error.line, error.text);
+    else if (!good)
         wrong(err, err_size, "it is no set of keys: {\"keys\": [...]}");
     json_array_foreach(list, i, jwk) good = good && add_jwk(keys, jwk, err, err_size);
     json_decref(set);

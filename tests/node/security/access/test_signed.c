@@ -329,10 +329,11 @@ static void roles_are_found_where_the_option_says(void **state)
 static void files_that_cannot_be_used_are_named(void **state)
 {
     (void)state;
-    char none[64], short_one[64], mixed[64], empty_set[64], err[512];
+    char none[64], short_one[64], mixed[64], empty_set[64], broken[64], err[512];
     write_file(short_one, "short", "too short\n");
     write_file(mixed, "mixed", "# our key\n-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n");
     write_file(empty_set, "empty.json", "{\"keys\":[]}");
+    write_file(broken, "broken.json", "{\"keys\":[\n{},]}");
     snprintf(none, sizeof none, "%s/none", dir);
     const struct {
         const char *file, *secret, *why;
@@ -340,7 +341,7 @@ static void files_that_cannot_be_used_are_named(void **state)
         {none, NULL, "No such file"},       {secret_file, NULL, "no public key"},
         {empty_set, NULL, "no key for"},    {mixed, NULL, "no public key"},
         {NULL, short_one, "32 bytes"},      {NULL, mixed, "--jwt-key-file"},
-        {NULL, rsa_file, "--jwt-key-file"},
+        {NULL, rsa_file, "--jwt-key-file"}, {broken, NULL, "JSON in line 2"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct config config = config_of(rows[i].file, rows[i].secret);
@@ -351,6 +352,7 @@ static void files_that_cannot_be_used_are_named(void **state)
     unlink(short_one);
     unlink(mixed);
     unlink(empty_set);
+    unlink(broken);
 }
 
 static char *sign_with_header(const char *header, const char *claims)
