@@ -12,8 +12,9 @@
 #define VIEW     "/api/v1/cluster"
 #define PAUSE_MS 100
 /* Between two probes of the other voters, and the timeout of one. */
-#define MAJORITY_POLL_MS 1000
-#define PROBE_MS         10000
+#define MAJORITY_POLL_MS  1000
+#define PROBE_MS          10000
+#define MISSED_PROBES_MAX 8
 
 /* The node's own words, if it answered. */
 static void show_unready(const char *endpoint, const struct answer *a)
@@ -99,6 +100,12 @@ static enum exit_code tell_end(const struct ctl *ctl, bool done, struct answer *
     return code;
 }
 
+enum stop_effect {
+    STOP_HARMLESS,       /* a ready majority remains, or this node never mattered for it */
+    STOP_LOSES_MAJORITY, /* the other ready voters are too few */
+    STOP_CHANGES_NOTHING /* no majority responds even now, as when the whole cluster stops */
+};
+
 struct voters {
     size_t all, others_running, others_ready;
 };
@@ -115,9 +122,7 @@ static void probe_voter(const struct ctl *ctl, const json_t *member, struct vote
     api_close(&a);
 }
 
-/* Do the other voters lack a ready majority?  Waiting cannot help if fewer than a majority run even
- * with this node, as when the whole cluster stops, or if there are fewer than three voters. */
-static bool is_needed(const struct ctl *ctl)
+static enum stop_effect assess_stop(const struct ctl *ctl)
 {
     struct answer a;
     api_get(ctl, ctl->endpoints[0], VIEW, ctl->timeout_ms, &a);
@@ -136,19 +141,31 @@ static bool is_needed(const struct ctl *ctl)
     }
     api_close(&a);
     const size_t majority = count.all / 2 + 1;
-    return votes && count.all >= 3 && count.others_ready < majority && count.others_running + 1 >= majority;
+    if (a.code != EXIT_DONE)
+        return STOP_CHANGES_NOTHING;
+    if (!votes || count.all < 3 || count.others_ready >= majority)
+        return STOP_HARMLESS;
+    return count.others_running + 1 >= majority ? STOP_LOSES_MAJORITY : STOP_CHANGES_NOTHING;
 }
 
-/* False: the node is still needed after `seconds`. */
+/* False: the node is still needed after `seconds`.  A busy node may miss a probe, so the cluster counts
+ * as down only after several in a row. */
 static bool wait_for_majority(const struct ctl *ctl, long seconds)
 {
     const int64_t until = ctl_now_ms() + (int64_t)seconds * 1000;
-    for (bool first = true; is_needed(ctl); first = false) {
+    bool announced = false;
+    for (int misses = 0; misses < MISSED_PROBES_MAX; ctl_pause(MAJORITY_POLL_MS)) {
+        const enum stop_effect effect = assess_stop(ctl);
+        if (effect == STOP_HARMLESS)
+            return true;
+        misses = effect == STOP_CHANGES_NOTHING ? misses + 1 : 0;
+        if (misses > 0)
+            continue;
         if (ctl_now_ms() >= until)
             return false;
-        if (first)
+        if (!announced)
             show_error("%s is needed for a majority: waiting for another voter", ctl->endpoints[0]);
-        ctl_pause(MAJORITY_POLL_MS);
+        announced = true;
     }
     return true;
 }

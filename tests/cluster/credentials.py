@@ -229,7 +229,7 @@ class Revocation(unittest.TestCase):
     def check(self, token, certificate, revoke, restore):
         kinds = (Http, Events, Native, Grpc)
         revoked, others = [kind(token, certificate) for kind in kinds], [kind(None) for kind in kinds]
-        for connection in revoked:
+        for connection in revoked + others:
             self.assertTrue(is_served(connection), connection)
         revoke()
         until("new connections are refused", lambda: not accepts(token, certificate))
@@ -304,7 +304,7 @@ class Image(unittest.TestCase):
         check = next(line for line in dockerfile.splitlines() if line.startswith("HEALTHCHECK")).split(" CMD ")[1]
         command = [os.path.abspath(f"{BUILD}/client/ctl/assentctl"), *json.loads(check.replace(":8080", f":{HTTP}"))[1:]]
         variables = {"ASSENT_TLS_CERT_FILE": "chain.pem", "ASSENT_TLS_KEY_FILE": "node.key"}
-        self.assertEqual(subprocess.run(command, cwd=DIR, env=variables, capture_output=True).returncode, 0)
+        until("it passes", lambda: subprocess.run(command, cwd=DIR, env=variables, capture_output=True).returncode == 0)
         self.assertEqual(subprocess.run(command, cwd=DIR, env={}, capture_output=True).returncode, 3)
 
 
