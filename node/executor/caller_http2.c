@@ -29,7 +29,7 @@ struct http2 {
     uint64_t reads;
     bool unread; /* reading has stopped before the connection was drained */
     bool broken;
-    /* It was idle, and nothing has arrived since.  If it ends now, the server was closing it while we wrote. */
+    /* It was idle, and nothing has arrived since.  If it ends now, the server was already closing it. */
     bool quiet;
     char error[128]; /* what nghttp2 has objected to */
     size_t out_size, out_sent;
@@ -213,7 +213,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     link_update(l);
 }
 
-/* NULL, or why the connection is of no use.  After CURLE_AGAIN, TLS needs the same bytes at the same place. */
+/* NULL, or why the connection is of no use.  After CURLE_AGAIN, TLS needs the same buffer again. */
 static const char *write_frames(struct link *l)
 {
     struct http2 *h = l->http2;

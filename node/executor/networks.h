@@ -31,7 +31,7 @@ bool networks_permit(const struct networks *networks, const struct sockaddr *add
 /* ---- calls through a proxy ----
  *
  * The rules apply to the target, so the node resolves its name even though the proxy connects.  With a
- * call-deny rule the proxy is given the permitted address, not the name, which it might resolve differently. */
+ * call-deny rule the proxy is given the permitted address, since it might resolve the name differently. */
 
 /* What the options call-proxy and call-proxy-bypass say: an http:// URL or NULL; domains, addresses and
  * networks.  Copies them.  False: a sentence in `err`. */

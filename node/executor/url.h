@@ -11,8 +11,8 @@
 
 /* The size of scheme and authority, which end before the path, query or fragment. */
 size_t url_origin_size(struct assent_bytes url);
-/* Copy `url` with the non-ASCII bytes after its authority percent-encoded (RFC 3987, 3.1), and return the size
- * of the copy.  `out` may be NULL, and is not terminated. */
+/* Copy `url` with the non-ASCII bytes after its authority percent-encoded (RFC 3987, 3.1), and return the
+ * size of the copy.  `out` may be NULL, and is not terminated. */
 size_t url_encode(struct assent_bytes url, char *out);
 /* Path and query as a request carries them: encoded, without "/../", and "/" when there is no path.  From
  * malloc.  NULL: it is no URL. */

@@ -266,8 +266,8 @@ static int teardown(void **state)
     return world_teardown(state);
 }
 
-/* Whole and in pieces; a request that got a byte of a response is never sent again.  `text`: the body, or with
- * status 0 a part of the error; NULL: any. */
+/* Whole and in pieces; a request that got a byte of a response is never sent again.  `text`: the body, or
+ * with status 0 a part of the error; NULL: any. */
 static void expect(struct world *w, const char *script, size_t size, bool closes, int status,
                    const char *text)
 {
