@@ -518,6 +518,7 @@ void router_run(struct router *r)
             if (o->is_changed)
                 TAILQ_INSERT_TAIL(&postponed, o, changed);
         } else if (l != NULL) {
+            /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it misses that TAILQ_REMOVE changes the head */
             if (l->http2 != NULL)
                 http2_flush(l);
             TAILQ_REMOVE(&r->changed_links, l, changed);
