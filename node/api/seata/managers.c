@@ -2,7 +2,7 @@
  *
  * Resources are found by their name in a table, so that a call looks at those alone who serve it.  An answer
  * is found by the id of its request.  A secured node accepts it only from the connection that was called.
- * With --insecure it may come over any connection to any node, as seata-go's do; that client cannot log in. */
+ * With --insecure it may come over any connection to any node, as seata-go's answers do. */
 #include "node/api/seata/managers.h"
 
 #include <assert.h>
