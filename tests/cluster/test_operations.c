@@ -354,7 +354,10 @@ static void a_snapshot_that_outlasts_its_request_is_saved(void **state)
     for (int i = 0; i < CLUSTER_PATIENCE_MS / 10 && acts == 0;
          i++) { /* the request that gave up is recorded */
         json_t *audit = cluster_must(&c, "GET", "/audit", NULL);
-        acts = json_array_size(json_object_get(audit, "acts"));
+        const json_t *rows = json_object_get(audit, "acts");
+        for (size_t k = 0; k < json_array_size(rows); k++) /* the download has a row too */
+            acts +=
+                strcmp(json_string_value(json_object_get(json_array_get(rows, k), "act")), "snapshot") == 0;
         json_decref(audit);
         usleep(10000);
     }
