@@ -108,7 +108,7 @@ static void any_order_of_pieces_has_its_parameters(void **state)
 
 static const char *value(const char *payload, const char *name)
 {
-    static char out[1024];
+    static char out[CONN_ERROR_BYTES_MAX];
     static const char *const types[] = {"null", "text", "number", "boolean"};
     struct conn_value v;
     char error[CONN_ERROR_BYTES_MAX];
