@@ -71,7 +71,7 @@ uint32_t feature_level_load(struct store_txn *txn);
 /* The clock, object or node that a call without a name means. */
 #define CLOCK_DEFAULT_NAME "default"
 struct assent_bytes read_clock_name(struct apply *a, uint32_t field);
-/* Count, for this node's metrics, a new timestamp event, and an update that is concurrent with a known one. */
+/* For this node's metrics: a new timestamp event; an update that is concurrent with a known one. */
 void apply_count_timestamp_event(struct apply *a), apply_count_conflict(struct apply *a);
 int lamport_tick(struct apply *a), lamport_sync(struct apply *a), query_lamport(struct apply *a);
 /* The clock named "default", which stamps timestamp events. */
