@@ -138,6 +138,7 @@ struct dump {
     void *app_data, *pin;
     struct snapshot_dir dir;
     struct own_manifest manifest;
+    bool repairs;     /* it writes the newest snapshot again, and `manifest` says what must result */
     uint64_t took_us; /* of processor time */
     int status;
 };
@@ -175,6 +176,7 @@ static void *dump_all(void *data)
     struct dump *d = data;
     struct snapshot_manifest *m = &d->manifest.m;
     struct raftlog_snapshot out = {.index = m->index, .term = m->term};
+    const struct snapshot_manifest expected = *m;
     const uint64_t start_us = spent_us();
     snapshot_path(&d->dir, m->index, m->term, "tmp", out.path, sizeof out.path);
     (void)unlink(out.path); /* left by a try that failed */
@@ -184,6 +186,8 @@ static void *dump_all(void *data)
         d->status = snapshot_checksum(out.path, false, &m->crc, &m->size);
     if (d->status == 0 && m->size != out.size)
         d->status = ASSENT_IO;
+    if (d->status == 0 && d->repairs && (m->size != expected.size || m->crc != expected.crc))
+        d->status = ASSENT_CORRUPT;
     if (d->status == 0) {
         m->digest = out.digest;
         d->status = snapshot_publish(&d->dir, m->index, m->term, "tmp");
@@ -225,9 +229,14 @@ static void dump_done(uv_work_t *work, int cancelled)
     s->dump = NULL;
     s->dump_us = d->took_us;
     /* guard G9: an install that began meanwhile replaces the log anyway */
-    if (d->status == 0 && (s->installing.present || m->index <= s->newest.m.index))
+    if (d->status == 0 && !d->repairs && (s->installing.present || m->index <= s->newest.m.index))
         d->status = ASSENT_BUSY;
-    if (d->status == 0 && !log->stopped) {
+    if (d->repairs && d->status == 0) {
+        s->health = (struct snapshot_health){0};
+        log_event(log, 1, "snapshot_repaired", "index=%llu", (unsigned long long)m->index);
+    } else if (d->repairs) {
+        s->unrepaired_index = m->index;
+    } else if (d->status == 0 && !log->stopped) {
         own_manifest_clear(&s->recording);
         s->recording = d->manifest;
         d->manifest = (struct own_manifest){0};
@@ -291,6 +300,9 @@ static int take(struct raftlog *log)
                                   .term = core_term_at(log->core, log->applied_index),
                                   .chunk_size = log->config.snapshot_chunk_bytes};
     m.configuration = core_applied_configuration(log->core, &m.configuration_index);
+    d->repairs = m.index == s->newest.m.index;
+    if (d->repairs)
+        m = s->newest.m;
     assert(m.term > 0 && m.configuration.size > 0 && m.configuration_index <= m.index);
     if (!own_manifest_set(&d->manifest, &m)) {
         free(d);
@@ -461,14 +473,17 @@ void snapshots_turn(struct raftlog *log)
         answer_takes(log, 0);
     if (!may_take(log) || !take_due(log))
         return;
-    if (snapshots_need_replacement(log) && log->applied_index == s->newest.m.index) {
-        /* A snapshot needs a new entry. */
+    /* A new entry may need the very follower that waits for the snapshot.  So if nothing was applied since,
+     * the same file is written again, which works unless another release has written the first one. */
+    const bool repairs = snapshots_need_replacement(log) && log->applied_index == s->newest.m.index;
+    if (repairs && s->unrepaired_index == s->newest.m.index) {
         int refusal = core_ensure_new_entry(log->core, log_now_ms());
         if (refusal == ASSENT_STOPPED)
             log_check(log, refusal);
         return;
     }
-    int rv = log->applied_index > s->newest.m.index ? take(log) : ASSENT_NOT_FOUND; /* nothing at all yet */
+    int rv = repairs || log->applied_index > s->newest.m.index ? take(log)
+                                                               : ASSENT_NOT_FOUND; /* nothing at all yet */
     if (rv != 0)
         answer_takes(log, rv);
 }

@@ -349,8 +349,10 @@ void after(struct cluster *c, struct node *n)
         return;
     const bool replaces = snapshot_health_is_damaged(&n->health, &n->disk.snapshot) &&
                           n->snapshot_asked <= n->disk.snapshot.index;
-    if (replaces && n->applied == n->disk.snapshot.index && !n->paused)
-        (void)core_ensure_new_entry(n->core, local_ms(n));
+    if (replaces && n->applied == n->disk.snapshot.index && !n->paused) { /* the same file is written again */
+        n->disk.damaged_snapshot = 0;
+        n->health = (struct snapshot_health){0};
+    }
     core_status(n->core, &s);
     bool leader = s.role == RAFTLOG_LEADER;
     if (s.configuration_index > c->newest_configuration)

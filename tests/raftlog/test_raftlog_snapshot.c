@@ -206,7 +206,7 @@ static void an_empty_node_installs_a_snapshot_in_chunks(void **state)
 }
 
 /* No command arrives meanwhile, so the leader has nothing new to take a snapshot of. */
-static void check_that_snapshot_is_replaced(void (*damage)(const char *path))
+static void check_that_snapshot_is_replaced(void (*damage)(const char *path), bool same_dump)
 {
     cluster_open_short_log(1, 256 << 10);
     struct node *l = await_leader();
@@ -220,10 +220,12 @@ static void check_that_snapshot_is_replaced(void (*damage)(const char *path))
     t = take(l);
     assert_int_equal(t.status, 0);
     damage(t.snapshot.path);
+    l->image_size += same_dump ? 0 : 1024;
     assert_int_equal(node_open_kept(&nodes[1]), 0);
     until(all_applied(40));
     assert_true(has_event(l, "snapshot_damaged"));
-    assert_true(take(l).snapshot.index > t.snapshot.index);
+    assert_int_equal(has_event(l, "snapshot_repaired"), same_dump);
+    assert_int_equal(take(l).snapshot.index == t.snapshot.index, same_dump);
 }
 
 static void change_byte(const char *path)
@@ -246,19 +248,42 @@ static void remove_file(const char *path)
 static void a_changed_snapshot_is_replaced(void **state)
 {
     (void)state;
-    check_that_snapshot_is_replaced(change_byte);
+    check_that_snapshot_is_replaced(change_byte, true);
+}
+
+/* No entry can be committed until the follower has installed the damaged snapshot. */
+static void a_snapshot_is_repaired_without_a_majority(void **state)
+{
+    (void)state;
+    cluster_open_short_log(3, 256 << 10);
+    write_some(await_leader(), 5);
+    until(all_applied(5) && follower() != NULL);
+    struct node *behind = follower();
+    node_close(behind);
+    write_some(await_leader(), 40);
+    struct node *l = await_leader();
+    for (uint32_t i = 0; i < 3; i++)
+        if (&nodes[i] != l && &nodes[i] != behind)
+            node_close(&nodes[i]);
+    struct taking t = take(l);
+    assert_int_equal(t.status, 0);
+    change_byte(t.snapshot.path);
+    assert_int_equal(node_open_kept(behind), 0);
+    until(behind->state.count == l->state.count);
+    assert_true(has_event(l, "snapshot_repaired"));
+    write_some(await_leader(), 1);
 }
 
 static void a_truncated_snapshot_is_replaced(void **state)
 {
     (void)state;
-    check_that_snapshot_is_replaced(cut_file);
+    check_that_snapshot_is_replaced(cut_file, false);
 }
 
 static void a_missing_snapshot_is_replaced(void **state)
 {
     (void)state;
-    check_that_snapshot_is_replaced(remove_file);
+    check_that_snapshot_is_replaced(remove_file, true);
 }
 
 static void a_pull_goes_on_after_the_puller_restarts(void **state)
@@ -342,6 +367,7 @@ int main(int argc, char **argv)
         CLAIM(only_members_are_served_a_snapshot),
         CLAIM(a_changed_snapshot_is_replaced),
         CLAIM(a_truncated_snapshot_is_replaced),
+        CLAIM(a_snapshot_is_repaired_without_a_majority),
         CLAIM(a_missing_snapshot_is_replaced),
         CLAIM(a_pull_goes_on_after_the_puller_restarts),
         CLAIM(writes_go_on_while_a_snapshot_is_taken_and_installed),

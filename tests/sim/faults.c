@@ -498,8 +498,7 @@ static void heal_node(struct world *w, uint32_t node, bool resume)
         cluster_pause(w->cluster, node, false);
     if (!cluster_up(w->cluster, node))
         cluster_start(w->cluster, node);
-    /* After volumes were emptied, one snapshot may be the only copy that can restore a majority. */
-    if (w->knobs.damaged_snapshots && !w->knobs.volumes)
+    if (w->knobs.damaged_snapshots)
         cluster_damage_snapshot(w->cluster, node, pick(w, 2) == 0);
 }
 
