@@ -140,7 +140,7 @@ static inline const char *secret_file_read_token(const char *path, char *token, 
     const char *why = path != NULL ? secret_file_read(&file, path, size_max, SECRET_FILE_ANY)
                                    : secret_file_read_fd(&file, STDIN_FILENO, size_max);
     token[0] = '\0';
-    if (why != NULL)
+    if (file.text == NULL)
         return why;
     const char *start = file.text + strspn(file.text, " \t\r\n");
     size_t size = strcspn(start, "\r\n");

@@ -60,6 +60,6 @@ uint32_t capacity_compute(const struct config *config, struct capacity_limits li
     if (by_files < wanted)
         log_write(logger, LOG_WARNING, "file_limit_low", "limit=%llu calls=%llu recommended=%llu",
                   (unsigned long long)limits.files, (unsigned long long)by_files,
-                  (unsigned long long)(reserved + MAX(wanted, EXECUTOR_CAPACITY)));
+                  (unsigned long long)reserved + MAX(wanted, EXECUTOR_CAPACITY));
     return (uint32_t)MIN(MIN(by_files, by_memory), EXECUTOR_CAPACITY);
 }

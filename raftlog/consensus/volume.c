@@ -148,7 +148,7 @@ void volume_start(struct core *c, uint64_t term, bool alone)
     v->save_ms = c->now_ms + SAVE_MS;
     v->request = v->own.directory + ((uint64_t)c->config.seed << 32) + c->now_ms;
     v->durable_term = term;
-    /* A sole voter has nobody to ask.  A term or entries mean that an older release has used the directory. */
+    /* A sole voter has no peer to ask.  A term or entries mean that an older release used the directory. */
     if (v->own.state == RAFTLOG_VOLUME_NEW && (alone || term > 1 || memlog_last(&c->log) > 1))
         set_state(c, RAFTLOG_VOLUME_VALID);
     if (PLANTED(EMPTY_VOLUME_VOTES))

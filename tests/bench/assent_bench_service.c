@@ -237,7 +237,10 @@ static struct link *add_link(int fd, enum service_protocol protocol)
         bench_die("out of memory");
     l->fd = fd;
     l->protocol = protocol;
-    epoll_ctl(server.epoll, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = l});
+    struct epoll_event event = {.events = EPOLLIN};
+    event.data.ptr = l;
+    if (epoll_ctl(server.epoll, EPOLL_CTL_ADD, fd, &event) != 0)
+        bench_die("a connection cannot be watched");
     return l;
 }
 
