@@ -220,7 +220,7 @@ static void check_that_snapshot_is_replaced(void (*damage)(const char *path), bo
     t = take(l);
     assert_int_equal(t.status, 0);
     damage(t.snapshot.path);
-    l->image_size += same_dump ? 0 : 1024;
+    nodes[1].image_size = l->image_size += same_dump ? 0 : 1024;
     assert_int_equal(node_open_kept(&nodes[1]), 0);
     until(all_applied(40));
     assert_true(has_event(l, "snapshot_damaged"));
@@ -268,7 +268,7 @@ static void a_snapshot_is_repaired_without_a_majority(void **state)
     struct taking t = take(l);
     assert_int_equal(t.status, 0);
     change_byte(t.snapshot.path);
-    assert_int_equal(node_open_kept(behind), 0);
+    must_open(behind);
     until(behind->state.count == l->state.count);
     assert_true(has_event(l, "snapshot_repaired"));
     write_some(await_leader(), 1);
