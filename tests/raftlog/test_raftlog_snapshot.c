@@ -220,7 +220,7 @@ static void check_that_snapshot_is_replaced(void (*damage)(const char *path), bo
     t = take(l);
     assert_int_equal(t.status, 0);
     damage(t.snapshot.path);
-    nodes[1].image_size = l->image_size += same_dump ? 0 : 1024;
+    nodes[1].image_size = l->image_size += same_dump ? 0 : 256 << 10;
     assert_int_equal(node_open_kept(&nodes[1]), 0);
     until(all_applied(40));
     assert_true(has_event(l, "snapshot_damaged"));
