@@ -76,6 +76,8 @@ static bool is_read_only(unsigned number, const char *text)
             strstr(text, "-read-only") != NULL);
 }
 
+#define MYSQL_CHECK_CONSTRAINT_VIOLATED 3819 /* not in MariaDB's headers */
+
 /* Does the server's message for this error name objects and no value? */
 static bool has_names_only(unsigned number)
 {
@@ -88,7 +90,7 @@ static bool has_names_only(unsigned number)
     for (size_t i = 0; i < sizeof safe / sizeof safe[0]; i++)
         if (safe[i] == number)
             return true;
-    return false;
+    return number == MYSQL_CHECK_CONSTRAINT_VIOLATED;
 }
 
 static bool fail_number(struct mariadb *m, unsigned number, const char *sqlstate, const char *text)
