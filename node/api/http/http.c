@@ -42,6 +42,12 @@
 #define DROPPED_BYTES_MAX (4u * ASSENT_BODY_BYTES_MAX)
 /* How long a connection that is reserved for health checks may stay. */
 #define RESERVED_MS 500
+/* Without this flag, newer versions queue an added connection, and it would be counted too late. */
+#if MHD_VERSION >= 0x00097707
+#define SINGLE_THREAD MHD_USE_NO_THREAD_SAFETY
+#else
+#define SINGLE_THREAD 0
+#endif
 
 /* ---- exchanges ---- */
 
@@ -505,8 +511,9 @@ static bool listener_serve(struct listener *l)
         {MHD_OPTION_END, 0, NULL},
     };
     l->daemon = MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME | (tls ? MHD_USE_TLS : 0u), 0,
-        NULL, NULL, on_request, l->http, MHD_OPTION_CONNECTION_LIMIT, (unsigned int)INT_MAX,
+        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | SINGLE_THREAD | MHD_ALLOW_SUSPEND_RESUME |
+            (tls ? MHD_USE_TLS : 0u),
+        0, NULL, NULL, on_request, l->http, MHD_OPTION_CONNECTION_LIMIT, (unsigned int)INT_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES_MAX, MHD_OPTION_URI_LOG_CALLBACK, on_uri,
         l->http, MHD_OPTION_NOTIFY_COMPLETED, on_completed, l->http, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, l, MHD_OPTION_STRICT_FOR_CLIENT, framing_choose_strictness(), MHD_OPTION_ARRAY,
