@@ -306,7 +306,7 @@ SHAPE(cluster_node, "ClusterNode", UINT("id"), TEXT("name"),
       WORD("role", "FOLLOWER CANDIDATE LEADER STOPPED"), BOOL("voter"), TEXT("raftAddress"),
       TEXT("httpAddress"), TEXT("rpcAddress"), TEXT("version"), MAYBE(BOOL, "insecure"),
       {"featureLevels", ANSWER_OBJECT, 0, NULL, &levels}, WORD("state", "UP DOWN"), UINT("matchIndex"),
-      WORD_IF("recovery", "BOOTSTRAPPING JOINING WAITING CATCHING_UP CONFLICT"));
+      {"recovery", ANSWER_TEXT, ANSWER_MAYBE, "BOOTSTRAPPING JOINING WAITING CATCHING_UP CONFLICT"});
 SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), UINT("incarnation"), UINT("nodeId"),
       UINT("term"), UINT("leaderId"), UINT("index"), UINT("commitIndex"), UINT("appliedIndex"),
       UINT("snapshotIndex"), BOOL("ready"), MAYBE(TEXT, "digest"), UINT("stateBytes"),

@@ -25,6 +25,11 @@
 /* Where a page of transactions begins. */
 #define TRANSACTION "^([0-9]{1,18}\\\\.[^\\\\x00-\\\\x1f\\\\x7f]{1,128})?$"
 
+/* The URL prefix of a call limit. */
+#define PREFIX_CHARACTER "[^\\\\x00-\\\\x20\\\\x7f?#*"
+#define CALL_PREFIX                                                                                          \
+    "^([Hh][Tt][Tt][Pp]|[Gg][Rr][Pp][Cc])[Ss]?://" PREFIX_CHARACTER "@/]+(/" PREFIX_CHARACTER "]*)?$"
+
 /* How a text looks; `place` is the pattern of the path, or the name of the list whose objects hold it. */
 static const struct {
     const char *place, *field, *pattern;
@@ -32,6 +37,8 @@ static const struct {
     {"steps", "actionUrl", "^([a-z]+://[!-~]+)?$"},
     {"steps", "compensateUrl", "^([a-z]+://[!-~]+)?$"},
     {"/topics/{topic}", "url", URL},
+    {"/call-limits", "prefix", CALL_PREFIX},
+    {"/call-limits/remove", "prefix", CALL_PREFIX},
     {"/locks", "url",
      "^seata://" PART "/(AT|TCC|SAGA|XA|SAGA_ANNOTATION)/" RESOURCE "(\\\\?client=" PART ")?$"},
     {"/audit", "after", "^([0-9]{1,19}\\\\.[0-9]{1,9})?$"},
