@@ -300,8 +300,10 @@ static void connections_above_the_limit_are_closed(void **state)
 {
     struct client c[4];
     (void)state;
-    for (int i = 0; i < 4; i++) /* of both doors together */
+    for (int i = 0; i < 4; i++) { /* of both doors together */
         client_open(&c[i], &h, 0, i == 1);
+        harness_settle(&h); /* accepted in this order */
+    }
     for (int i = 0; i < 1000 && !c[3].closed; i++)
         client_more(&c[3]);
     assert_true(c[3].closed);
@@ -327,9 +329,16 @@ static void a_body_above_the_limit_gets_429_before_it_comes(void **state)
 
 #define TOKEN "0123456789abcdef0123456789abcdef"
 
+static char token[] = "/tmp/assent-token-XXXXXX";
+
+static int stop_with_logins(void **state)
+{
+    unlink(token);
+    return nodes_stop(state);
+}
+
 static int start_with_logins(void **state)
 {
-    char token[] = "/tmp/assent-token-XXXXXX";
     (void)state;
     text_file(token, TOKEN);
     const char *const options[] = {"--admin-token-file",
@@ -342,7 +351,6 @@ static int start_with_logins(void **state)
                                    "192.0.2.1",
                                    NULL};
     harness_start(&h, 1, options);
-    unlink(token);
     h.config[0].insecure = false; /* without the TLS that the program asks for then */
     return 0;
 }
@@ -380,7 +388,8 @@ int main(void)
         nodes_test(too_many_requests_get_429_and_the_connection_goes_on),
         nodes_test(connections_above_the_limit_are_closed),
         nodes_test(a_body_above_the_limit_gets_429_before_it_comes),
-        cmocka_unit_test_setup_teardown(an_identity_has_a_limit_of_its_own, start_with_logins, nodes_stop),
+        cmocka_unit_test_setup_teardown(an_identity_has_a_limit_of_its_own, start_with_logins,
+                                        stop_with_logins),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

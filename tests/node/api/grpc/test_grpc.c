@@ -239,7 +239,6 @@ static void logins_and_quotas_hold(void **state)
     harness_start(&h, 1,
                   (const char *const[]){"--dtm-grpc", "127.0.0.1:0", "--admin-token-file", token,
                                         "--identity-requests-per-s", "2", "--drain-ms", "200", NULL});
-    unlink(token);
     h.config[0].insecure = false;
     open_client(&g);
     grpc_client_call(&g, &t, NEW_GID, "", 0);
@@ -257,6 +256,7 @@ static void logins_and_quotas_hold(void **state)
     expect(&t, GRPC_RESOURCE_EXHAUSTED, "identity-requests-per-s");
     grpc_client_close(&g);
     harness_stop(&h);
+    unlink(token);
 }
 
 /* Clients make their next calls elsewhere, and who waits for news does not hold up the stop. */

@@ -53,7 +53,7 @@ static void bad_arguments_name_the_field(void **state)
         {"GET", "/api/v1/lamport/current?clock=%zz", NULL, "percent-encoding", 400},
         {"GET", "/api/v1/lamport/current?clock=a&stale=maybe", NULL, "'stale' takes true or false", 400},
         {"GET", "/api/v1/lamport/current?nothing=a", NULL, "no field 'nothing'", 400},
-        {"GET", "/api/v1/version/current", NULL, "object", 400},
+        {"GET", "/api/v1/timestamp/compare?eventId1=a", NULL, "eventId2", 400},
         {"POST", "/api/v1/sequence/s", "{\"name\":\"t\"}", "given twice", 400},
         {"POST", "/api/v1/vector-clock/sync", "{\"clock\":\"v\",\"node\":\"n\",\"received\":{\"m\":\"x\"}}",
          "'received' must be an object of whole numbers", 400},

@@ -28,8 +28,13 @@ static int start(void **state)
 {
     text_file(token_file, TOKEN);
     nodes_start(state);
-    unlink(token_file);
     return 0;
+}
+
+static int stop(void **state)
+{
+    unlink(token_file);
+    return nodes_stop(state);
 }
 
 /* ---- a client of frames ---- */
@@ -580,5 +585,5 @@ int main(void)
         cmocka_unit_test(secrets_are_sealed_and_opened_at_the_door),
         cmocka_unit_test(a_frame_has_to_arrive_in_time),
     };
-    return cmocka_run_group_tests(tests, start, nodes_stop);
+    return cmocka_run_group_tests(tests, start, stop);
 }
