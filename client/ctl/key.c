@@ -46,7 +46,7 @@ static bool file_read(const char *path, char text[FILE_MAX + 2])
     }
     const bool binary = strlen(file.text) < file.size; /* rewriting it would drop what follows the NUL */
     if (file.size > 0)
-        (void)snprintf(text, FILE_MAX + 2, "%s\n", file.text);
+        (void)snprintf(text, FILE_MAX + 2, "%.*s\n", (int)FILE_MAX, file.text);
     secret_file_close(&file);
     errno = EILSEQ;
     return !binary;
