@@ -269,7 +269,8 @@ static void a_snapshot_is_repaired_without_a_majority(void **state)
     assert_int_equal(t.status, 0);
     change_byte(t.snapshot.path);
     must_open(behind);
-    until(behind->state.count == l->state.count);
+    until(raftlog_metrics(behind->log)->snapshots_installed > 0); /* a thread writes the state until then */
+    assert_int_equal(behind->state.count, l->state.count);
     assert_true(has_event(l, "snapshot_repaired"));
     write_some(await_leader(), 1);
 }
