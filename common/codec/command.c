@@ -103,6 +103,12 @@ static int fail(const struct check *c, int code, const struct field *f, const ch
     return code;
 }
 
+static void require_level(const struct check *c, uint32_t level)
+{
+    if (*c->level < level)
+        *c->level = level;
+}
+
 static int check_text(const struct check *c, const struct field *f, const struct codec_node *n, uint64_t max,
                       bool name)
 {
@@ -111,8 +117,8 @@ static int check_text(const struct check *c, const struct field *f, const struct
     struct assent_bytes v = codec_as_bytes(n);
     if (v.size > max)
         return fail(c, ASSENT_INVALID, f, "is longer than %llu bytes", (unsigned long long)max);
-    if ((f->flags & FIELD_LONG) != 0 && v.size > FIELD_SHORT_BYTES_MAX && *c->level < LEVEL_LONG_ERRORS)
-        *c->level = LEVEL_LONG_ERRORS;
+    if ((f->flags & FIELD_LONG) != 0 && v.size > FIELD_SHORT_BYTES_MAX)
+        require_level(c, LEVEL_LONG_ERRORS);
     if (name && v.size == 0)
         return fail(c, ASSENT_INVALID, f, "must not be empty");
     if (c->from == SOURCE_LOG)
@@ -143,9 +149,7 @@ static void look_for_seal(const struct check *c, const struct field *f, struct a
         return;
     while (at < v.size && v.base[at] >= '0' && v.base[at] <= '9')
         at++;
-    const uint32_t level = at < v.size && v.base[at] == SEALED_BOUND[0] ? LEVEL_SEALED_BOUND : LEVEL_SEALED;
-    if (*c->level < level)
-        *c->level = level;
+    require_level(c, at < v.size && v.base[at] == SEALED_BOUND[0] ? LEVEL_SEALED_BOUND : LEVEL_SEALED);
 }
 
 static int check_json(const struct check *c, const struct field *f, const struct codec_node *n)
@@ -261,14 +265,14 @@ static int check_fields(const struct check *c, const struct field *fields, const
             return ASSENT_OK;
         const struct codec_node *n = codec_at(list, i);
         /* an older node refuses a longer list, even if nothing is in it */
-        if (i < size && f->flags / SINCE(1) > *c->level)
-            *c->level = f->flags / SINCE(1);
+        if (i < size)
+            require_level(c, f->flags / SINCE(1));
         if (codec_kind(n) == CODEC_NIL) {
             if (is_missing(f, list))
                 return fail(c, ASSENT_INVALID, f, f->unless == 0 ? "is missing" : "is missing, and so is %s",
                             fields[f->unless].name);
-            if ((f->flags & FIELD_DEFAULTED) != 0 && *c->level < LEVEL_EVENT_VECTORS)
-                *c->level = LEVEL_EVENT_VECTORS;
+            if ((f->flags & FIELD_DEFAULTED) != 0)
+                require_level(c, LEVEL_EVENT_VECTORS);
             continue;
         }
         if (c->from == SOURCE_CLIENT && (f->flags & FIELD_INTERNAL))
