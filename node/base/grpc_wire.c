@@ -146,3 +146,12 @@ size_t grpc_message_read(struct assent_bytes value, char *out, size_t size)
     out[n] = 0;
     return n;
 }
+
+size_t grpc_varint_write(uint8_t out[GRPC_VARINT_BYTES_MAX], uint64_t v)
+{
+    size_t n = 0;
+    for (; v > 0x7f; v >>= 7)
+        out[n++] = (uint8_t)(v | 0x80);
+    out[n++] = (uint8_t)v;
+    return n;
+}

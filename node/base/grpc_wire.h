@@ -61,4 +61,8 @@ size_t grpc_message_write(struct assent_bytes text, char *out, size_t size);
 /* Undo it; what is no code stays as it is. */
 size_t grpc_message_read(struct assent_bytes value, char *out, size_t size);
 
+/* A number in protobuf's variable-length encoding; returns its size. */
+#define GRPC_VARINT_BYTES_MAX 10
+size_t grpc_varint_write(uint8_t out[GRPC_VARINT_BYTES_MAX], uint64_t v);
+
 #endif /* NODE_GRPC_WIRE_H */

@@ -24,7 +24,6 @@
 
 /* Field 1 of workflow.WorkflowData, of wire type 2. */
 #define WORKFLOW_DATA_TAG 0x0a
-#define VARINT_BYTES_MAX  10
 
 static const char plain[] = "grpc://", sealed[] = "grpcs://";
 
@@ -50,27 +49,18 @@ static void put_url(struct call_form *f, struct assent_bytes url)
     f->request.url = (struct assent_bytes){(const uint8_t *)f->url, f->url_size};
 }
 
-static size_t varint_write(uint8_t *out, uint64_t v)
-{
-    size_t n = 0;
-    for (; v > 0x7f; v >>= 7)
-        out[n++] = (uint8_t)(v | 0x80);
-    out[n++] = (uint8_t)v;
-    return n;
-}
-
 /* Workflows go on by workflow.Workflow/Execute of DTM's clients, whose message wraps the data. */
-static size_t wrap_write(const struct sm_work *work, uint8_t out[1 + VARINT_BYTES_MAX])
+static size_t wrap_write(const struct sm_work *work, uint8_t out[1 + GRPC_VARINT_BYTES_MAX])
 {
     if (work->op != SM_OP_CALLBACK || work->style != SM_STYLE_DTM || work->payload.size == 0)
         return 0;
     out[0] = WORKFLOW_DATA_TAG;
-    return 1 + varint_write(out + 1, work->payload.size);
+    return 1 + grpc_varint_write(out + 1, work->payload.size);
 }
 
 int grpc_form(struct call_form *f, const struct sm_work *work, const char **why)
 {
-    uint8_t wrap[1 + VARINT_BYTES_MAX];
+    uint8_t wrap[1 + GRPC_VARINT_BYTES_MAX];
     const size_t wrap_size = wrap_write(work, wrap), size = wrap_size + work->payload.size;
     uint8_t *body = malloc(GRPC_FRAME_BYTES + size);
     *why = "out of memory";

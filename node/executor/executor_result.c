@@ -113,9 +113,9 @@ static bool put_members(struct call_form *f, const struct executor *ex, const st
 
 static void put_varint(struct text *out, uint64_t v)
 {
-    for (; v > 0x7f; v >>= 7)
-        text_char(out, (char)(v | 0x80));
-    text_char(out, (char)v);
+    uint8_t bytes[GRPC_VARINT_BYTES_MAX];
+    const size_t size = grpc_varint_write(bytes, v);
+    text_put(out, (const char *)bytes, size);
 }
 
 bool call_form_pass_results(struct call_form *f, const struct executor *ex, struct sm_work *work)
