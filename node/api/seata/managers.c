@@ -202,14 +202,6 @@ static void on_deadlines(uv_timer_t *timer)
             "the resource manager did not answer in time");
 }
 
-/* "10.0.0.7:4123": up to the port. */
-static size_t host_size(struct assent_bytes client)
-{
-    while (client.size > 0 && client.base[client.size - 1] != ':')
-        client.size--;
-    return client.size;
-}
-
 /* Has the identity of `c` the role client in that namespace, or in any, at this moment? */
 static bool may_serve(struct seata_connection *c, bool any_ns, struct assent_bytes ns)
 {
@@ -223,16 +215,15 @@ enum { FIT_NOT, FIT_ANY_OF_AT, FIT_APPLICATION, FIT_SAME_MACHINE, FIT_SAME_CONNE
 static int fitness(struct seata_connection *c, const struct manager_branch *b)
 {
     const struct assent_bytes peer = bytes_of(c->link.peer);
-    const size_t host = host_size(peer);
+    const struct assent_bytes host = seata_strip_port(peer);
     if (c->link.ending || c->link.closing || c->link.door->closing || !may_serve(c, b->any_ns, b->ns))
         return FIT_NOT;
     if (!bytes_equal(bytes_of(c->application), b->application))
         return b->type == SEATA_AT ? FIT_ANY_OF_AT : FIT_NOT;
     if (bytes_equal(peer, b->client))
         return FIT_SAME_CONNECTION;
-    return host == host_size(b->client) && host > 0 && memcmp(peer.base, b->client.base, host) == 0
-               ? FIT_SAME_MACHINE
-               : FIT_APPLICATION;
+    return host.size > 0 && bytes_equal(host, seata_strip_port(b->client)) ? FIT_SAME_MACHINE
+                                                                           : FIT_APPLICATION;
 }
 
 /* Of those who fit alike, the one with the least to do. */

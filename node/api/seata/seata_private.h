@@ -100,6 +100,14 @@ void seata_exchange_answered(struct seata_exchange *x);
 /* Go on with large merged frames.  `over`: what has not begun never will, and gets no answer. */
 void seata_exchanges_begin(struct seata *s, bool over);
 
+/* The host of "10.0.0.7:4123"; empty if there is no port. */
+static inline struct assent_bytes seata_strip_port(struct assent_bytes address)
+{
+    while (address.size > 0 && address.base[--address.size] != ':') {
+    }
+    return address;
+}
+
 /* ---- seata_register.c ---- */
 
 /* Authenticate a transaction manager or resource manager, and answer it, maybe later.  Copies `m`. */

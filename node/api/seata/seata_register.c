@@ -82,17 +82,11 @@ static void complete_registration(struct seata_connection *c, int32_t id, uint32
 
 /* ---- resource managers ---- */
 
-/* Of "ip:port", without the port. */
-static struct assent_bytes host_of(const struct seata_connection *c)
-{
-    return (struct assent_bytes){(const uint8_t *)c->link.peer,
-                                 (size_t)(strrchr(c->link.peer, ':') - c->link.peer)};
-}
-
 static bool is_partner(const struct seata_connection *c, const struct seata_connection *other)
 {
     return other->principal.known && !other->link.ending && strcmp(other->application, c->application) == 0 &&
-           bytes_equal(host_of(other), host_of(c));
+           bytes_equal(seata_strip_port(bytes_of(other->link.peer)),
+                       seata_strip_port(bytes_of(c->link.peer)));
 }
 
 /* Has this identity more logins than resource managers among the partners of `c`? */
@@ -181,7 +175,8 @@ static void write_record(struct codec_writer *w, const struct seata_connection *
     if (c->version >= VERSION_SIGNS_AGAIN)
         snprintf(owner, sizeof owner, "%.60s to %.60s", c->link.peer, c->own);
     else
-        snprintf(owner, sizeof owner, "%.*s", (int)host_of(c).size, c->link.peer);
+        snprintf(owner, sizeof owner, "%.*s", (int)seata_strip_port(bytes_of(c->link.peer)).size,
+                 c->link.peer);
     const struct command_session session = {.kind = SESSION_KEY, .key = bytes_of(key)};
     struct command_fields f = {w, 0, SESSION_OPEN_BY + 1};
     codec_writer_reset(w);
