@@ -9,7 +9,7 @@
 #include "statemachine/sm.h"
 
 #define LIMITS_FORMAT 1
-static_assert(CALL_LIMIT_PREFIX_BYTES_MAX == SM_CALL_LIMIT_PREFIX_BYTES_MAX, "the schema bounds a prefix");
+static_assert(CALL_LIMIT_PREFIX_BYTES_MAX == CALL_LIMIT_PREFIX_BYTES_MAX, "the schema bounds a prefix");
 
 static const char limits_key[] = "call_limits";
 
@@ -87,13 +87,13 @@ static uint32_t find_limit(const struct limits *l, struct assent_bytes prefix, b
 }
 
 /* The command's prefix with scheme and host in lower case, in `text`. */
-static int parse_prefix(struct apply *a, char text[SM_CALL_LIMIT_PREFIX_BYTES_MAX + 1])
+static int parse_prefix(struct apply *a, char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1])
 {
     static const char *const schemes[] = {"http://", "https://", "grpc://", "grpcs://"};
     const struct assent_bytes given = arg_bytes(a->command, CALL_LIMIT_PREFIX);
     uint32_t slashes = 0;
     bool plain = true;
-    assert(given.size <= SM_CALL_LIMIT_PREFIX_BYTES_MAX);
+    assert(given.size <= CALL_LIMIT_PREFIX_BYTES_MAX);
     for (size_t i = 0; i < given.size; i++) {
         const uint8_t b = given.base[i];
         slashes += b == '/';
@@ -124,7 +124,7 @@ static void write_limit(struct codec_writer *out, const struct sm_call_limit *li
 /* Replaces the limit of that prefix, if there is one. */
 int call_limit_put(struct apply *a)
 {
-    char text[SM_CALL_LIMIT_PREFIX_BYTES_MAX + 1], subject[sizeof(text) + 64];
+    char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1], subject[sizeof(text) + 64];
     struct limits l;
     bool found;
     int rv = parse_prefix(a, text);
@@ -153,7 +153,7 @@ int call_limit_put(struct apply *a)
 
 int call_limit_remove(struct apply *a)
 {
-    char text[SM_CALL_LIMIT_PREFIX_BYTES_MAX + 1];
+    char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1];
     struct limits l;
     bool found;
     int rv = parse_prefix(a, text);

@@ -329,8 +329,7 @@ int64_t sm_next_work_us(const struct sm *sm);
 uint64_t sm_work_count_due(struct sm *sm, int64_t now_us);
 
 /* An operator's limit on the calls to URLs with a prefix. */
-#define SM_CALL_LIMITS_MAX             256
-#define SM_CALL_LIMIT_PREFIX_BYTES_MAX 512
+#define SM_CALL_LIMITS_MAX 256
 struct sm_call_limit {
     struct assent_bytes prefix; /* borrowed until the next sm_apply() */
     uint32_t concurrency, rate; /* calls at a time; calls a second; 0: no limit */

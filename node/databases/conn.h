@@ -15,9 +15,10 @@
 #include <uv.h>
 
 #include "assent/types.h"
+#include "common/codec/command.h"
 #include "node/databases/rows.h"
 
-#define CONN_ERROR_BYTES_MAX 4224
+#define CONN_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 #define CONN_READ_ONLY_ERROR "the server is read-only: it is a standby or a former primary"
 
 /* What became of a statement, or of connecting. */

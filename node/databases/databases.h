@@ -15,9 +15,10 @@
 #include <strings.h>
 #include <uv.h>
 
+#include "common/codec/command.h"
 #include "statemachine/statemachine.h"
 
-#define DATABASES_ERROR_BYTES_MAX 4224
+#define DATABASES_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 
 struct databases;
 struct databases_request; /* one request under way */

@@ -17,8 +17,9 @@
 
 #include "assent/limits.h"
 #include "assent/types.h"
+#include "common/codec/command.h"
 
-#define CALLER_ERROR_BYTES_MAX 4224
+#define CALLER_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 #define CALLER_BODY_KEPT       4100          /* bytes of an answer that are kept for the error text */
 #define CALLER_BODY_MAX        (1024 * 1024) /* bytes of an answer after which the call is cut off */
 #define CALLER_HEAD_MAX        (64 * 1024)   /* bytes of all status lines and headers after which it fails */

@@ -22,6 +22,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "common/codec/command.h"
 #include "node/executor/executor.h"
 #include "node/executor/place.h"
 #include "node/executor/window.h"
@@ -117,7 +118,7 @@ struct call_limit {
     uint64_t interval_ns, next_ns; /* between starts, 0: any rate; loop time of the next one */
     bool whole_host;               /* the prefix has no path */
     uint32_t size;
-    char prefix[SM_CALL_LIMIT_PREFIX_BYTES_MAX];
+    char prefix[CALL_LIMIT_PREFIX_BYTES_MAX];
 };
 
 /* What a call in progress holds, and what its end is compared with. */
