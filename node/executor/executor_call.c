@@ -76,7 +76,7 @@ static void keep_error(struct call *c, const char *error)
     assert(c->error != NULL);
     text_clean(c->error, size + 1, (struct assent_bytes){(const uint8_t *)error, size});
     for (char *mark = c->error; (mark = strstr(mark, SEAL_MARK)) != NULL;)
-        *mark = '?'; /* only doors write sealed texts into the log, or readers would have others' opened */
+        *mark = '?'; /* an error must not carry another namespace's ciphertext into the log */
 }
 
 static void call_finished(struct call *c, enum sm_outcome outcome, const char *error)

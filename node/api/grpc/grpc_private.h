@@ -20,7 +20,7 @@
 #define GRPC_STREAMS_MAX 512u
 /* Names and values of the headers of a call, each with 32 bytes on top (RFC 9113, 6.5.2). */
 #define GRPC_HEADERS_MAX (16u * 1024)
-/* Unsent messages of a method of the door itself. */
+/* Unsent messages of the listener's own methods: health and reflection. */
 #define GRPC_KEPT_BYTES_MAX (64u * 1024)
 /* A message for the services of the door itself. */
 #define GRPC_SMALL_BYTES_MAX 4096u
