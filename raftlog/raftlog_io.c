@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "raftlog/raftlog_private.h"
 
 /* ---- what the core wants done ---- */
@@ -188,14 +189,8 @@ static void io_save_mark(void *data, uint32_t slot, const struct volume_mark *ma
 static bool io_peer_reports(void *data, uint64_t id)
 {
     const struct raftlog *log = data;
-    if (!log->transport_open)
-        return false;
-    const struct assent_bytes advert = transport_advert(log->transport, id);
-    const size_t size = strlen(VOLUME_LINE);
-    for (size_t at = 0; at + size <= advert.size; at++)
-        if ((at == 0 || advert.base[at - 1] == '\n') && memcmp(advert.base + at, VOLUME_LINE, size) == 0)
-            return true;
-    return false;
+    return log->transport_open &&
+           bytes_equal(transport_find_advert_value(log->transport, id, VOLUME_KEY), bytes_of(VOLUME_VERSION));
 }
 
 static bool io_peer_connected(void *data, uint64_t id)

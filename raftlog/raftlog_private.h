@@ -28,7 +28,9 @@
 
 #define HOUSEKEEPING_MS 100
 /* The first line of the advert of a node that understands MESSAGE_VOLUME. */
-#define VOLUME_LINE "volume=1\n"
+#define VOLUME_KEY     "volume="
+#define VOLUME_VERSION "1"
+#define VOLUME_LINE    VOLUME_KEY VOLUME_VERSION "\n"
 
 /* ---- effects ---- */
 

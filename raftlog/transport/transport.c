@@ -645,6 +645,11 @@ struct assent_bytes transport_advert(const struct transport *t, uint64_t id)
     return p != NULL ? (struct assent_bytes){p->advert, p->advert_size} : (struct assent_bytes){NULL, 0};
 }
 
+struct assent_bytes transport_find_advert_value(const struct transport *t, uint64_t id, const char *key)
+{
+    return advert_line(transport_advert(t, id), key);
+}
+
 bool transport_levels(const struct transport *t, uint64_t id, uint32_t *oldest, uint32_t *newest)
 {
     const struct peer *p = peer_find(t, id);

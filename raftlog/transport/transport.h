@@ -86,6 +86,8 @@ void transport_flush(struct transport *t);
 bool transport_connected(const struct transport *t, uint64_t id);
 /* What the peer advertised, from its newest HELLO; empty if never heard. */
 struct assent_bytes transport_advert(const struct transport *t, uint64_t id);
+/* What follows `key` in a line of that advert; empty if there is no such line. */
+struct assent_bytes transport_find_advert_value(const struct transport *t, uint64_t id, const char *key);
 /* The feature levels the peer supports; false if never heard. */
 bool transport_levels(const struct transport *t, uint64_t id, uint32_t *oldest, uint32_t *newest);
 /* Another level holds: peers that do not support it are cut off. */
