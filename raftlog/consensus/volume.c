@@ -2,6 +2,7 @@
 #include "raftlog/consensus/volume.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/planted.h"
 #include "raftlog/consensus/core_state.h"
@@ -9,16 +10,6 @@
 #define REPORT_MS 1000
 /* Saving marks costs a commit of LMDB in the path of appends. */
 #define SAVE_MS 60000
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- state ---- */
 
@@ -114,8 +105,8 @@ void core_save_marks(struct core *c)
 static void raise_mark(struct volume_peer *p, uint64_t term, uint64_t index)
 {
     p->unsaved = p->unsaved || term > p->mark.term || index > p->mark.index;
-    p->mark.term = larger(p->mark.term, term);
-    p->mark.index = larger(p->mark.index, index);
+    p->mark.term = MAX(p->mark.term, term);
+    p->mark.index = MAX(p->mark.index, index);
 }
 
 /* A directory that was admitted later replaces the one known so far. */
@@ -165,13 +156,13 @@ static void send_report(struct core *c, struct volume_peer *p, const char *addre
     if (!c->io.peer_reports(c->io.data, p->mark.id))
         return;
     if (core_is_leader(c) && p->mark.directory != 0)
-        raise_mark(p, 0, smaller(core_match_index(c, p->mark.id), commit));
+        raise_mark(p, 0, MIN(core_match_index(c, p->mark.id), commit));
     struct message m = {.type = MESSAGE_VOLUME, .from = c->config.id};
     m.volume = (struct volume_report){
         .own = {.directory = v->own.directory,
                 .floor_index = v->own.floor_index,
                 .term = v->durable_term,
-                .index = smaller(commit, c->raft.last_stored)},
+                .index = MIN(commit, c->raft.last_stored)},
         .state = volume_state(c),
         .history = v->own.history,
         .request = v->request,
@@ -242,8 +233,8 @@ static const char *compare_mark(const struct core *c, const struct volume_mark *
         return NULL;
     if (mark->directory != own->directory)
         return "the peer knew this node with another data directory";
-    if (mark->floor_index > own->floor_index || mark->term > larger(c->raft.current_term, own->floor_term) ||
-        mark->index > larger(memlog_last(&c->log), own->floor_index))
+    if (mark->floor_index > own->floor_index || mark->term > MAX(c->raft.current_term, own->floor_term) ||
+        mark->index > MAX(memlog_last(&c->log), own->floor_index))
         return "the log is older than the peer knew it: it was restored from a copy, or the disk lost writes";
     return NULL;
 }
