@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/text.h"
 #include "common/secret_file.h"
 
 /* Anybody who may register a resource names the file, and the server he names gets what is
@@ -54,11 +55,8 @@ void conn_line(char *out, size_t size, const char *text)
         else if (n > 0 && out[n - 1] != ' ')
             out[n++] = ' ';
     }
-    if (((unsigned char)*text & 0xc0) == 0x80) { /* cut inside a character: its beginning goes too */
-        while (n > 0 && ((unsigned char)out[n - 1] & 0xc0) == 0x80)
-            n--;
-        n -= n > 0;
-    }
+    out[n] = *text; /* the first byte that does not fit tells whether a character is cut */
+    n = text_cut((struct assent_bytes){(const uint8_t *)out, n + 1}, n).size;
     while (n > 0 && out[n - 1] == ' ')
         n--;
     out[n] = 0;
