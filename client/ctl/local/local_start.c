@@ -72,8 +72,7 @@ enum exit_code local_start(struct local *l, struct node *n)
         argv[argc++] = l->extra[i];
     argv[argc] = NULL;
     if (l->known && access(n->data, F_OK) != 0) {
-        /* An empty node under an old id would vote again where it has voted: two leaders of one
-         * term. */
+        /* The directory may only have been moved.  A node with an empty one rejoins by itself. */
         (void)fprintf(stderr,
                       "assentctl: the data of %s is gone; 'assentctl local down --wipe' starts over\n",
                       n->name);

@@ -218,7 +218,7 @@ static bool add_secret(struct signed_keys *keys, struct assent_bytes secret, cha
 {
     if (secret.size < SECRET_BYTES_MIN)
         return wrong(err, err_size, "a secret for HS256 has %d bytes or more", SECRET_BYTES_MIN);
-    /* everybody knows a public key: whoever signed with it would be let in */
+    /* A public key is no secret: any client could sign tokens with it. */
     if (memmem(secret.base, secret.size, PEM_MARK, sizeof PEM_MARK - 1) != NULL)
         return wrong(err, err_size, "it holds a key in PEM: that belongs to --jwt-key-file");
     return add(keys, SIGNED_HS256, NULL, secret, err, err_size);
