@@ -2,7 +2,7 @@
 #                                     docker compose -f deploy/compose.yaml run --rm demo
 # With Prometheus and Grafana (on port 3000):  docker compose -f deploy/compose.yaml --profile monitoring up -d
 #
-# The nodes let everybody in who reaches them: from outside that is this machine alone.
+# The nodes have no authentication, so their ports are published only on loopback.
 name: assent
 
 x-node: &node

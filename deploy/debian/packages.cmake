@@ -1,10 +1,10 @@
 # What goes into which package; package.cmake explains the words.
 package(assentd SECTION net
-    SUMMARY "transaction coordinator and clock, a node of a cluster"
-    TEXT "assent makes a change that spans several services happen everywhere or
-nowhere. Services register their part of a transaction; assent records the
-decision on a majority of its nodes and calls each service until it has
-followed. It also hands out logical clocks, sequences and timestamps.
+    SUMMARY "distributed transaction coordinator and logical clock service"
+    TEXT "assent is a distributed transaction coordinator (XA, TCC, saga, AT, reliable
+messages, workflows), replicated with Raft. It stores each commit decision on
+a majority of its nodes and retries each participant until it has followed.
+It also serves logical clocks, sequences and timestamps.
 
 The node does not start before /etc/assent/assent.yaml is filled in."
     FILES bin/assentd share/man/man8/assentd.8
@@ -14,10 +14,10 @@ The node does not start before /etc/assent/assent.yaml is filled in."
     DEPENDS "adduser" RECOMMENDS "assentctl, ca-certificates")
 
 package(assentctl SECTION net
-    SUMMARY "operator's tool for assent, a transaction coordinator"
-    TEXT "It shows a cluster of assent, its transactions and who is logged in, mends
-transactions that hang, replaces nodes, makes back-ups and certificates, and
-starts a cluster on this machine for development."
+    SUMMARY "command-line client of assent, a transaction coordinator"
+    TEXT "assentctl inspects an assent cluster, repairs stuck transactions, manages
+members and identities, takes backups, creates certificates, and starts a
+local cluster for development."
     FILES bin/assentctl share/man/man1/assentctl.1
     SUGGESTS "assentd")
 
@@ -50,21 +50,21 @@ macro(participant_library library summary text)
     list(APPEND runtime "lib${library}0 (= ${PACKAGE_VERSION})")
 endmacro()
 
-set(guard "The guard makes calls of assent, a transaction coordinator, safe to repeat:
-in a participant's own transaction it notes which calls were done, and
-refuses late ones.")
+set(guard "The guard is an idempotency barrier for participants of assent, a transaction
+coordinator. It records each call in the participant's local transaction, and
+detects duplicate and late calls.")
 participant_library(assent-guard "guard for participants of assent" "${guard}")
 participant_library(assent-guard-pq "guard for participants of assent, on PostgreSQL" "${guard}")
 participant_library(assent-guard-mariadb "guard for participants of assent, on MariaDB" "${guard}")
 participant_library(assent-guard-redis "guard for participants of assent, on Redis" "${guard}")
-set(xa "A program joins connections to several databases to one transaction, and
-assent, a transaction coordinator, decides it for all of them.")
+set(xa "This library commits a program's work in several databases atomically, by
+two-phase commit (XA) with assent as the transaction coordinator.")
 participant_library(assent-xa "transactions of assent over several databases" "${xa}")
 participant_library(assent-xa-pq "transactions of assent over several databases, PostgreSQL" "${xa}")
 participant_library(assent-xa-mariadb "transactions of assent over several databases, MariaDB" "${xa}")
 participant_library(assent-tx "X/Open TX with the decisions of assent"
-    "Programs written for the interface TX of X/Open (tx_begin, tx_commit) work over
-XA switches of databases, with assent as their transaction coordinator."
+    "This library implements the X/Open TX interface (tx_begin, tx_commit) over the
+XA switches of databases, with assent as the transaction coordinator."
     SUGGESTS "libassent-xa-pq0, libassent-xa-mariadb0") # it opens their switches by name
 
 package(libassent-guard-dev SECTION libdevel

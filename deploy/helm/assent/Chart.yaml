@@ -1,6 +1,6 @@
 apiVersion: v2
 name: assent
-description: A transaction coordinator that makes a change in several services happen everywhere or nowhere
+description: A distributed transaction coordinator (XA, TCC, saga, AT), replicated with Raft
 type: application
 version: 0.2.0
 appVersion: 0.2.0

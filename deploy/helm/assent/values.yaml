@@ -51,8 +51,8 @@ resources:
   requests: {cpu: 500m, memory: 512Mi}
   limits: {memory: 4Gi}
 
-# required: no two nodes on one machine, or their loss would take the majority.  preferred: if it can be.
+# required: one node per machine, so that one failure cannot cost the majority.  preferred: best effort.
 antiAffinity: required
 
-# For the Prometheus operator: who reads /metrics, and the alerts.
+# Creates a ServiceMonitor and alert rules for the Prometheus operator.
 monitoring: false
