@@ -190,6 +190,31 @@ def other_methods(bounds, document):
             bounds.faults.append(f"PATCH {path}: the answer is {answer.status}, and it allows {allowed}")
 
 
+def check_urls(client, spare):
+    """The schema of a participant's URL and that of a URL prefix allow exactly the forms that the node accepts."""
+    def check(path, field, value, **others):
+        operation = next(o for o in client.operations.values() if (o.method, o.path) == ("POST", path))
+        body, schema = {field: value, **others}, operation.body["content"]["application/json"]["schema"]
+        fits = jsonschema.Draft4Validator(schema, resolver=client.resolver).is_valid(body)
+        answer = client.send("POST", path.replace("{topic}", "urls"), json.dumps(body).encode(), {})
+        if answer.status != (200 if fits else 400):
+            raise Mismatch(f"POST {path}: {value} {'fits' if fits else 'does not fit'}, and the status is {answer.status}")
+
+    for scheme in "http", "HTTPS", "grpc", "grpcs", "dns", "Direct", "etcd", "discov", "discovery", "ftp":
+        for target in spare, f"/{spare}", f"/{spare},{spare}", f"{spare},[::1]:1/a/b", "/pay", "/localhost:0", "localhost/pay":
+            for method in "/pay.Pay/Debit", "/Debit", "/pay.Pay/Debit/", "/pay.Pay/Debit?a":
+                check("/api/v1/topics/{topic}", "url", f"{scheme}://{target}{method}")  # nothing is sent to the topic
+            check("/api/v1/call-limits", "prefix", f"{scheme}://{target}", concurrency=1, by="ann", reason="a test")
+
+
+def check_namespaces(bounds, document):
+    schema = document["components"]["parameters"]["X-Assent-Namespace"]["schema"]
+    for name in "shop", "商店", "a b", "a\tb":
+        answer = bounds.client.send("GET", "/api/v1/transactions", None, {"X-Assent-Namespace": name.encode()})
+        if answer.status != (200 if bounds.fits(name, schema) else 400):
+            bounds.faults.append(f"the schema and the node disagree on the namespace {name!r}: {answer.status}")
+
+
 def main():
     with one_node(sys.argv[1]) as (address, url, spare):
         document = fetch(address + "/api/v1/openapi.json")
@@ -199,6 +224,8 @@ def main():
             if operation.path != "/api/v1/events":  # it has no end
                 bounds.try_operation(operation)
         other_methods(bounds, document)
+        check_urls(client, spare)
+        check_namespaces(bounds, document)
         if bounds.faults:
             raise Mismatch("\n".join(bounds.faults))
         print(f"{bounds.requests} requests were taken or refused as the document says")

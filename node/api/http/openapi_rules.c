@@ -6,8 +6,6 @@
 
 #define WORD_MAX 64
 
-#define URL         "^[Hh][Tt][Tt][Pp][Ss]?://[!-~]+$"
-#define URL_OR_NONE "^([Hh][Tt][Tt][Pp][Ss]?://[!-~]+)?$"
 /* As address_split() takes them. */
 #define NAME "([A-Za-z0-9_-]+\\\\.)*[A-Za-z0-9_-]+\\\\.?"
 #define HEX  "[0-9A-Fa-f]{1,4}"
@@ -19,6 +17,24 @@
 #define PORT   "([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
 #define SERVER "([A-Za-z0-9._-]+|\\\\[[A-Za-z0-9:.%-]+\\\\])(:" PORT ")?"
 
+/* Schemes, in any letter case. */
+#define HTTP     "[Hh][Tt][Tt][Pp][Ss]?"
+#define GRPC     "[Gg][Rr][Pp][Cc][Ss]?"
+#define DNS      "[Dd][Nn][Ss]"
+#define DIRECT   "[Dd][Ii][Rr][Ee][Cc][Tt]"
+#define REGISTRY "([Ee][Tt][Cc][Dd]|[Dd][Ii][Ss][Cc][Oo][Vv]([Ee][Rr][Yy])?)"
+
+/* The URL of a participant, as branch_url_check() and service_url_parse() accept it. */
+#define SEGMENT   "/[!\\\"$-.0->@-~]+"
+#define INSTANCE  "([A-Za-z0-9._-]+|\\\\[[A-Za-z0-9.:]+\\\\]):" PORT
+#define INSTANCES INSTANCE "(," INSTANCE ")*"
+#define SERVICE                                                                                              \
+    "(" GRPC ":/" SEGMENT "|" DNS ":///" INSTANCE "|" DIRECT ":///" INSTANCES "|" REGISTRY "://(" INSTANCES  \
+    ")?(" SEGMENT ")+)"
+#define PARTICIPANT "(" HTTP "://[!-~]+|" SERVICE SEGMENT SEGMENT ")"
+#define URL         "^" PARTICIPANT "$"
+#define URL_OR_NONE "^" PARTICIPANT "?$"
+
 /* As seata_url_read() takes them: %XX stands for what would end the part or is in no URL. */
 #define PART     "([!\\\"$&-.0->@-~]|%([01][0-9A-F]|2[035F]|[37]F))+"
 #define RESOURCE "([!\\\"$&->@-~]|%([01][0-9A-F]|2[035]|[37]F))+"
@@ -28,7 +44,8 @@
 /* The URL prefix of a call limit. */
 #define PREFIX_CHARACTER "[^\\\\x00-\\\\x20\\\\x7f?#*"
 #define CALL_PREFIX                                                                                          \
-    "^([Hh][Tt][Tt][Pp]|[Gg][Rr][Pp][Cc])[Ss]?://" PREFIX_CHARACTER "@/]+(/" PREFIX_CHARACTER "]*)?$"
+    "^((" HTTP "|" GRPC ")://" PREFIX_CHARACTER "@/]+|(" DNS "|" DIRECT "|" REGISTRY ")://" PREFIX_CHARACTER \
+    "@/]*)(/" PREFIX_CHARACTER "]*)?$"
 
 /* How a text looks; `place` is the pattern of the path, or the name of the list whose objects hold it. */
 static const struct {
