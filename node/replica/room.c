@@ -75,9 +75,8 @@ static void tell(struct node *node, enum room_level before)
     static const char *const events[] = {"state_has_room", "state_fills_up", "state_full", "state_overfull"};
     static const char *const advice[] = {
         "", "raise state-map-gb or shorten the retention of transactions",
-        ("nothing new begins until ended transactions are removed: raise state-map-gb or shorten their "
-         "retention"),
-        "only what removes something is taken: raise state-map-gb or shorten the retention of transactions"};
+        "new transactions are refused: raise state-map-gb or shorten the retention of transactions",
+        "only deletions are accepted: raise state-map-gb or shorten the retention of transactions"};
     const struct room *room = &node->room;
     const enum log_level level = room->level < before         ? LOG_INFO
                                  : room->level == ROOM_SCARCE ? LOG_WARNING

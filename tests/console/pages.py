@@ -298,6 +298,23 @@ def the_cluster_page_shows_the_warnings_of_the_log(w: World) -> None:
         w.no_complaint()
 
 
+def the_warnings_of_a_node_are_translated(w: World) -> None:
+    source = (Path(__file__).resolve().parents[2] / "node/api/http/local.c").read_text(encoding="utf-8")
+    function = source[source.index("static void put_warnings"):source.index('"stateBytes')]
+    texts = re.findall(r'"([a-z][^"]*)"', function) + re.findall(r'#define DISK_STALLED "(.*)"', source)
+    with w.use_single_node("--min-free-mb", "1048576"):
+        w.open("#/overview")
+        w.text(".need", "less free space")
+        w.select("language", "zh")
+        w.text(".need", "磁盘剩余空间")
+        w.browser.execute_script("location.hash = '#/cluster'")
+        w.text(".note", "磁盘剩余空间")
+        shown = w.browser.execute_script(
+            "return import(new URL('text.js', location)).then(m => arguments[0].map(m.translateWarning))", [*texts, "unknown"])
+        assert len(texts) > 10 and [text for text in shown if text.isascii()] == ["unknown"], shown
+        w.select("language", "en")
+
+
 def the_reference_describes_every_route(w: World) -> None:
     with w.use_single_node():
         with urllib.request.urlopen(f"http://127.0.0.1:{w.port}/api/v1/openapi.json") as response:
@@ -414,5 +431,5 @@ TESTS = [
     locks_show_their_holders_and_waiters, lists_are_filtered_by_time_and_exported_as_text, a_workflow_shows_its_steps,
     a_business_type_is_replaced_only_after_a_question, the_cluster_page_shows_the_warnings_of_the_log,
     the_reference_describes_every_route, the_diagram_shows_the_newest_of_many_events, the_pages_are_translated,
-    archived_transactions_are_shown_and_an_outage_is_stated,
+    archived_transactions_are_shown_and_an_outage_is_stated, the_warnings_of_a_node_are_translated,
 ]

@@ -83,13 +83,13 @@ class World:
         return int(self.until("a leader", lambda: self.api("GET", "/cluster")["leaderId"])) - 1
 
     @contextlib.contextmanager
-    def use_single_node(self) -> Iterator[subprocess.Popen[bytes]]:
+    def use_single_node(self, *options: str) -> Iterator[subprocess.Popen[bytes]]:
         """Meanwhile api() and open() lead to an empty cluster of one node, which cannot lose its leader."""
         ports, shared = free_ports(3), self.port
         process = subprocess.Popen(
             [str(shutil.which("assentd", path=self.path)), "--id", "1", "--name", "node-1", "--insecure",
              "--data", tempfile.mkdtemp(dir=self.dir), "--cluster", f"1=127.0.0.1:{ports[1]}",
-             "--http", f"127.0.0.1:{ports[0]}", "--rpc", f"127.0.0.1:{ports[2]}"], stderr=subprocess.DEVNULL)
+             "--http", f"127.0.0.1:{ports[0]}", "--rpc", f"127.0.0.1:{ports[2]}", *options], stderr=subprocess.DEVNULL)
         self.port = ports[0]
         try:
             self.until("a leader", lambda: self.api("GET", "/cluster")["ready"])

@@ -95,19 +95,20 @@ static void put_member(struct node *node, struct text *t, const struct raftlog_s
                 (unsigned long long)(p->self ? s->stored_index : p->match_index));
 }
 
-/* What an operator should look at on this node, as sentences. */
+/* What an operator should look at on this node, as sentences.  The console translates them by their text:
+ * keep "warning.*" in en.js equal. */
 static void put_warnings(struct node *node, const struct raftlog_status *s, struct text *t)
 {
     static const char *const state[] = {NULL, "the state is filling up",
-                                        "the state is full: nothing new begins",
-                                        "the state is overfull: only what removes something is taken"};
+                                        "the state is full: new transactions are refused",
+                                        "the state is overfull: only deletions are accepted"};
     struct archive_health archive = {.enabled = false};
     (void)archive_read_health(node, &archive);
     const char *const warnings[] = {
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space ? "the disk has less free space than min-free-mb" : NULL,
         s->snapshot_failures > 0 ? "snapshots fail: the log grows" : NULL,
-        s->memory_full ? "the log is full: no entries are taken" : NULL,
+        s->memory_full ? "the log is full: new entries are refused" : NULL,
         state[node->room.level],
         node->state_damaged ? "the stored state was corrupt and has been rebuilt" : NULL,
         archive.failing ? "the archive cannot be written: the state grows" : NULL,

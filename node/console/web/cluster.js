@@ -6,7 +6,7 @@ import { drawing } from "./drawing.js";
 import { fill, h } from "./dom.js";
 import { health, refreshHealth, subscribe } from "./health.js";
 import { ask, badge, card, empty, every, facts, field, isDirect, loading, say, sentence } from "./parts.js";
-import { bytes, number, t } from "./text.js";
+import { bytes, number, t, translateWarning } from "./text.js";
 import { openWarnings } from "./warnings.js";
 
 /** @param {any} n @param {string} act @param {() => void} again */
@@ -121,7 +121,7 @@ function member(c, n, again) {
 
 /** @param {any} c the response of GET /cluster */
 const drawCluster = (c) => [
-    c.warnings.map((/** @type {string} */ w) => h("div", { class: "note bad" }, w)),
+    c.warnings.map((/** @type {string} */ w) => h("div", { class: "note bad" }, translateWarning(w))),
     h(
         "div",
         { class: "two even" },

@@ -27,7 +27,7 @@ import {
     serially,
     since,
 } from "./parts.js";
-import { bytes, number, span, t } from "./text.js";
+import { bytes, number, span, t, translateWarning } from "./text.js";
 
 const NAMESPACES_SHOWN = 5;
 
@@ -70,7 +70,7 @@ const drawNeed = (href, mark, title, detail) =>
 
 const drawClusterNeeds = () => [
     (health.cluster?.warnings ?? []).map((/** @type {string} */ w) =>
-        drawNeed("#/cluster", h("span", { class: "badge bad" }, t("log.warning")), w),
+        drawNeed("#/cluster", h("span", { class: "badge bad" }, t("log.warning")), translateWarning(w)),
     ),
     (health.cluster?.nodes ?? [])
         .filter((/** @type {any} */ n) => n.state === "DOWN")

@@ -27,6 +27,15 @@ export function t(name, values = {}) {
  */
 export const has = (name) => name in en;
 
+/**
+ * Translates a warning of GET /cluster, which is English text.  An unknown one stays as it is.
+ * @param {string} text
+ */
+export function translateWarning(text) {
+    const name = Object.keys(en).find((key) => key.startsWith("warning.") && en[key] === text);
+    return name ? t(name) : text;
+}
+
 /** @param {string} to */
 export function speak(to) {
     localStorage.setItem("assent.language", to);
