@@ -194,7 +194,7 @@ void calls_pretend(struct executor *ex)
     for (; c != NULL; c = next) {
         next = c->queue_next;
         if (c->until_ms <= now_ms) {
-            call_finished(c, SM_OUTCOME_ERROR, "simulated: no answer within the time limit");
+            call_finished(c, SM_OUTCOME_ERROR, "simulated: no response before the timeout");
             continue;
         }
         c->queue_next = ex->waiting;

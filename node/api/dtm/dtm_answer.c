@@ -69,7 +69,7 @@ enum request_next dtm_answer_json(struct request *r, json_t *json)
     if (call->grpc) {
         dtm_grpc_answer(r, json);
         json_decref(json);
-        return r->response.body.overflow ? dtm_answer(r, DTM_ERROR, "the answer is larger than the limit")
+        return r->response.body.overflow ? dtm_answer(r, DTM_ERROR, "the response exceeds the size limit")
                                          : REQUEST_ANSWERED;
     }
     struct text *t = open_body(r, 200, "application/json; charset=utf-8");
@@ -80,7 +80,7 @@ enum request_next dtm_answer_json(struct request *r, json_t *json)
     text_cstr(t, text);
     free(text);
     if (t->overflow)
-        return dtm_answer(r, DTM_ERROR, "the answer is larger than the limit");
+        return dtm_answer(r, DTM_ERROR, "the response exceeds the size limit");
     return REQUEST_ANSWERED;
 }
 

@@ -178,7 +178,7 @@ static void put_requests(const struct dtm_metrics *m, struct text *out)
 {
     char labels[64];
     put_counts(m, "dtm_server_process_total", out);
-    head(out, "dtm_server_response_duration", "histogram", "Seconds from the request to its answer.");
+    head(out, "dtm_server_response_duration", "histogram", "Seconds from the request to its response.");
     for (int way = 0; way < WAY_NR; way++) {
         for (int op = 0; op < DTM_OP_NR; op++) {
             snprintf(labels, sizeof labels, "type=\"%s\",api=\"%s\"", ways[way],

@@ -98,5 +98,5 @@ enum MHD_Result http_send_answer(struct exchange *ex)
     if (ex->quota != NULL)
         return http_send_quota(ex);
     ex->http->metrics.crowded_out++;
-    return http_send_error(ex, ASSENT_BUSY, "bodies and answers of other requests take http-body-mb");
+    return http_send_error(ex, ASSENT_BUSY, "other requests and responses fill http-body-mb");
 }

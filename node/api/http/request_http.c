@@ -53,7 +53,7 @@ void request_answer(struct request *r, const struct codec_node *data)
     text_char(t, '}');
     if (t->overflow)
         response_error(&r->response, ASSENT_TOO_LARGE,
-                       bytes_of("the answer is larger than the limit; ask for fewer rows"));
+                       bytes_of("the response exceeds the size limit; ask for fewer rows"));
 }
 
 static void write_redirect(struct request *r, const char *address)

@@ -92,7 +92,7 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
                        struct assent_bytes result, const struct request_reader *reader)
 {
     if (result.size > ASSENT_FRAME_BYTES_MAX - RESULT_HEAD_BYTES) {
-        put_failed(c, id, ASSENT_TOO_LARGE, "the answer is larger than a frame; ask for fewer rows");
+        put_failed(c, id, ASSENT_TOO_LARGE, "the response exceeds a frame; ask for fewer rows");
         return;
     }
     struct codec_writer *w = writer(c);

@@ -175,7 +175,7 @@ static const char *overdue(const struct seata_connection *c, uint64_t now_ms)
     if (c->watching)
         return NULL;
     if (c->link.writing && now_ms - c->link.since_ms >= WRITE_STALL_MS)
-        return "it does not take its answers";
+        return "it does not read its responses";
     if (c->registered && !c->principal.anonymous && !c->principal.known)
         return "its credentials are no longer valid";
     if (!c->registered && now_ms - c->opened_ms >= REGISTER_MS)

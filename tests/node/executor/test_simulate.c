@@ -173,7 +173,7 @@ static void a_simulated_timeout_takes_its_time_and_its_slot(void **state)
     assert_int_equal(w->p.requests, 0);
     until(w, w->failures == 1);
     assert_true(uv_now(&w->loop) - from_ms >= 2500);
-    assert_string_equal(w->error, "simulated: no answer within the time limit");
+    assert_string_equal(w->error, "simulated: no response before the timeout");
     until(w, world_stands(w, "u", "COMMITTED"));
     assert_int_equal(w->p.requests, 1);
 }
