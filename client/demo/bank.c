@@ -27,7 +27,7 @@ static struct service_reply reserve(const struct service_call *call)
     if (!service_name_ok(account) || !json_is_integer(amount) || !service_find_branch(call, "try", true, &b))
         return service_failed(
             400,
-            "xid, branch, account: texts; amount: a number of cents; incarnation: as the begin has answered");
+            "xid, branch, account: texts; amount: a number of cents; incarnation: as the begin returned it");
     return service_outcome(ledger_reserve(call->service->ledger, b.xid, b.name, account,
                                           json_integer_value(amount), why, sizeof(why)),
                            why);

@@ -283,7 +283,7 @@ enum ledger_outcome ledger_act(struct ledger *l, const char *xid, const char *br
     if (token < r.token)
         return refused(txn, why, why_size, "the token is older than one seen: the caller has been replaced");
     if (guard_get(txn, l, xid, branch, LEDGER_COMPENSATE, &row))
-        return refused(txn, why, why_size, "the branch has been taken back already");
+        return refused(txn, why, why_size, "the branch is already rolled back");
     if (!get(txn, l->accounts, account, strlen(account), &b, sizeof(b)))
         return refused(txn, why, why_size, "no such account");
     if (guard_enter(txn, l, xid, branch, LEDGER_ACTION, token)) {

@@ -149,7 +149,7 @@ static void cash_end(PGconn *cash)
 static bool in_the_middle(struct stage *s, long long price)
 {
     if (!order(s, price) || !claim(s, play_wait_branch(s, "payment", "TRYING") && pieces() == PIECES - 4,
-                                   "The stock is taken. That is committed, and everybody sees it."))
+                                   "The stock is reduced. That is committed and visible to readers."))
         return false;
     look();
     play_leader_says(s, s->xid);

@@ -137,8 +137,8 @@ static bool kill_in_the_middle(struct stage *s)
         !claim(s, stage_wait_held(s, p, held), "the new leader calls %s again", p->name))
         return false;
     bool ok = stage_peer_post(p, "/gate", json_pack("{s:s}", "closed", ""), error);
-    return claim(s, ok, "%s answers now: the dead leader's call and the new leader's%s%s", p->name,
-                 ok ? "" : ": ", ok ? "" : error);
+    return claim(s, ok, "%s now responds to the calls of both leaders%s%s", p->name, ok ? "" : ": ",
+                 ok ? "" : error);
 }
 
 static void show_branches(const struct stage *s, const json_t *t)

@@ -134,7 +134,7 @@ static bool transfer_workflow(struct stage *s)
                                     json_pack("{s:s, s:{s:I, s:s}, s:b}", "xid", s->xid, "data", "amount",
                                               (json_int_t)s->o.amount, "callback", callback, "die", 1),
                                     error);
-    if (!claim(s, !answered, "the application does not answer: it died"))
+    if (!claim(s, !answered, "the application does not respond: it died"))
         return false;
     peer_wait(p);
     json_t *t = stage_transaction(s, s->xid);
@@ -192,7 +192,7 @@ static void verify_payment(struct stage *s, const json_t *transaction)
     http_call("POST", url, NULL, body, s->o.patience_ms, &a);
     claim(s, a.status == 200, "the action of charge returned the payment id %s", id);
     claim(s, json_is_true(json_object_get(a.body, "refunded")) == back, "%s",
-          back ? "the bank refunded the payment by that id" : "the payment stands");
+          back ? "the bank refunded the payment by that id" : "the payment is not refunded");
     http_answer_clear(&a);
     json_decref(body);
 }

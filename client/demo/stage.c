@@ -199,8 +199,8 @@ bool stage_submit(struct stage *s, const char *path, json_t *body)
         return false;
     snprintf(s->xid, sizeof(s->xid), "%s", stage_text(data, "xid"));
     json_decref(data);
-    return claim(s, s->xid[0] != 0, "POST %s is answered, so it is in the log of a majority: transaction %s",
-                 path, s->xid);
+    return claim(s, s->xid[0] != 0, "POST %s is acknowledged and durable on a majority: transaction %s", path,
+                 s->xid);
 }
 
 json_t *stage_transaction(struct stage *s, const char *xid)
@@ -262,7 +262,7 @@ bool stage_leader_find(struct stage *s)
 {
     say(s, "looking for the leader of the cluster at %s", s->o.endpoints);
     if (!leader_wait(s, 0, &s->leader_before, &s->term_before))
-        return claim(s, false, "no cluster with a leader answers at %s", s->o.endpoints);
+        return claim(s, false, "no cluster with a leader responds at %s", s->o.endpoints);
     say(s, "the cluster is led by node %lld in term %lld", s->leader_before, s->term_before);
     return true;
 }
