@@ -145,15 +145,11 @@ static void count(struct counts *c, uint64_t key, uint64_t texts, bool archived)
 /* Marks that begin before `end`. */
 static void count_piece(struct counts *c, const char *piece, size_t size, size_t end)
 {
-    const char *at = piece;
-    while ((at = memmem(at, size - (size_t)(at - piece), SEALED_MARK, MARK_SIZE)) != NULL &&
-           (size_t)(at - piece) < end) {
-        uint64_t key = 0;
-        for (at += MARK_SIZE; at < piece + size && *at >= '0' && *at <= '9'; at++)
-            key = key * 10 + (uint64_t)(*at - '0');
-        if (key > 0 && key <= UINT32_MAX)
-            count(c, key, 1, false);
-    }
+    struct assent_bytes rest = {(const uint8_t *)piece, size};
+    const uint8_t *mark;
+    uint32_t key;
+    while ((mark = command_find_seal(&rest, &key)) != NULL && (const char *)mark < piece + end)
+        count(c, key, 1, false);
 }
 
 /* Of a backup or a node's snapshot file.  False: it cannot be read or is corrupt, which has been reported. */

@@ -142,6 +142,23 @@ static int check_uint(const struct check *c, const struct field *f, const struct
     return ASSENT_OK;
 }
 
+const uint8_t *command_find_seal(struct assent_bytes *rest, uint32_t *key)
+{
+    const size_t mark_size = sizeof SEALED_MARK - 1;
+    const uint8_t *mark;
+    while (rest->size > mark_size && (mark = memmem(rest->base, rest->size, SEALED_MARK, mark_size)) != NULL) {
+        const uint8_t *at = mark + mark_size, *end = rest->base + rest->size;
+        uint64_t number = 0;
+        for (; at < end && *at >= '0' && *at <= '9' && number <= UINT32_MAX; at++)
+            number = number * 10 + (uint64_t)(*at - '0');
+        *rest = (struct assent_bytes){at, (size_t)(end - at)};
+        *key = (uint32_t)number;
+        if (number > 0 && number <= UINT32_MAX)
+            return mark;
+    }
+    return NULL;
+}
+
 /* An older leader would send a sealed text as it is, or could not open one that is bound. */
 static void look_for_seal(const struct check *c, const struct field *f, struct assent_bytes v)
 {

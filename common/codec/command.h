@@ -146,6 +146,8 @@ enum {
 #define SEALED_MARK "assent-sealed:1:"
 /* Follows the number of its key if it is bound to its namespace. */
 #define SEALED_BOUND "n"
+/* Find the next mark in `rest` that names a key, and advance past it.  Returns where it begins, or NULL. */
+const uint8_t *command_find_seal(struct assent_bytes *rest, uint32_t *key);
 /* Flag of a field that nodes understand from feature level `n` on; without it, from level 1 on. */
 #define SINCE(n) ((uint32_t)(n) << 24)
 

@@ -1,8 +1,6 @@
 /* Turns queued records into the JSON of one write to the archive. */
 #include "node/archive/batch.h"
 
-#include <string.h>
-
 #include "common/codec/command.h"
 #include "node/archive/document.h"
 
@@ -34,18 +32,10 @@ void archive_batch_trim(struct archive_batch *batch)
             text_close(&batch->tables[kind]);
 }
 
-/* Finds sealed values by their mark, as `assentctl key status` does in a backup. */
 static void write_sealed_keys(struct text *out, struct assent_bytes map)
 {
-    const size_t mark_size = sizeof SEALED_MARK - 1;
-    const uint8_t *at = map.base, *end = map.base + map.size;
     bool any = false;
-    while ((at = memmem(at, (size_t)(end - at), SEALED_MARK, mark_size)) != NULL) {
-        uint64_t key = 0;
-        for (at += mark_size; at < end && *at >= '0' && *at <= '9' && key <= UINT32_MAX; at++)
-            key = key * 10 + (uint64_t)(*at - '0');
-        if (key == 0 || key > UINT32_MAX)
-            continue;
+    for (uint32_t key; command_find_seal(&map, &key) != NULL;) {
         text_cstr(out, any ? "," : ",\"k\":[");
         text_uint(out, key);
         any = true;

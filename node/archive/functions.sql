@@ -164,7 +164,7 @@ begin
     select min(week) into expired from partitions
     where least(now(), timestamptz 'epoch' + leader_us * interval '1 microsecond') - newest_at >
           retention_days * interval '24 hours';
-    -- A partition that an operator has detached is left alone.
+    -- A partition that an operator has detached is not dropped.
     for child in
         select i.inhrelid from unnest(array['transactions', 'branches', 'events', 'audit']) parent, pg_inherits i
         where i.inhrelid = to_regclass(parent || to_char(expired, '_YYYYMMDD'))

@@ -148,7 +148,7 @@ static void backfill_rows(struct apply *a, struct archive_state *s, struct store
         }
     }
     struct archive_state now;
-    (void)archive_load_state(a->txn, &now);
+    (void)archive_borrow_state(a->txn, &now);
     s->backfill_from = key_bytes(from);
     s->backfill_end = now.shown.next;
 }

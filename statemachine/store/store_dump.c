@@ -132,17 +132,12 @@ static void sink_flush(struct sink *s, bool last)
  * each key in use once. */
 static void note_seal_keys(struct sink *s, struct assent_bytes value)
 {
-    const size_t mark = sizeof SEALED_MARK - 1;
-    const uint8_t *at = value.base, *end = value.base + value.size;
-    while ((size_t)(end - at) > mark && (at = memmem(at, (size_t)(end - at), SEALED_MARK, mark)) != NULL) {
-        uint64_t key = 0;
+    for (uint32_t key; command_find_seal(&value, &key) != NULL;) {
         uint32_t i = 0;
-        for (at += mark; at < end && *at >= '0' && *at <= '9' && key <= UINT32_MAX; at++)
-            key = key * 10 + (uint64_t)(*at - '0');
         while (i < s->seal_keys_n && s->seal_keys[i] != key)
             i++;
-        if (key > 0 && key <= UINT32_MAX && i == s->seal_keys_n && i < SEAL_KEYS)
-            s->seal_keys[s->seal_keys_n++] = (uint32_t)key;
+        if (i == s->seal_keys_n && i < SEAL_KEYS)
+            s->seal_keys[s->seal_keys_n++] = key;
     }
 }
 

@@ -1,8 +1,6 @@
 /* Shrinking an archived transaction, and what is asked of it afterwards. */
 #include "statemachine/transactions/shrink.h"
 
-#include <stdio.h>
-
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
@@ -86,9 +84,8 @@ static void digest_stored(struct apply *a, struct assent_bytes xid, struct txn *
 
 static bool is_default_name(struct assent_bytes name, uint32_t ordinal)
 {
-    char text[12];
-    snprintf(text, sizeof text, "%02u", ordinal + 1);
-    return bytes_equal(name, bytes_of(text));
+    uint32_t named;
+    return branch_parse_default_name(name, &named) && named == ordinal;
 }
 
 /* The row holds each name and a zero byte. */

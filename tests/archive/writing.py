@@ -109,7 +109,7 @@ def check_contents(pg, participant):
 
 
 def check_refusals(pg, participant):
-    """A schema that must not be written is left alone, and the error says why."""
+    """A schema that must not be written is not changed, and the error says why."""
     pg.execute("create role poor login; create database latin encoding 'LATIN1' template template0")
     with Cluster(BUILD) as owner, Cluster(BUILD) as other:
         owner.register(pg.address)
