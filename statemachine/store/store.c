@@ -18,13 +18,15 @@
 #define PLACE_FORMAT 2 /* what another format kept is built anew */
 #define PLACE_SIZE   (1 + 3 * 8 + STORE_EXTRA_MAX)
 
-/* Pages that are written before LMDB commits: they are in memory twice, and the loop waits until all
- * are in the page cache. */
-#define SETTLE_PAGES 1000
-/* Rows that it gets only then (store_recent.h): a transaction of two calls is over before there are so
- * many. */
-#define SETTLE_ROWS 2048
-#define PAGE_BYTES  4096
+/* LMDB commits after so many changed rows.  It copies and writes a page once for each commit, so rows with
+ * random keys cost less the more of them share one: a saga writes 17 pages with 1,000 and 9 with this.  But
+ * those pages are in memory twice, and the loop waits until all are in the page cache. */
+#define SETTLE_CHANGES 12000
+/* A value counts as one more change for so many bytes: large ones share no pages, and 4 MB are enough. */
+#define CHANGE_BYTES 336
+/* LMDB gets the recent rows (store_recent.h) when there are so many: a transaction of two calls is over
+ * before. */
+#define RECENT_ROWS 2048
 
 static const char place_key[] = "place";
 
@@ -174,11 +176,21 @@ struct store_txn *store_begin(struct store *store)
     return txn;
 }
 
+static void give_recent_rows(struct store *store)
+{
+    store->unsettled += recent_rows(store->recent);
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        store_give_table(store, (enum store_table)i);
+    recent_clear(store->recent);
+}
+
 void store_commit(struct store_txn *txn)
 {
     assert(txn->write && txn->store->writing);
     txn->store->writing = false;
-    if (txn->store->unsettled >= SETTLE_PAGES || recent_rows(txn->store->recent) >= SETTLE_ROWS)
+    if (recent_rows(txn->store->recent) >= RECENT_ROWS)
+        give_recent_rows(txn->store);
+    if (txn->store->unsettled >= SETTLE_CHANGES)
         store_settle(txn->store);
 }
 
@@ -188,9 +200,7 @@ void store_settle(struct store *store)
     assert(!store->writing);
     if (txn->mdb == NULL)
         return;
-    for (int i = 0; i < STORE_TABLE_NR; i++)
-        store_give_table(store, (enum store_table)i);
-    recent_clear(store->recent);
+    give_recent_rows(store);
     if (PLANTED(INDEX_APART)) {
         must(store_write_commit(store), "commit");
         must(store_write_begin(store), "begin a write transaction");
@@ -325,7 +335,7 @@ static void put(struct store_txn *txn, enum store_table table, struct assent_byt
             return;
         recent_forget(store->recent, table, key);
     }
-    store->unsettled += 1 + (uint32_t)(value.size / PAGE_BYTES);
+    store->unsettled += 1 + (uint32_t)(value.size / CHANGE_BYTES);
     must(store_row_put(store, table, k, v, 0), "put");
 }
 

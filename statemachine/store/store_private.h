@@ -56,7 +56,7 @@ struct store {
     /* The one write transaction.  LMDB's own stays open behind a store_commit() until store_settle(). */
     struct store_txn writer;
     bool writing;          /* between store_begin() and store_commit() */
-    uint32_t unsettled;    /* pages that were written since LMDB's began, by a rough count */
+    uint32_t unsettled;    /* changes since LMDB's transaction began, by a rough count */
     struct store_txn view; /* of store_newest(): the writer, to be read only */
     struct store_txn *reader;
     bool reading; /* `reader` sees the newest state */
