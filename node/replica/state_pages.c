@@ -16,7 +16,7 @@
  * microsecond. */
 #define WROTE_US 10
 /* Between those that had; the pieces of the last walk are spread over the time of one. */
-#define PAUSE_US_MIN UINT64_C(1000)
+#define PAUSE_US_MIN UINT64_C(250)
 #define PAUSE_US_MAX UINT64_C(5000)
 
 static uint64_t now_us(void)
