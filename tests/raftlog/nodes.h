@@ -46,6 +46,7 @@ struct node {
     int dump_error;
     uint32_t apply_ms;       /* each call of apply takes this long */
     uint32_t command_us;     /* and this much longer for each command */
+    uint32_t apply_cpu_ms;   /* each call of apply computes this long without sleeping */
     uint32_t apply_commands; /* the most that one call had */
 };
 

@@ -277,6 +277,17 @@ static void a_snapshot_bounds_the_time_of_a_replay(void **state)
     n->apply_ms = 0;
 }
 
+static void a_snapshot_bounds_the_cpu_time_of_a_replay(void **state)
+{
+    (void)state;
+    cluster_open(1);
+    struct node *n = await_leader();
+    n->apply_cpu_ms = 100;
+    write_some(n, 25);
+    n->apply_cpu_ms = 0;
+    until(n->dumps > 0);
+}
+
 /* The longer a dump takes, the more may be applied before the next one, but not ten times as much. */
 static void a_slow_dump_makes_no_long_replay(void **state)
 {
@@ -460,6 +471,7 @@ int main(int argc, char **argv)
         CLAIM(a_node_that_replays_its_log_lets_others_lead),
         CLAIM(a_node_without_a_leader_is_not_current),
         CLAIM(a_snapshot_bounds_the_time_of_a_replay),
+        CLAIM(a_snapshot_bounds_the_cpu_time_of_a_replay),
         CLAIM(a_slow_dump_makes_no_long_replay),
         CLAIM(a_replay_of_dear_commands_leaves_the_loop_in_time),
         CLAIM(what_stays_behind_a_snapshot_is_bounded_in_bytes),
