@@ -155,6 +155,8 @@ void steady_archive_grow(uint64_t sagas, uint64_t total)
         for (int i = 0; i < TABLES; i++)
             finish_statement(conns[i]);
     }
+    /* Otherwise the first lookups wait behind gigabytes of copies on their way to the disk. */
+    bank_pq_do(conns[0], "checkpoint");
     for (int i = 0; i < TABLES; i++)
         PQfinish(conns[i]);
 }
