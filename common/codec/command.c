@@ -146,7 +146,8 @@ const uint8_t *command_find_seal(struct assent_bytes *rest, uint32_t *key)
 {
     const size_t mark_size = sizeof SEALED_MARK - 1;
     const uint8_t *mark;
-    while (rest->size > mark_size && (mark = memmem(rest->base, rest->size, SEALED_MARK, mark_size)) != NULL) {
+    while (rest->size > mark_size &&
+           (mark = memmem(rest->base, rest->size, SEALED_MARK, mark_size)) != NULL) {
         const uint8_t *at = mark + mark_size, *end = rest->base + rest->size;
         uint64_t number = 0;
         for (; at < end && *at >= '0' && *at <= '9' && number <= UINT32_MAX; at++)

@@ -95,8 +95,7 @@ static void put_parameter(struct text *out, const struct route *route, const str
     text_printf(out, "{\"name\":\"%s\",\"in\":\"%s\",\"required\":%s,\"schema\":", f->name,
                 captured ? "path" : "query", captured || field_is_required(f) ? "true" : "false");
     if (json)
-        text_cstr(out,
-                  "{\"type\":\"string\",\"description\":\"JSON text, as in the body of the POST\"}");
+        text_cstr(out, "{\"type\":\"string\",\"description\":\"JSON text, as in the body of the POST\"}");
     else
         openapi_field(out, f, route->pattern);
     text_char(out, '}');
@@ -280,8 +279,10 @@ static void put_common_parameters(struct text *out)
     text_printf(
         out,
         "\"parameters\":{\"stale\":{\"name\":\"stale\",\"in\":\"query\",\"allowEmptyValue\":true,"
-        "\"description\":\"read from this node's state, which may be stale\",\"schema\":{\"type\":\"boolean\"}},"
-        "\"waitMs\":{\"name\":\"waitMs\",\"in\":\"query\",\"description\":\"wait up to this many milliseconds "
+        "\"description\":\"read from this node's state, which may be stale\","
+        "\"schema\":{\"type\":\"boolean\"}},"
+        "\"waitMs\":{\"name\":\"waitMs\",\"in\":\"query\","
+        "\"description\":\"wait up to this many milliseconds "
         "until the transaction has ended or needs an operator\",\"schema\":{\"type\":\"integer\","
         "\"format\":\"int64\",\"minimum\":0}},"
         "\"Idempotency-Key\":{\"name\":\"Idempotency-Key\",\"in\":\"header\",\"description\":\"a retry "
