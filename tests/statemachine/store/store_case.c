@@ -122,6 +122,8 @@ void churn(struct store *s, uint64_t index, int rounds)
         }
         store_set_place(txn, &place);
         store_commit(txn);
+        if (r % 3 == 2) /* LMDB reuses pages only after two commits of its own */
+            store_settle(s);
     }
 }
 
