@@ -19,7 +19,7 @@
 #define PLACE_SIZE   (1 + 3 * 8 + STORE_EXTRA_MAX)
 
 /* LMDB commits after so many changed rows.  It copies and writes a page once for each commit, so rows with
- * random keys cost less the more of them share one: a saga writes 17 pages with 1,000 and 9 with this.  But
+ * random keys cost less the more of them share one: a saga writes 18 pages with 1,000 and 11 with this.  But
  * those pages are in memory twice, and the loop waits until all are in the page cache. */
 #define SETTLE_CHANGES 12000
 /* A value counts as one more change for so many bytes: large ones share no pages, and 4 MB are enough. */
