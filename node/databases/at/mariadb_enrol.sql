@@ -366,7 +366,9 @@ begin
     set t = (select tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and shape = assent_at_shape(tbl)
              and (number < 3 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')) order by rand() limit 1);
     if t is not null then
+--if mariadb
         execute immediate concat('do (select 1 from `', replace(t, '`', '``'), '` limit 0)'); -- see assent_at_enrol()
+--end
         call assent_at_plan(t, (select id from assent_at_enrolled where tbl = t));
     else
         call assent_at_plan_cascades(null, 0, cascades, outdated);
@@ -380,13 +382,16 @@ create or replace procedure assent_at_enrol(t varchar(64) charset utf8mb4) modif
 plan: begin
     declare n int;
     declare why text charset utf8mb4;
-    -- information_schema leaves out a table while a statement changes it, such as an enrolment that was begun before:
-    -- a table that a transaction has read is not changed until that ends.
+    -- MariaDB's information_schema leaves out a table while a statement changes it, such as an enrolment that was begun
+    -- before: a table that a transaction has read is not changed until that ends.  MySQL's is transactional and needs no
+    -- such lock; there, preparing the statement can lose against repeated changes (error 1615).
     start transaction;
+--if mariadb
     begin
         declare exit handler for 1146 begin end; -- there is none: assent_at_obstacle() says so
         execute immediate concat('do (select 1 from `', replace(t, '`', '``'), '` limit 0)');
     end;
+--end
     set why = assent_at_obstacle(t);
     if why is not null then
         rollback;
