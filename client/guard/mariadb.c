@@ -32,7 +32,9 @@ static const struct {
     {ER_DUP_ENTRY, ASSENT_EXISTS},
     {ER_LOCK_WAIT_TIMEOUT, ASSENT_BUSY},
     {ER_LOCK_DEADLOCK, ASSENT_BUSY},
-    {ER_CHECKREAD, ASSENT_BUSY}, /* innodb_snapshot_isolation */
+    {ER_CHECKREAD, ASSENT_BUSY},      /* innodb_snapshot_isolation */
+    {ER_NEED_REPREPARE, ASSENT_BUSY}, /* concurrent DDL */
+    {ER_TABLE_DEF_CHANGED, ASSENT_BUSY},
     {ER_XA_RBDEADLOCK, ASSENT_BUSY},
     {ER_XA_RBTIMEOUT, ASSENT_BUSY},
     {ER_CON_COUNT_ERROR, ASSENT_BUSY},

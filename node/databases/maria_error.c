@@ -17,7 +17,9 @@ static const struct {
     {ER_SP_DOES_NOT_EXIST, CONN_NO_TABLE},
     {ER_LOCK_WAIT_TIMEOUT, CONN_AGAIN},
     {ER_LOCK_DEADLOCK, CONN_AGAIN},
-    {ER_CHECKREAD, CONN_AGAIN}, /* innodb_snapshot_isolation */
+    {ER_CHECKREAD, CONN_AGAIN},      /* innodb_snapshot_isolation */
+    {ER_NEED_REPREPARE, CONN_AGAIN}, /* concurrent DDL */
+    {ER_TABLE_DEF_CHANGED, CONN_AGAIN},
     {ER_XA_RBDEADLOCK, CONN_AGAIN},
     {ER_XA_RBTIMEOUT, CONN_AGAIN},
     {ER_CON_COUNT_ERROR, CONN_AGAIN},

@@ -125,6 +125,26 @@ static void the_answer_is_right_within_an_old_snapshot(void **state)
     mysql_close(other);
 }
 
+/* A table that is newer than the transaction's snapshot cannot be read in it. */
+static void a_table_rebuilt_meanwhile_is_busy(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    MYSQL *old = connect_mariadb(), *other = connect_mariadb();
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "rebuilt", "01", "cancel"), ASSENT_OK);
+    exec_mariadb(other, "begin");
+    assert_int_equal(assent_guard_mariadb_enter(other, &call, &result), ASSENT_OK);
+    exec_mariadb(other, "commit");
+    exec_mariadb(old, "start transaction with consistent snapshot");
+    exec_mariadb(other, "alter table dtm_barrier.barrier force, algorithm = copy");
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "rebuilt", "01", "try"), ASSENT_OK);
+    assert_int_equal(assent_guard_mariadb_enter(old, &call, &result), ASSENT_BUSY);
+    assert_int_equal(result.native, 1412);
+    mysql_close(old);
+    mysql_close(other);
+}
+
 /* On MySQL the guard has to change it meanwhile. */
 static void the_session_keeps_its_lock_wait_timeout(void **state)
 {
@@ -165,6 +185,7 @@ int main(int argc, char **argv)
     };
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
+                                       cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),
                                        cmocka_unit_test(the_answer_is_right_within_an_old_snapshot)};
     guard_server_start(&server, my_kind(argc, argv));

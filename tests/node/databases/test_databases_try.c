@@ -233,6 +233,20 @@ static void errors_quote_no_encrypted_parameter(void **state)
     }
 }
 
+/* The race with DDL is too rare to provoke, so a function raises its errors. */
+static void concurrent_ddl_is_no_refusal(void **state)
+{
+    (void)state;
+    struct branch prepare = {"ddl-1", "debit", NULL, "select meet_ddl(1615)", .at = false};
+    struct branch snapshot = {"ddl-2", "debit", NULL, "select meet_ddl(1412)", .at = false};
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    world_exec("create function meet_ddl(n int) returns int no sql "
+               "begin signal sqlstate 'HY000' set mysql_errno = n; return 0; end");
+    expect(world_call(SM_OP_TRY, &prepare), SM_OUTCOME_ERROR, "1615");
+    expect(world_call(SM_OP_TRY, &snapshot), SM_OUTCOME_ERROR, "1412");
+    nothing_is_prepared();
+}
+
 static void a_constraint_at_the_end_refuses(void **state)
 {
     (void)state;
@@ -488,6 +502,7 @@ int main(void)
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
         cmocka_unit_test(errors_quote_no_encrypted_parameter),
+        cmocka_unit_test(concurrent_ddl_is_no_refusal),
         cmocka_unit_test(a_constraint_at_the_end_refuses),
         cmocka_unit_test(some_statements_may_change_nothing),
         cmocka_unit_test(a_lock_is_waited_for_and_told),
