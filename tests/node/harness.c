@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -135,6 +136,9 @@ void client_open_at(struct client *c, struct harness *h, const char *address)
     int status = connect(c->fd, (struct sockaddr *)&in, sizeof in);
     assert(status == 0);
     fcntl(c->fd, F_SETFL, O_NONBLOCK);
+    /* Otherwise a second small write waits 40 ms for a delayed acknowledgement, as long as harness_settle(). */
+    status = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    assert(status == 0);
 }
 
 void client_open(struct client *c, struct harness *h, int i, bool rpc)

@@ -282,13 +282,11 @@ static void what_comes_behind_the_end_is_not_heard(void **state)
     shake_hands(&c, tls);
     say(tls, "loud\n");
     speak(&c, tls);
-    harness_settle(&h);
-    assert_true(d->door.connections->writing);
+    harness_until(&h, d->door.connections->writing);
     say(tls, "bad\n");
     say(tls, "behind it\n");
     speak(&c, tls);
-    harness_settle(&h);
-    assert_true(d->door.connections->ending);
+    harness_until(&h, d->door.connections->ending);
     say(tls, "and later\n");
     speak(&c, tls);
     harness_settle(&h);
