@@ -113,6 +113,11 @@ declare
     previous streams;
     fork bigint;
 begin
+    -- A running cluster writes at least an empty batch every 10 seconds (writer.c).
+    if previous_stream not in (0, in_stream)
+       and exists (select from streams where written_at > now() - interval '30 seconds') then
+        raise 'this cluster was restored, but the original wrote to the schema % in the last 30 seconds', current_schema;
+    end if;
     select * into previous from streams where stream = previous_stream;
     fork := least(first_record, coalesce(previous.position, 0));
     -- The cluster was restored: what followed the backup is not its history, nor are earlier restores of it.
@@ -147,6 +152,8 @@ begin
     if lacked < end_record and (lacked >= first_record or first_record = settled) then
         perform insert_rows(in_stream, lacked, new_transactions, new_branches, new_events, new_audit);
         update streams set position = end_record, written_at = now() where stream = in_stream;
+    elsif lacked >= first_record then
+        update streams set written_at = now() where stream = in_stream;
     end if;
     select coalesce(sum(g.end_record - g.first_record), 0) into missing from gaps g;
 end

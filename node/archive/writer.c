@@ -12,7 +12,8 @@
 #include "node/telemetry/alert.h"
 
 #define TICK_MS 200u
-/* Between empty batches: while records wait to be settled or a gap to be acknowledged, and otherwise. */
+/* Between empty batches: while records wait to be settled or a gap to be acknowledged, and otherwise.
+ * start_stream() in functions.sql takes three missed probes for the end of a cluster. */
 #define SETTLE_MS 1000u
 #define PROBE_MS  10000u
 /* The pause after a failure doubles from TICK_MS up to this. */

@@ -269,6 +269,7 @@ def check_interruptions(pg, participant):
 def check_restore(pg, participant):
     """A restored cluster reuses record numbers and audit links; nothing of either history is lost."""
     url, backup = participant.url, str(pg.folder / "backup")
+    pass_time = "update restored.streams set written_at = written_at - interval '1 minute'"
     with Cluster(BUILD) as cluster:
         cluster.register(pg.address)
         enable(cluster, "restored", "--keep-ms", "1h")
@@ -277,9 +278,21 @@ def check_restore(pg, participant):
         xids += [cluster.run_saga(url) for _ in range(3)]
         cluster.call("POST", "/settings", {"retentionMs": HOUR_MS, **WHY, "by": "lost"})
         cluster.await_archived()
+
+        # A practice restore leaves the archive to the original, even an idle one.
+        pg.execute(pass_time)
+        until(lambda: pg.execute("select written_at > now() - interval '1 minute' from restored.streams") == "t",
+              "the idle cluster writes")
+        with Cluster(BUILD, backup=backup) as practice:
+            practice.run_saga(url)
+            await_error(practice, "the original wrote")
+        assert pg.query("select forked_at from restored.streams") == [{"forked_at": None}]
+        assert cluster.ctl("audit", "verify").returncode == 0
     for name in "first", "second":
         with Cluster(BUILD, backup=backup) as cluster:
             xids.append(cluster.run_saga(url))
+            await_error(cluster, "the original wrote")
+            pg.execute(pass_time)
             cluster.call("POST", "/settings", {"retentionMs": HOUR_MS, **WHY, "by": name})
             cluster.await_archived()
             assert_exactly(pg, "restored", xids)
