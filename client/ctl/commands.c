@@ -468,7 +468,10 @@ static enum exit_code send_request(const struct ctl *ctl, const struct row *row,
     if (code != EXIT_DONE)
         return code;
     char *body = has_body(row) ? fields_format(f) : NULL;
-    api_call(ctl, row->method, path, body, row->once, &a);
+    if (strcmp(row->group, "snapshot") == 0)
+        snapshot_take(ctl, body, &a);
+    else
+        api_call(ctl, row->method, path, body, row->once, &a);
     free(body);
     const bool definition = row->query == QUERY_BUSINESS && row->columns == NULL && !ctl->json;
     if (definition && a.code == EXIT_DONE)

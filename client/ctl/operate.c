@@ -129,23 +129,23 @@ static int publish(int fd, const char *tmp, const char *path)
     return error;
 }
 
-/* A snapshot that holds all that is answered now.  When a request ends before the snapshot is
- * complete, the next one asks for the same entry, and so waits for the same snapshot. */
-static void take_snapshot(const struct ctl *ctl, struct answer *a)
+/* When a request ends before the snapshot is complete, the next one asks for the same entry, and so waits for
+ * the same snapshot. */
+void snapshot_take(const struct ctl *ctl, const char *body, struct answer *a)
 {
     api_call(ctl, "GET", BASE "/settings", NULL, false, a); /* any linearizable read */
     if (a->code != EXIT_DONE)
         return;
     const uint64_t index = a->index;
     const int64_t until = ctl_now_ms() + SNAPSHOT_MS_LEAST;
-    json_t *fields = json_pack("{s:s, s:s}", "by", ctl_login(), "reason", "snapshot save");
-    if (ctl_login()[0] == '\0')
-        (void)json_object_del(fields, "by");
-    do {
+    json_t *fields = json_loads(body, 0, NULL);
+    api_close(a);
+    api_call(ctl, "POST", BASE "/cluster/snapshot", body, true, a);
+    (void)json_object_set_new(fields, "atLeast", json_integer((json_int_t)index));
+    while (a->code == EXIT_UNKNOWN && index > 0 && ctl_now_ms() < until) {
         api_close(a);
         api_command(ctl, BASE "/cluster/snapshot", fields, true, a);
-        (void)json_object_set_new(fields, "atLeast", json_integer((json_int_t)index));
-    } while (a->code == EXIT_UNKNOWN && index > 0 && ctl_now_ms() < until);
+    }
     json_decref(fields);
 }
 
@@ -160,7 +160,12 @@ enum exit_code snapshot_save(const struct ctl *ctl, const char *path, bool quiet
         show_error("%s: %s", tmp, strerror(errno));
         return EXIT_REFUSED;
     }
-    take_snapshot(ctl, &a);
+    json_t *fields = json_pack("{s:s*, s:s}", "by", ctl_login()[0] != '\0' ? ctl_login() : NULL, "reason",
+                               "snapshot save");
+    char *body = json_dumps(fields, JSON_COMPACT);
+    snapshot_take(ctl, body, &a);
+    free(body);
+    json_decref(fields);
     enum exit_code code = a.code;
     if (code != EXIT_DONE) {
         (void)show_failure(ctl, &a);

@@ -28,6 +28,11 @@ set_tests_properties(interface_tenants PROPERTIES TIMEOUT 300 LABELS cluster)
 add_test(NAME interface_typed COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/typed.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_typed PROPERTIES TIMEOUT 300 LABELS cluster)
 
+# assentctl waits for a snapshot that outlasts its request.
+add_test(NAME interface_slow_snapshot
+    COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/slow_snapshot.py ${CMAKE_BINARY_DIR})
+set_tests_properties(interface_slow_snapshot PROPERTIES TIMEOUT 300 LABELS cluster)
+
 # gRPC participants that are named by service, with a real etcd.
 add_test(NAME interface_discovery
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/discovery.py ${CMAKE_BINARY_DIR})
