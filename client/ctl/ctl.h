@@ -119,7 +119,7 @@ enum exit_code help_unknown(const char *group, const char *verb);
 /* ---- operate.c: `snapshot save|restore`, `member replace` */
 
 enum exit_code snapshot_main(const struct ctl *ctl, int argc, char **argv);
-/* Take a snapshot that holds all that is acknowledged now, however long that takes.  `body`: who and why. */
+/* Take a snapshot that holds all that is acknowledged now, waiting up to an hour.  `body`: who and why. */
 void snapshot_take(const struct ctl *ctl, const char *body, struct answer *a);
 /* Take a back-up into the file; `quiet`: say only what went wrong. */
 enum exit_code snapshot_save(const struct ctl *ctl, const char *path, bool quiet);
