@@ -59,7 +59,7 @@ enum {
     LEVEL_APPLICATION_RESOURCES = 9, /* resources of kind "application"; `finished` names a branch */
     LEVEL_ARCHIVE = 10,              /* the archive's queue and outcome rows (statemachine/archive.h) */
     LEVEL_COMPRESSED = 10,           /* snapshots and backups are compressed */
-    LEVEL_NEWEST = 10
+    LEVEL_NEWEST = 11
 };
 
 #endif /* STATEMACHINE_LEVEL_H */

@@ -15,7 +15,7 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.2.0</version></dependency>
+    <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.3.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework</groupId><artifactId>spring-jms</artifactId></dependency>
     <dependency><groupId>org.messaginghub</groupId><artifactId>pooled-jms</artifactId></dependency>
