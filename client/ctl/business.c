@@ -15,10 +15,12 @@ enum exit_code business_flatten(struct fields *f)
     return code;
 }
 
-enum exit_code business_show(struct piece type)
+enum exit_code business_show(const struct ctl *ctl, const struct answer *a)
 {
+    if (ctl->json || a->code != EXIT_DONE)
+        return show_answer(ctl, a, NULL);
     struct fields f = {.schema = command_schema(COMMAND_BUSINESS_PUT)->fields, .values = json_object()};
-    enum exit_code code = fields_merge(&f, type);
+    enum exit_code code = fields_merge(&f, a->shown);
     code = code == EXIT_DONE ? business_flatten(&f) : code;
     char *text = fields_format(&f);
     if (code == EXIT_DONE)

@@ -6,7 +6,7 @@
 
 /* The API shows most of a definition inside "template": replace that field by its members. */
 enum exit_code business_flatten(struct fields *f);
-/* Print a type, as the API shows it, as such a definition. */
-enum exit_code business_show(struct piece type);
+/* Print the type in a response as such a definition; with --json, as the API shows it. */
+enum exit_code business_show(const struct ctl *ctl, const struct answer *a);
 
 #endif /* CTL_BUSINESS_H */

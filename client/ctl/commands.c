@@ -29,6 +29,11 @@ struct row {
     bool looks; /* changes nothing, although it is no GET: nobody puts it on record */
     bool waits; /* takes waitMs=, which stands in the query string */
     bool acts;  /* goes on record with who and why, as those of recorded() do */
+    /* Optional steps, in the order in which they run.  `call` and `show` replace the usual step. */
+    enum exit_code (*take_options)(struct fields *f, int *argc, char **argv);
+    enum exit_code (*adjust_fields)(struct fields *f);
+    void (*call)(const struct ctl *ctl, const char *body, struct answer *a);
+    enum exit_code (*show)(const struct ctl *ctl, const struct answer *a);
 };
 
 /* What a row leaves out is absent. */
@@ -48,7 +53,8 @@ static const struct row rows[] = {
      .once = true},
     {"member", "transfer", "POST", BASE "/cluster/transfer", "id#?",
      "transfer leadership, by default to the best candidate", .once = true},
-    {"snapshot", "take", "POST", BASE "/cluster/snapshot", "", "take a snapshot on the leader", .once = true},
+    {"snapshot", "take", "POST", BASE "/cluster/snapshot", "", "take a snapshot on the leader",
+     .call = snapshot_take},
     {"txn", "list", "GET", BASE "/transactions", "", "list transactions, newest first",
      .columns =
          "xid status mode businessType businessKey branchCount pendingCount failures createdUs lastError",
@@ -104,12 +110,12 @@ static const struct row rows[] = {
          "assent_archive). --retention-days N drops older weeks (default 0: never). --keep-ms MS keeps "
          "written records in the cluster, to survive a failover of the database (default 60000). Waits for "
          "the first write, then acts as 'archive status'.",
-     .command = COMMAND_ARCHIVE_PUT},
+     .command = COMMAND_ARCHIVE_PUT, .take_options = archive_take_options, .show = archive_await_write},
     {"archive", "disable", "DELETE", BASE "/archive", "", "stop archiving; the tables stay",
-     .command = COMMAND_ARCHIVE_REMOVE},
+     .command = COMMAND_ARCHIVE_REMOVE, .show = archive_show_status},
     {"archive", "status", "GET", BASE "/archive", "", "show the archive's backlog",
      .more = "Exits with status 1 if the archive cannot be written or has lost records.",
-     .query = QUERY_ARCHIVE},
+     .query = QUERY_ARCHIVE, .show = archive_show_status},
     {"saga", "submit", "POST", BASE "/transaction/saga", "steps xid?", "submit a saga with all its steps",
      .fields = HEAD "concurrent onFailure retryLimit waitMs#", .waits = true,
      .example = "'[{\"actionUrl\":\"http://127.0.0.1:9001/action\",\n"
@@ -140,13 +146,13 @@ static const struct row rows[] = {
     {"business", "list", "GET", BASE "/business", "", "list business types",
      .columns = "businessType mode description", .fields = PAGE, .query = QUERY_BUSINESS},
     {"business", "show", "GET", BASE "/business/{businessType}", "businessType",
-     "print a business type as 'business put' takes it", .query = QUERY_BUSINESS},
+     "print a business type as 'business put' takes it", .query = QUERY_BUSINESS, .show = business_show},
     {"business", "put", "POST", BASE "/business/{businessType}", "businessType mode",
      "create or replace a business type", .example = "fee @fee.json",
      .more = "A file with the output of 'business show' may stand for MODE and the fields.",
      .fields = "description parameters steps branches timeoutMs concurrent onFailure retryLimit "
                "delayMs headers callTimeoutMs " RETRY " order protocol",
-     .command = COMMAND_BUSINESS_PUT},
+     .command = COMMAND_BUSINESS_PUT, .adjust_fields = business_flatten},
     {"business", "execute", "POST", BASE "/business/{businessType}/execute",
      "businessType businessData? xid?", "execute a business type of any mode",
      .fields = "businessKey owner timeoutMs customData parent waitMs#", .looks = true, .waits = true,
@@ -364,8 +370,8 @@ static enum exit_code take_arguments(struct fields *f, const struct row *row, st
     }
     for (int i = 0; i < args.count && code == EXIT_DONE; i++)
         code = args.next[i][0] == '@' ? fields_load_file(f, args.next[i]) : fields_set_named(f, args.next[i]);
-    if (code == EXIT_DONE && row->command == COMMAND_BUSINESS_PUT)
-        code = business_flatten(f);
+    if (code == EXIT_DONE && row->adjust_fields != NULL)
+        code = row->adjust_fields(f);
     for (const char *at = row->positional; *at != '\0' && code == EXIT_DONE;)
         if (!next_positional(&at, name) && fields_get(f, name).size == 0)
             code = usage_error("'%s %s' needs %s", row->group, row->verb, name);
@@ -468,20 +474,12 @@ static enum exit_code send_request(const struct ctl *ctl, const struct row *row,
     if (code != EXIT_DONE)
         return code;
     char *body = has_body(row) ? fields_format(f) : NULL;
-    if (strcmp(row->group, "snapshot") == 0)
-        snapshot_take(ctl, body, &a);
+    if (row->call != NULL)
+        row->call(ctl, body, &a);
     else
         api_call(ctl, row->method, path, body, row->once, &a);
     free(body);
-    const bool definition = row->query == QUERY_BUSINESS && row->columns == NULL && !ctl->json;
-    if (definition && a.code == EXIT_DONE)
-        code = business_show(a.shown);
-    else if (row->command == COMMAND_ARCHIVE_PUT)
-        code = archive_await_write(ctl, &a);
-    else if (row->command == COMMAND_ARCHIVE_REMOVE || row->query == QUERY_ARCHIVE)
-        code = archive_show_status(ctl, &a);
-    else
-        code = show_answer(ctl, &a, row->columns);
+    code = row->show != NULL ? row->show(ctl, &a) : show_answer(ctl, &a, row->columns);
     api_close(&a);
     return code;
 }
@@ -493,8 +491,7 @@ static enum exit_code run(const struct ctl *ctl, const struct row *row, int argc
                    recorded(row) ? "by reason " : "", row->fields != NULL ? row->fields : "");
     struct fields f = {.schema = find_schema(row), .listed = listed, .values = json_object()};
     const struct who who = recorded(row) ? take_who(&argc, argv) : (struct who){NULL, NULL};
-    enum exit_code code =
-        row->command == COMMAND_ARCHIVE_PUT ? archive_take_options(&f, &argc, argv) : EXIT_DONE;
+    enum exit_code code = row->take_options != NULL ? row->take_options(&f, &argc, argv) : EXIT_DONE;
     if (code == EXIT_DONE)
         code = take_arguments(&f, row, (struct arguments){argc, argv});
     if (code == EXIT_DONE && recorded(row))
@@ -522,15 +519,15 @@ bool commands_help(size_t i, struct help *out, char *room, size_t size)
     return true;
 }
 
-enum exit_code commands_run(const struct ctl *ctl, const char *group, int argc, char **argv)
+bool commands_run(const struct ctl *ctl, const char *group, int argc, char **argv, enum exit_code *code)
 {
     for (size_t i = 0; i < ROWS; i++) {
-        if (strcmp(rows[i].group, group) != 0)
-            continue;
-        if (rows[i].verb[0] == '\0') /* the group is the command */
-            return run(ctl, &rows[i], argc, argv);
-        if (argc > 0 && strcmp(rows[i].verb, argv[0]) == 0)
-            return run(ctl, &rows[i], argc - 1, argv + 1);
+        const int words = rows[i].verb[0] != '\0'; /* 0: the group is the command */
+        if (strcmp(rows[i].group, group) == 0 &&
+            (words == 0 || (argc > 0 && strcmp(rows[i].verb, argv[0]) == 0))) {
+            *code = run(ctl, &rows[i], argc - words, argv + words);
+            return true;
+        }
     }
-    return help_unknown(group, argc > 0 ? argv[0] : NULL);
+    return false;
 }

@@ -93,12 +93,14 @@ enum exit_code show_failure(const struct ctl *ctl, const struct answer *a);
 /* One line on stdout, one on stderr; texts of others in them are harmless. */
 __attribute__((format(printf, 1, 2))) void show_line(const char *format, ...);
 __attribute__((format(printf, 1, 2))) void show_error(const char *format, ...);
+__attribute__((format(printf, 1, 2))) enum exit_code usage_error(const char *format, ...);
 
 /* ---- commands.c, status.c, events.c ----
  *
  * `argv` begins with what follows the words of the command. */
 
-enum exit_code commands_run(const struct ctl *ctl, const char *group, int argc, char **argv);
+/* False: the table has no such command. */
+bool commands_run(const struct ctl *ctl, const char *group, int argc, char **argv, enum exit_code *code);
 enum exit_code status_main(const struct ctl *ctl, int argc, char **argv);
 enum exit_code members_main(const struct ctl *ctl, int argc, char **argv);
 /* The view of the node that leads, or else of any that answers. */
@@ -175,7 +177,7 @@ enum exit_code resource_enrol_all(const struct ctl *ctl, int argc, char **argv);
 
 enum exit_code faults_main(const struct ctl *ctl, const char *verb, int argc, char **argv);
 
-/* ---- main.c ---- */
+/* ---- arguments.c ---- */
 
 /* Who is logged in, for the record; "" when nobody knows. */
 const char *ctl_login(void);
@@ -183,8 +185,8 @@ const char *ctl_login(void);
  * argument. */
 const char *ctl_option(int argc, char **argv, int *at, const char *name);
 
-enum exit_code local_main(const struct ctl *ctl, int argc, char **argv);
+/* ---- local/local.c ---- */
 
-__attribute__((format(printf, 1, 2))) enum exit_code usage_error(const char *format, ...);
+enum exit_code local_main(const struct ctl *ctl, int argc, char **argv);
 
 #endif /* CTL_H */

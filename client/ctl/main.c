@@ -1,11 +1,9 @@
 /* assentctl: the operator's tool.  Options, endpoints, and which file a command belongs to. */
 #include <curl/curl.h>
 #include <errno.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "client/ctl/ctl.h"
 #include "common/value.h"
@@ -19,12 +17,6 @@
 
 /* Of names in headers; what the nodes refuse need not be sent. */
 #define NAMESPACE_BYTES_MAX 47
-
-const char *ctl_login(void)
-{
-    const struct passwd *user = getpwuid(getuid());
-    return user != NULL ? user->pw_name : "";
-}
 
 /* All nodes are called the same way.  An authority's file means HTTPS where no scheme is given,
  * so that nobody who names one talks in the clear. */
@@ -54,19 +46,6 @@ static enum exit_code set_endpoints(struct ctl *ctl, const char *list)
         return usage_error("--endpoints are all http:// or all https://");
     ctl->https = ctl->https || (!plain && ctl->ca_file != NULL);
     return ctl->endpoints_n > 0 ? EXIT_DONE : usage_error("--endpoints is empty");
-}
-
-const char *ctl_option(int argc, char **argv, int *at, const char *name)
-{
-    size_t size = strlen(name);
-    if (strncmp(argv[*at], name, size) != 0)
-        return NULL;
-    if (argv[*at][size] == '=')
-        return argv[*at] + size + 1;
-    if (argv[*at][size] != '\0')
-        return NULL;
-    const char *value = *at + 1 < argc ? argv[++*at] : NULL;
-    return value != NULL ? value : "";
 }
 
 static enum exit_code set_timeout(struct ctl *ctl, const char *text)
@@ -144,7 +123,10 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
         return resource_enrol_all(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "audit") == 0 && argc > 1 && strcmp(argv[1], "verify") == 0)
         return audit_verify_main(ctl, argc - 2, argv + 2);
-    return commands_run(ctl, argv[0], argc - 1, argv + 1);
+    enum exit_code code;
+    if (commands_run(ctl, argv[0], argc - 1, argv + 1, &code))
+        return code;
+    return help_unknown(argv[0], argc > 1 ? argv[1] : NULL);
 }
 
 /* NULL: it is not set, or empty. */

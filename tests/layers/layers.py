@@ -4,6 +4,7 @@
     layers.py DRAWING SOURCE_DIR BUILD_DIR
 
 Checks every #include line of the product, and every symbol that one of its object files takes from another.
+No file may take a symbol from a main.c, which is the top of its program.
 Exit: 0 the drawing holds, 1 it does not.
 """
 import collections
@@ -111,6 +112,8 @@ def main(page, source_dir, build_dir):
     references = list_references(source_dir, build_dir, set(sources))
     faults += [f"{user} may not use {providers[0]} ({what})" for user, what, providers in includes + references
                if not any(drawing.allows(user, provider) for provider in providers)]
+    faults += [f"{user} may not call back into {providers[0]} ({what})" for user, what, providers in references
+               if all(os.path.basename(provider) == "main.c" for provider in providers)]
     print(*faults, f"{len(includes)} includes, {len(references)} references: {len(faults)} faults", sep="\n")
     return 1 if faults or not includes or not references else 0
 
