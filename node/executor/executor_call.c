@@ -13,8 +13,10 @@
 #include "node/base/grpc_wire.h"
 #include "node/executor/answer.h"
 #include "node/executor/discovery.h"
+#include "node/executor/executor_private.h"
 #include "node/executor/executor_result.h"
 #include "node/seal/seal.h"
+#include "node/seal/seal_command.h"
 
 #define DTM_TIMEOUT_MS 3000u /* DTM's own default */
 
@@ -37,6 +39,16 @@ uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work)
         return ex->config.manager_timeout_ms;
     const bool service = !database_url(work->url) && !manager_url(work->url);
     return service && work->style == SM_STYLE_DTM ? DTM_TIMEOUT_MS : ex->config.timeout_ms;
+}
+
+struct call_form_options call_make_form_options(const struct executor *ex, const struct sm_work *work)
+{
+    return (struct call_form_options){
+        .seal = ex->config.seal,
+        .keys = ex->config.keys,
+        .signed_ms = ex->config.keys != NULL ? executor_wall_us(ex) / 1000 : 0,
+        .timeout_ms = call_timeout_ms(ex, work),
+    };
 }
 
 static void count_duration(uint64_t buckets[EXECUTOR_BUCKETS + 1], uint64_t *sum_us, uint64_t us)
@@ -238,6 +250,35 @@ static enum host_answer host_answer(const struct caller_call *http, int status)
     return status == 429 || grpc_status == GRPC_RESOURCE_EXHAUSTED ? HOST_IS_BUSY : HOST_ANSWERS;
 }
 
+/* As a JSON string. */
+static void seal_result(struct call *c, struct assent_bytes value)
+{
+    char *out = malloc(seal_room(value.size) + 2);
+    assert(out != NULL);
+    const size_t size = seal_field(c->ex->config.seal, call_xid(c), call_branch(c), "result", value, out + 1);
+    out[0] = out[size + 1] = '"';
+    c->result = out;
+    c->result_size = (uint32_t)size + 2;
+}
+
+/* Copy the response into the call, sealed if the node has keys. */
+static void call_keep_result(struct call *c)
+{
+    struct text value;
+    assert(c->result == NULL);
+    text_init(&value, RESULT_BYTES_MAX);
+    c->result_kind = call_read_result(c->http, c->grpc, c->jsonrpc, &value);
+    if (value.size > 0 && c->ex->config.seal != NULL) {
+        seal_result(c, (struct assent_bytes){(const uint8_t *)value.base, value.size});
+    } else if (value.size > 0) {
+        c->result = malloc(value.size);
+        assert(c->result != NULL);
+        memcpy(c->result, value.base, value.size);
+        c->result_size = (uint32_t)value.size;
+    }
+    text_close(&value);
+}
+
 /* The response is that of `c->http`. */
 static void take_response(struct call *c, int status, const char *error)
 {
@@ -249,7 +290,8 @@ static void take_response(struct call *c, int status, const char *error)
     uint64_t after_s = caller_retry_after_s(http);
     c->retry_after_ms = after_s < RETRY_AFTER_MS_MAX / 1000 ? (uint32_t)after_s * 1000 : RETRY_AFTER_MS_MAX;
     const bool by_grpc = c->grpc && status != 0;
-    enum sm_outcome outcome = by_grpc ? grpc_outcome(c, status, text) : classify(c, status);
+    const bool decided = c->style != SM_STYLE_DTM && (c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL);
+    enum sm_outcome outcome = by_grpc ? grpc_outcome(http, status, decided, text) : classify(c, status);
     if (outcome != SM_OUTCOME_SUCCESS && by_grpc) {
         error = text;
     } else if (outcome == SM_OUTCOME_SUCCESS) {
@@ -346,7 +388,8 @@ static const char *service_call(struct call *c, const struct sm_work *work, char
 {
     struct call_form form;
     const char *why = NULL;
-    bool formed = call_form_open(&form, c->ex, work, &why) == ASSENT_OK;
+    const struct call_form_options options = call_make_form_options(c->ex, work);
+    bool formed = call_form_open(&form, &options, work, &why) == ASSENT_OK;
     c->prepares = work->prepared_id.size > 0 && c->ex->config.databases != NULL;
     c->keeps_result = work->keep_result;
     c->ordinal = work->ordinal;
@@ -387,7 +430,7 @@ static const char *any_call(struct call *c, const struct sm_work *work, char buf
     const char *why = buffer;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    if (call_unseal(c->ex, ns, &open.payload, room, buffer, WHY_BYTES))
+    if (call_unseal(c->ex->config.seal, ns, &open.payload, room, buffer, WHY_BYTES))
         why = database_url(open.url) || manager_url(open.url) ? resource_call(c, &open)
                                                               : service_call(c, &open, buffer);
     if (room != small)

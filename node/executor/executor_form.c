@@ -145,12 +145,12 @@ static void put_own(struct call_form *f, const struct sm_work *work)
     }
 }
 
-bool call_unseal(const struct executor *ex, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
+bool call_unseal(const struct seal *seal, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
                  char *why, size_t why_size)
 {
     size_t size;
     uint32_t key;
-    switch (seal_untext(ex->config.seal, ns, *text, out, &size, &key)) {
+    switch (seal_untext(seal, ns, *text, out, &size, &key)) {
     case SEAL_IS_NONE:
         return true;
     case SEAL_OPENED:
@@ -166,13 +166,13 @@ bool call_unseal(const struct executor *ex, struct assent_bytes ns, struct assen
     return false;
 }
 
-static bool put_list(struct call_form *f, const struct executor *ex, struct assent_bytes ns,
+static bool put_list(struct call_form *f, const struct call_form_options *options, struct assent_bytes ns,
                      struct assent_bytes list)
 {
     struct assent_bytes name, value;
     while (sm_work_header(&list, &name, &value)) {
         uint8_t *out = (uint8_t *)f->secrets + f->secrets_size;
-        if (!call_unseal(ex, ns, &value, out, f->why, sizeof(f->why)))
+        if (!call_unseal(options->seal, ns, &value, out, f->why, sizeof(f->why)))
             return false;
         f->secrets_size += value.base == out ? value.size : 0;
         call_form_header(f, name, value);
@@ -181,7 +181,8 @@ static bool put_list(struct call_form *f, const struct executor *ex, struct asse
 }
 
 /* Of the branch, then of the transaction. */
-static bool put_lists(struct call_form *f, const struct executor *ex, const struct sm_work *work)
+static bool put_lists(struct call_form *f, const struct call_form_options *options,
+                      const struct sm_work *work)
 {
     size_t size = work->headers.size + work->txn_headers.size;
     if (size == 0)
@@ -190,7 +191,7 @@ static bool put_lists(struct call_form *f, const struct executor *ex, const stru
     assert(f->secrets != NULL);
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    return put_list(f, ex, ns, work->headers) && put_list(f, ex, ns, work->txn_headers);
+    return put_list(f, options, ns, work->headers) && put_list(f, options, ns, work->txn_headers);
 }
 
 /* ---- URL ---- */
@@ -263,10 +264,11 @@ static struct assent_bytes header_get(const struct call_form *f, const char *nam
 }
 
 /* Behind our own headers, which it covers. */
-static void put_signature(struct call_form *f, const struct executor *ex, const struct sm_work *work)
+static void put_signature(struct call_form *f, const struct call_form_options *options,
+                          const struct sm_work *work)
 {
     const struct caller_request *r = &f->request;
-    if (ex->config.keys == NULL)
+    if (options->keys == NULL)
         return;
     struct signature_call call = {.url = r->url, .method = r->get ? "GET" : "POST"};
     if (!r->get)
@@ -277,7 +279,7 @@ static void put_signature(struct call_form *f, const struct executor *ex, const 
     }
     for (int i = 0; i < SIGNATURE_HEADERS; i++)
         call.headers[i] = header_get(f, signature_headers[i]);
-    if (signature_make(ex->config.keys, &call, executor_wall_us(ex) / 1000, f->signature))
+    if (signature_make(options->keys, &call, options->signed_ms, f->signature))
         call_form_header(f, bytes_of("Assent-Signature"), bytes_of(f->signature));
 }
 
@@ -311,7 +313,7 @@ static int style_form(struct call_form *f, const struct sm_work *work, const cha
     return dtm_url(f, work) ? ASSENT_OK : ASSENT_INVALID;
 }
 
-int call_form_open(struct call_form *f, const struct executor *ex, const struct sm_work *work,
+int call_form_open(struct call_form *f, const struct call_form_options *options, const struct sm_work *work,
                    const char **why)
 {
     bool dtm = work->style == SM_STYLE_DTM;
@@ -324,7 +326,7 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
         .url = work->url,
         .body = work->payload,
         .headers = f->headers,
-        .timeout_ms = call_timeout_ms(ex, work),
+        .timeout_ms = options->timeout_ms,
         .redirects = dtm ? CALLER_REDIRECTS_ANY : CALLER_REDIRECTS_SAME,
         .keep_max = dtm ? 0 : ANSWER_WORD_BODY_MAX,
         .grpc = grpc_url(work->url),
@@ -333,7 +335,7 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
         wrapped = *work;
         work = &wrapped;
         *why = f->why;
-        if (!call_form_pass_results(f, ex, &wrapped))
+        if (!call_form_pass_results(f, options, &wrapped))
             return ASSENT_INVALID;
         f->request.body = work->payload;
     }
@@ -343,9 +345,9 @@ int call_form_open(struct call_form *f, const struct executor *ex, const struct 
     if (work->keep_result && !f->jsonrpc)
         f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
     put_own(f, work);
-    put_signature(f, ex, work);
+    put_signature(f, options, work);
     *why = f->why;
-    if (!put_lists(f, ex, work))
+    if (!put_lists(f, options, work))
         return ASSENT_INVALID;
     call_form_header(f, bytes_of("Content-Type"), bytes_of("application/json"));
     if (dtm && !f->request.grpc)

@@ -21,7 +21,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/service_url.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/executor_private.h"
+#include "node/executor/executor_form.h"
 
 /* Field 1 of workflow.WorkflowData, of wire type 2. */
 #define WORKFLOW_DATA_TAG 0x0a
@@ -90,11 +90,11 @@ struct assent_bytes grpc_message_of(struct assent_bytes body)
     return (struct assent_bytes){body.base + GRPC_FRAME_BYTES, body.size - GRPC_FRAME_BYTES};
 }
 
-enum sm_outcome grpc_outcome(const struct call *c, int http_status, char error[CALLER_ERROR_BYTES_MAX])
+enum sm_outcome grpc_outcome(const struct caller_call *http, int http_status, bool decided,
+                             char error[CALLER_ERROR_BYTES_MAX])
 {
     const char *message;
-    const int status = caller_grpc_status(c->http, &message);
-    const bool decided = c->style != SM_STYLE_DTM && (c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL);
+    const int status = caller_grpc_status(http, &message);
     if (http_status != 200 || status < 0) {
         snprintf(error, CALLER_ERROR_BYTES_MAX, "HTTP %d without a status of gRPC", http_status);
         return SM_OUTCOME_ERROR;

@@ -4,10 +4,7 @@
  *   executor_call.c    one call, until it has its outcome
  *   executor_database.c  the call itself, of a branch that is a database
  *   executor_manager.c   of one at a resource manager of Seata's clients
- *   executor_grpc.c    what is different by gRPC
- *   executor_form.c    its URL, headers and body
- *   answer.c           what the answer says
- *   executor_result.c  step results, from responses and into requests
+ *   executor_form.h    its request, and what the response means
  *   executor_report.c  outcomes on their way into the log
  *   schedule.h         queues, fairness, limits and circuit breakers
  *   participants.c     how hosts have answered, for people */
@@ -23,6 +20,7 @@
 #include "node/databases/databases.h"
 #include "node/executor/caller.h"
 #include "node/executor/executor.h"
+#include "node/executor/executor_form.h"
 #include "node/executor/participants.h"
 #include "node/executor/schedule.h"
 #include "node/executor/signature.h"
@@ -185,6 +183,7 @@ void close_when_idle(struct executor *ex);
 void call_start(struct call *c, struct flow *f, const struct sm_work *work);
 /* The time limit of the call of loaded work. */
 uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work);
+struct call_form_options call_make_form_options(const struct executor *ex, const struct sm_work *work);
 uint64_t call_elapsed_us(const struct call *c);
 /* End the simulated calls whose time limit is over. */
 void calls_pretend(struct executor *ex);
@@ -207,46 +206,6 @@ void database_verify_try(struct call *c);
 bool manager_url(struct assent_bytes url);
 /* Call it.  NULL, or why the call cannot be made. */
 const char *manager_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms);
-
-/* ---- executor_form.c: what a call looks like ---- */
-
-/* Large; on the stack while a call starts. */
-struct call_form {
-    struct caller_request request; /* borrows from here and from the work */
-    struct caller_header headers[CALLER_HEADERS_MAX];
-    char token[24], attempt[16], grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
-    char incarnation[INCARNATION_DIGITS + 1];
-    size_t ids_size;
-    char ids[3 * (STORED_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX)]; /* encoded ones */
-    size_t url_size;
-    char url[CALLER_URL_BYTES_MAX];
-    char *secrets; /* values of headers that were sealed; NULL: none */
-    size_t secrets_size;
-    char why[80];
-    struct text envelope; /* the payload with step results; empty: the call has none */
-    char *body;           /* NULL: the payload is the body */
-    bool jsonrpc;         /* the answer must be a JSON-RPC one */
-};
-/* ASSENT_INVALID with a sentence in `why` (static, or the form's): the call cannot be made.  Close it
- * after any outcome. */
-int call_form_open(struct call_form *f, const struct executor *ex, const struct sm_work *work,
-                   const char **why);
-void call_form_close(struct call_form *f);
-/* Add a header that is not there yet. */
-void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value);
-/* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`. */
-bool call_unseal(const struct executor *ex, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
-                 char *why, size_t why_size);
-
-/* ---- executor_grpc.c: calls to methods of services, grpc://HOST:PORT/package.Service/Method ---- */
-
-bool grpc_url(struct assent_bytes url);
-/* URL, body and headers of the protocol; as call_form_open(). */
-int grpc_form(struct call_form *f, const struct sm_work *work, const char **why);
-/* The message in such a body. */
-struct assent_bytes grpc_message_of(struct assent_bytes body);
-/* What the answer means; `status`: of HTTP.  Unless it is SUCCESS, `error` gets a sentence. */
-enum sm_outcome grpc_outcome(const struct call *c, int status, char error[CALLER_ERROR_BYTES_MAX]);
 
 /* ---- executor_report.c ---- */
 

@@ -6,13 +6,13 @@
  * extended by appending a field, which services that do not declare it ignore. */
 #include "node/executor/executor_result.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
 #include "node/base/grpc_wire.h"
 #include "node/executor/answer.h"
-#include "node/seal/seal_command.h"
 
 /* A payload of control characters grows sixfold as a JSON string. */
 #define ENVELOPE_BYTES_MAX (6 * ASSENT_PAYLOAD_BYTES_MAX + (RESULT_SOURCES_MAX + 2) * 2 * RESULT_BYTES_MAX)
@@ -24,47 +24,20 @@ static struct assent_bytes get_bytes(const struct text *t)
 
 /* ---- from a response ---- */
 
-static enum sm_result_kind read_response(const struct call *c, struct text *out)
+enum sm_result_kind call_read_result(const struct caller_call *http, bool grpc, bool jsonrpc,
+                                     struct text *out)
 {
-    struct assent_bytes body = caller_answer(c->http);
-    if (body.size < caller_answer_size(c->http))
+    struct assent_bytes body = caller_answer(http);
+    if (body.size < caller_answer_size(http))
         return SM_RESULT_TOO_LARGE;
-    if (c->grpc && body.size >= GRPC_FRAME_BYTES)
+    if (grpc && body.size >= GRPC_FRAME_BYTES)
         body = grpc_message_of(body);
-    return answer_to_result(c->jsonrpc ? answer_find_jsonrpc_result(body) : body, c->grpc, out);
-}
-
-/* As a JSON string. */
-static void seal_result(struct call *c, struct assent_bytes value)
-{
-    char *out = malloc(seal_room(value.size) + 2);
-    assert(out != NULL);
-    const size_t size = seal_field(c->ex->config.seal, call_xid(c), call_branch(c), "result", value, out + 1);
-    out[0] = out[size + 1] = '"';
-    c->result = out;
-    c->result_size = (uint32_t)size + 2;
-}
-
-void call_keep_result(struct call *c)
-{
-    struct text value;
-    assert(c->result == NULL);
-    text_init(&value, RESULT_BYTES_MAX);
-    c->result_kind = read_response(c, &value);
-    if (value.size > 0 && c->ex->config.seal != NULL) {
-        seal_result(c, get_bytes(&value));
-    } else if (value.size > 0) {
-        c->result = malloc(value.size);
-        assert(c->result != NULL);
-        memcpy(c->result, value.base, value.size);
-        c->result_size = (uint32_t)value.size;
-    }
-    text_close(&value);
+    return answer_to_result(jsonrpc ? answer_find_jsonrpc_result(body) : body, grpc, out);
 }
 
 /* ---- into a request ---- */
 
-static bool put_result(struct call_form *f, const struct executor *ex, struct assent_bytes ns,
+static bool put_result(struct call_form *f, const struct call_form_options *options, struct assent_bytes ns,
                        struct assent_bytes value, struct text *out)
 {
     if (value.size == 0 || value.base[0] != '"') {
@@ -75,7 +48,7 @@ static bool put_result(struct call_form *f, const struct executor *ex, struct as
     struct assent_bytes inner = {value.base + 1, value.size - 2};
     uint8_t *plain = malloc(value.size);
     assert(plain != NULL);
-    const bool opened = call_unseal(ex, ns, &inner, plain, f->why, sizeof(f->why));
+    const bool opened = call_unseal(options->seal, ns, &inner, plain, f->why, sizeof(f->why));
     if (inner.base == plain)
         value = inner;
     text_put(out, (const char *)value.base, value.size);
@@ -84,15 +57,15 @@ static bool put_result(struct call_form *f, const struct executor *ex, struct as
 }
 
 /* The members `resultKind`, `result` and `results`, as far as the call has them. */
-static bool put_members(struct call_form *f, const struct executor *ex, const struct sm_work *work,
-                        struct text *out)
+static bool put_members(struct call_form *f, const struct call_form_options *options,
+                        const struct sm_work *work, struct text *out)
 {
     struct assent_bytes ns;
     bool ok = true;
     sm_work_xid(work, &ns);
     if (work->result != NULL) {
         text_printf(out, "\"resultKind\":\"%s\",\"result\":", sm_result_kind_name(work->result->kind));
-        ok = put_result(f, ex, ns, work->result->value, out);
+        ok = put_result(f, options, ns, work->result->value, out);
     }
     if (work->n_sources == 0)
         return ok;
@@ -105,7 +78,7 @@ static bool put_members(struct call_form *f, const struct executor *ex, const st
             text_char(out, ',');
         json_quote(out, r->branch);
         text_char(out, ':');
-        ok = put_result(f, ex, ns, r->value, out);
+        ok = put_result(f, options, ns, r->value, out);
     }
     text_char(out, '}');
     return ok;
@@ -118,12 +91,13 @@ static void put_varint(struct text *out, uint64_t v)
     text_put(out, (const char *)bytes, size);
 }
 
-bool call_form_pass_results(struct call_form *f, const struct executor *ex, struct sm_work *work)
+bool call_form_pass_results(struct call_form *f, const struct call_form_options *options,
+                            struct sm_work *work)
 {
     struct text members, *out = &f->envelope;
     text_init(&members, ENVELOPE_BYTES_MAX);
     text_init(out, ENVELOPE_BYTES_MAX);
-    const bool ok = put_members(f, ex, work, &members);
+    const bool ok = put_members(f, options, work, &members);
     if (grpc_url(work->url)) {
         if (work->payload.size > 0)
             text_put(out, (const char *)work->payload.base, work->payload.size);

@@ -55,6 +55,13 @@ static const char *header(const struct call_form *f, const char *name)
     return NULL;
 }
 
+static int open_form(struct call_form *f, const struct executor *ex, const struct sm_work *w,
+                     const char **why)
+{
+    const struct call_form_options options = call_make_form_options(ex, w);
+    return call_form_open(f, &options, w, why);
+}
+
 static int setup(void **state)
 {
     struct executor *ex = calloc(1, sizeof(*ex));
@@ -113,7 +120,7 @@ static void dtm_calls_are_what_dtm_sends(void **state)
         struct sm_work w = work(SM_STYLE_DTM, rows[i].mode, rows[i].op);
         w.payload = bytes_of(rows[i].payload);
         w.url = bytes_of(rows[i].url);
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         assert_true(text_is(f.request.url, rows[i].expected));
         assert_int_equal(f.request.get, rows[i].get);
         assert_true(text_is(f.request.body, rows[i].payload));
@@ -157,7 +164,7 @@ static void a_malformed_trace_is_not_passed_on(void **state)
         struct sm_work w = work(SM_STYLE_NATIVE, "TCC", SM_OP_CONFIRM);
         w.traceparent = bytes_of(rows[i].text);
         w.tracestate = bytes_of("a=1");
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         if ((header(&f, "traceparent") != NULL) != rows[i].passed ||
             (header(&f, "tracestate") != NULL) != rows[i].passed)
             fail_msg("row %zu: %s", i, rows[i].text);
@@ -183,7 +190,7 @@ static void native_calls_carry_everything_in_headers(void **state)
         w.attempt = 3;
         w.timeout_ms = 42;
         w.traceparent = bytes_of(TRACE);
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         assert_true(text_is(f.request.url, "http://h/p"));
         assert_false(f.request.get);
         assert_string_equal(header(&f, "Assent-Op"), rows[i].name);
@@ -206,7 +213,7 @@ static void native_calls_carry_everything_in_headers(void **state)
     w.traceparent = bytes_of("a\nb");
     w.prepared_id = bytes_of("assent:1f3a9c04b2d7:t:b");
     w.incarnation = (struct incarnation){.token = 100, .cluster = 1};
-    assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+    assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
     assert_null(header(&f, "Assent-Namespace"));
     assert_string_equal(header(&f, "Assent-Prepared-Id"), "assent:1f3a9c04b2d7:t:b");
     assert_string_equal(header(&f, "Assent-Incarnation"), "0000100000000034");
@@ -239,7 +246,7 @@ static void ids_reach_participants_unchanged(void **state)
         struct sm_work w = work(SM_STYLE_NATIVE, "TCC", SM_OP_CONFIRM);
         w.xid = bytes_of(rows[i].xid);
         w.branch = bytes_of(rows[i].branch);
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         assert_string_equal(header(&f, "Assent-Xid"), rows[i].sent_xid);
         assert_string_equal(header(&f, "Assent-Branch"), rows[i].sent_branch);
         if (rows[i].encoded)
@@ -273,7 +280,7 @@ static void json_rpc_branches_get_one_object(void **state)
         w.protocol = SM_PROTOCOL_JSON_RPC;
         w.url = bytes_of(rows[i].url);
         w.payload = bytes_of(rows[i].payload);
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
         assert_true(f.jsonrpc && f.request.keep_max > 0 && !f.request.get);
         assert_true(text_is(f.request.url, rows[i].url)); /* nothing is appended */
         assert_string_equal(f.body, rows[i].body);
@@ -301,12 +308,12 @@ static void json_rpc_needs_a_method_and_an_object(void **state)
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         w.url = bytes_of(rows[i].url);
         w.payload = bytes_of(rows[i].payload);
-        assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_INVALID);
+        assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_INVALID);
         assert_string_equal(why, rows[i].why);
         call_form_close(&f);
     }
     w.url = bytes_of("http://h/rpc"); /* DTM's rule: plain HTTP then */
-    assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+    assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
     assert_false(f.jsonrpc);
     assert_non_null(memmem(f.request.url.base, f.request.url.size, "?branch_id=", 11));
     call_form_close(&f);
@@ -325,7 +332,7 @@ static void the_longest_url_still_takes_its_parameters(void **state)
     const char *why = NULL;
     w.url = bytes_of(url);
     w.xid = w.branch = w.callback_name = bytes_of(xid);
-    assert_int_equal(call_form_open(&f, *state, &w, &why), ASSENT_OK);
+    assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
     call_form_close(&f);
 }
 
@@ -457,7 +464,7 @@ static void a_call_is_signed_as_it_is_sent(void **state)
     struct sm_work w = work(SM_STYLE_DTM, "SAGA", SM_OP_ACTION);
     struct call_form f;
     const char *why = NULL;
-    assert_int_equal(call_form_open(&f, ex, &w, &why), ASSENT_OK);
+    assert_int_equal(open_form(&f, ex, &w, &why), ASSENT_OK);
     struct signature_call call = {
         .url = bytes_of("http://h/p?branch_id=01&gid=g+1%2F%C3%A9&op=action&trans_type=saga"),
         .method = "GET",
