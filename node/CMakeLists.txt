@@ -67,42 +67,42 @@ target_link_libraries(assent_grpc_wire PUBLIC assent_headers)
 
 add_library(assent_executor STATIC
     base/range.c
-    executor/answer.c
     executor/call_limit.c
-    executor/caller.c
-    executor/caller_answer.c
-    executor/caller_curl.c
-    executor/caller_http2.c
-    executor/caller_response.c
-    executor/caller_route.c
-    executor/caller_trust.c
-    executor/decoder.c
-    executor/discovery.c
-    executor/etcd.c
-    executor/etcd_wire.c
     executor/executor.c
     executor/executor_call.c
     executor/executor_database.c
-    executor/executor_form.c
-    executor/executor_grpc.c
     executor/executor_manager.c
     executor/executor_report.c
-    executor/executor_result.c
     executor/host.c
-    executor/jsonrpc.c
-    executor/lean.c
-    executor/lean_answer.c
-    executor/lean_request.c
-    executor/networks.c
     executor/participants.c
     executor/place.c
-    executor/redirect.c
     executor/schedule.c
-    executor/signature.c
     executor/simulate.c
     executor/span_ids.c
-    executor/url.c
-    executor/window.c)
+    executor/window.c
+    executor/discovery/discovery.c
+    executor/discovery/etcd.c
+    executor/discovery/etcd_wire.c
+    executor/format/answer.c
+    executor/format/executor_form.c
+    executor/format/executor_grpc.c
+    executor/format/executor_result.c
+    executor/format/jsonrpc.c
+    executor/format/signature.c
+    executor/transport/caller.c
+    executor/transport/caller_answer.c
+    executor/transport/caller_curl.c
+    executor/transport/caller_http2.c
+    executor/transport/caller_response.c
+    executor/transport/caller_route.c
+    executor/transport/caller_trust.c
+    executor/transport/decoder.c
+    executor/transport/lean.c
+    executor/transport/lean_answer.c
+    executor/transport/lean_request.c
+    executor/transport/networks.c
+    executor/transport/redirect.c
+    executor/transport/url.c)
 target_link_libraries(assent_executor PUBLIC assent_databases assent_statemachine PkgConfig::LIBUV
                       PRIVATE assent_grpc_wire assent_seal PkgConfig::LIBCURL PkgConfig::ZLIB PkgConfig::JANSSON
                               PkgConfig::NETTLE PkgConfig::LIBXXHASH PkgConfig::LIBNGHTTP2 PkgConfig::OPENSSL

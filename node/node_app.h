@@ -3,8 +3,8 @@
 #define NODE_NODE_APP_H
 
 #include "node/databases/databases.h"
-#include "node/executor/caller.h"
 #include "node/executor/executor.h"
+#include "node/executor/transport/caller.h"
 #include "node/node.h"
 
 /* The callbacks for raftlog_open(), executor_open() and databases_open(). */

@@ -13,7 +13,7 @@
 #include "node/archive/writer.h"
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
-#include "node/executor/networks.h"
+#include "node/executor/transport/networks.h"
 #include "node/leader/commit_check.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"

@@ -23,7 +23,7 @@
 #include "assent/error.h"
 #include "common/mark.h"
 #include "common/planted.h"
-#include "node/executor/discovery.h"
+#include "node/executor/discovery/discovery.h"
 #include "node/executor/executor_private.h"
 
 #define PASS_STEPS       512u  /* index steps per loop turn */

@@ -31,7 +31,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "node/executor/discovery_config.h"
+#include "node/executor/discovery/discovery_config.h"
 #include "statemachine/statemachine.h"
 
 struct databases;

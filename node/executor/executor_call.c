@@ -11,10 +11,10 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/answer.h"
-#include "node/executor/discovery.h"
+#include "node/executor/discovery/discovery.h"
 #include "node/executor/executor_private.h"
-#include "node/executor/executor_result.h"
+#include "node/executor/format/answer.h"
+#include "node/executor/format/executor_result.h"
 #include "node/seal/seal.h"
 #include "node/seal/seal_command.h"
 

@@ -18,14 +18,14 @@
 #include "common/codec/command.h"
 #include "node/base/json.h"
 #include "node/databases/databases.h"
-#include "node/executor/caller.h"
 #include "node/executor/executor.h"
-#include "node/executor/executor_form.h"
+#include "node/executor/format/executor_form.h"
+#include "node/executor/format/signature.h"
 #include "node/executor/participants.h"
 #include "node/executor/schedule.h"
-#include "node/executor/signature.h"
 #include "node/executor/simulate.h"
 #include "node/executor/span_ids.h"
+#include "node/executor/transport/caller.h"
 
 #define TABLE_SIZE 16384u
 /* Pieces of work in memory: under way, waiting for a slot or for their report. */

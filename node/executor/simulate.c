@@ -8,7 +8,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
-#include "node/executor/signature.h" /* url_below() */
+#include "node/executor/format/signature.h" /* url_below() */
 
 struct rule {
     char *text;

@@ -21,7 +21,7 @@
 #include <uv.h>
 
 #include "node/base/json.h"
-#include "node/executor/caller.h"
+#include "node/executor/transport/caller.h"
 #include "node/replica/events.h"
 
 #define ALERT_QUEUE_MAX  256

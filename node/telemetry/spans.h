@@ -12,8 +12,8 @@
 #include <uv.h>
 
 #include "node/base/json.h"
-#include "node/executor/caller.h"
 #include "node/executor/executor.h"
+#include "node/executor/transport/caller.h"
 #include "node/replica/events.h"
 
 #define SPANS_WAIT_MS    1000

@@ -2,7 +2,7 @@
 #include <assert.h>
 
 #include "common/codec/bytes.h"
-#include "node/executor/etcd_wire.h"
+#include "node/executor/discovery/etcd_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

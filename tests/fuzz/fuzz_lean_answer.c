@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/executor/lean_answer.h"
+#include "node/executor/transport/lean_answer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

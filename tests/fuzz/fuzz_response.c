@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/executor/caller_response.h"
+#include "node/executor/transport/caller_response.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,9 +1,9 @@
-/* The executor's calls, on the simulated network: linked in place of node/executor/caller.c.
+/* The executor's calls, on the simulated network: linked in place of node/executor/transport/caller.c.
  *
  * A call reaches its participant after a while, or twice, or after the caller has given up; its
  * answer may be lost.  A call that was dropped (its leader stopped) still arrives.  Two calls
  * of one operation under way at one node at a time are an error of the executor's. */
-#include "node/executor/caller.h"
+#include "node/executor/transport/caller.h"
 
 #include <assert.h>
 #include <stdio.h>

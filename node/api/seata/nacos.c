@@ -15,7 +15,7 @@
 #include "common/secret_file.h"
 #include "node/api/seata/seata_members.h"
 #include "node/api/seata/seata_private.h"
-#include "node/executor/caller.h"
+#include "node/executor/transport/caller.h"
 
 #define POLL_MS      25
 #define HEARTBEAT_MS 5000

@@ -11,7 +11,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/codec/text.h"
-#include "node/executor/answer.h"
+#include "node/executor/format/answer.h"
 
 static void a_word_counts_where_it_is_the_answer(void **state)
 {

@@ -13,8 +13,8 @@
 #include "assent/error.h"
 #include "common/codec/bytes.h"
 #include "executor_world.h"
-#include "node/executor/caller.h"
-#include "node/executor/networks.h"
+#include "node/executor/transport/caller.h"
+#include "node/executor/transport/networks.h"
 
 /* ---- the resolver ---- */
 

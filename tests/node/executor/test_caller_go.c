@@ -21,8 +21,8 @@
 #include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/caller.h"
-#include "node/executor/networks.h"
+#include "node/executor/transport/caller.h"
+#include "node/executor/transport/networks.h"
 #include "text_file.h"
 
 #define TIMEOUT_MS 40000

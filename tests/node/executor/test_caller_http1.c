@@ -16,7 +16,7 @@
 #include "common/tls/tls_channel.h"
 #include "common/tls/tls_identity.h"
 #include "executor_world.h"
-#include "node/executor/caller.h"
+#include "node/executor/transport/caller.h"
 #include "skip.h"
 
 /* ---- the server ---- */

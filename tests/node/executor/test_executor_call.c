@@ -10,8 +10,8 @@
 
 #include "common/codec/bytes.h"
 #include "executor_world.h"
-#include "node/executor/networks.h"
-#include "node/executor/signature.h"
+#include "node/executor/format/signature.h"
+#include "node/executor/transport/networks.h"
 #include "text_file.h"
 
 /* A transaction of one branch in the given style, decided; the op is confirm. */

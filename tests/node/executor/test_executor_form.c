@@ -12,7 +12,7 @@
 #include "common/codec/bytes.h"
 #include "identity_vectors.h"
 #include "node/executor/executor_private.h"
-#include "node/executor/jsonrpc.h"
+#include "node/executor/format/jsonrpc.h"
 #include "sm_harness.h"
 #include "text_file.h"
 

@@ -13,10 +13,10 @@
 #include "free_port.h"
 #include "grpc_participant.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/networks.h"
+#include "node/executor/format/signature.h"
 #include "node/executor/place.h"
-#include "node/executor/signature.h"
-#include "node/executor/url.h"
+#include "node/executor/transport/networks.h"
+#include "node/executor/transport/url.h"
 #include "text_file.h"
 
 static struct grpc_participant p;

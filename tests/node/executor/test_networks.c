@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "node/executor/networks.h"
+#include "node/executor/transport/networks.h"
 
 #define RULES_MAX 4
 

@@ -1,0 +1,364 @@
+/* What a call looks like: its URL, headers and body, from a loaded piece of work.
+ *
+ * Native style: POST, the operation in Assent-* headers.  DTM's style
+ * (docs/reference/participant-protocol.md): query
+ * parameters, GET without a payload.  DTM's participants get the Assent-* headers too: they pass them
+ * by, and a guard may use the token.  A JSON-RPC branch gets one object in either style. */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "common/codec/trace.h"
+#include "node/base/grpc_wire.h"
+#include "node/executor/format/answer.h"
+#include "node/executor/format/executor_result.h"
+#include "node/executor/format/jsonrpc.h"
+#include "node/seal/seal.h"
+
+static_assert(RESULT_BYTES_MAX == ANSWER_WORD_BODY_MAX, "keepResult does not change what a response means");
+
+/* ---- names on the wire ---- */
+
+static const char *trans_type(struct assent_bytes mode)
+{
+    static const struct {
+        const char *mode, *name;
+    } rows[] = {
+        {"TCC", "tcc"},   {"XA", "xa"},       {"AT", "tcc"},
+        {"SAGA", "saga"}, {"MESSAGE", "msg"}, {"WORKFLOW", "workflow"},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+        if (bytes_equal(mode, bytes_of(rows[i].mode)))
+            return rows[i].name;
+    assert(false);
+    return NULL;
+}
+
+static struct assent_bytes op_name(const struct sm_work *work)
+{
+    bool xa = bytes_equal(work->mode, bytes_of("XA"));
+    if (work->style == SM_STYLE_NATIVE)
+        return bytes_of(sm_op_name(work->op));
+    switch (work->op) {
+    case SM_OP_CONFIRM:
+        return bytes_of(xa ? "commit" : "confirm");
+    case SM_OP_CANCEL:
+        return bytes_of(xa ? "rollback" : "cancel");
+    case SM_OP_QUERY:
+        return bytes_of("msg");
+    case SM_OP_CALLBACK:
+        return work->callback_name;
+    case SM_OP_ACTION:
+    case SM_OP_COMPENSATE:
+    case SM_OP_TRY:
+    case SM_OP_NR:
+        break;
+    }
+    return bytes_of(sm_op_name(work->op));
+}
+
+/* A byte as Go's url.QueryEscape() writes it, but for the space: how many characters. */
+static size_t escape(uint8_t b, char out[3])
+{
+    static const char digits[] = "0123456789ABCDEF";
+    bool plain = (b >= 'a' && b <= 'z') || (b >= 'A' && b <= 'Z') || (b >= '0' && b <= '9') ||
+                 (b != 0 && strchr("-_.~", b) != NULL);
+    out[0] = plain ? (char)b : '%';
+    out[1] = digits[b >> 4];
+    out[2] = digits[b & 15];
+    return plain ? 1 : 3;
+}
+
+/* ---- headers ---- */
+
+/* The first of a name stays. */
+void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value)
+{
+    for (uint32_t i = 0; i < f->request.n_headers; i++) {
+        const struct assent_bytes *have = &f->headers[i].name;
+        if (have->size == name.size &&
+            strncasecmp((const char *)have->base, (const char *)name.base, name.size) == 0)
+            return;
+    }
+    if (f->request.n_headers < CALLER_HEADERS_MAX)
+        f->headers[f->request.n_headers++] = (struct caller_header){name, value};
+}
+
+/* Does a header carry it as it is?  Space at its ends is taken for none of it, and what bytes beyond ASCII
+ * mean every server sees differently. */
+static bool is_plain(struct assent_bytes id)
+{
+    for (size_t i = 0; i < id.size; i++)
+        if (id.base[i] < ' ' || id.base[i] >= 0x7f)
+            return false;
+    return id.size == 0 || (id.base[0] != ' ' && id.base[id.size - 1] != ' ');
+}
+
+/* Percent-encoded (RFC 3986), in `f`. */
+static struct assent_bytes encoded(struct call_form *f, struct assent_bytes id)
+{
+    char *start = f->ids + f->ids_size;
+    for (size_t i = 0; i < id.size; i++) {
+        assert(f->ids_size + 3 <= sizeof(f->ids));
+        f->ids_size += escape(id.base[i], f->ids + f->ids_size);
+    }
+    return (struct assent_bytes){(const uint8_t *)start, (size_t)(f->ids + f->ids_size - start)};
+}
+
+static void put_ids(struct call_form *f, const struct sm_work *work)
+{
+    struct assent_bytes ns, xid = sm_work_xid(work, &ns), branch = work->branch;
+    f->ids_size = 0;
+    if (!is_plain(xid) || !is_plain(branch) || !is_plain(ns)) {
+        xid = encoded(f, xid);
+        ns = encoded(f, ns);
+        branch = encoded(f, branch);
+        call_form_header(f, bytes_of("Assent-Encoding"), bytes_of("percent"));
+    }
+    call_form_header(f, bytes_of("Assent-Xid"), xid);
+    if (ns.size > 0)
+        call_form_header(f, bytes_of("Assent-Namespace"), ns);
+    if (work->incarnation.token != 0)
+        call_form_header(f, bytes_of("Assent-Incarnation"),
+                         bytes_of(incarnation_write(f->incarnation, work->incarnation)));
+    call_form_header(f, bytes_of("Assent-Branch"), branch);
+}
+
+static void put_own(struct call_form *f, const struct sm_work *work)
+{
+    snprintf(f->token, sizeof(f->token), "%llu", (unsigned long long)work->token);
+    snprintf(f->attempt, sizeof(f->attempt), "%u", (unsigned)work->attempt);
+    put_ids(f, work);
+    call_form_header(f, bytes_of("Assent-Op"), bytes_of(sm_op_name(work->op)));
+    call_form_header(f, bytes_of("Assent-Token"), bytes_of(f->token));
+    call_form_header(f, bytes_of("Assent-Attempt"), bytes_of(f->attempt));
+    if (work->prepared_id.size > 0)
+        call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);
+    if (trace_parent_valid(work->traceparent)) { /* the body of the begin may say anything */
+        call_form_header(f, bytes_of("traceparent"), work->traceparent);
+        if (trace_state_valid(work->tracestate))
+            call_form_header(f, bytes_of("tracestate"), work->tracestate);
+    }
+}
+
+bool call_unseal(const struct seal *seal, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
+                 char *why, size_t why_size)
+{
+    size_t size;
+    uint32_t key;
+    switch (seal_untext(seal, ns, *text, out, &size, &key)) {
+    case SEAL_IS_NONE:
+        return true;
+    case SEAL_OPENED:
+        *text = (struct assent_bytes){out, size};
+        return true;
+    case SEAL_NO_KEY:
+        snprintf(why, why_size, "key %u, which it is sealed with, is not on this node (seal-key-file)", key);
+        return false;
+    case SEAL_BROKEN:
+        break;
+    }
+    snprintf(why, why_size, "a sealed text is damaged");
+    return false;
+}
+
+static bool put_list(struct call_form *f, const struct call_form_options *options, struct assent_bytes ns,
+                     struct assent_bytes list)
+{
+    struct assent_bytes name, value;
+    while (sm_work_header(&list, &name, &value)) {
+        uint8_t *out = (uint8_t *)f->secrets + f->secrets_size;
+        if (!call_unseal(options->seal, ns, &value, out, f->why, sizeof(f->why)))
+            return false;
+        f->secrets_size += value.base == out ? value.size : 0;
+        call_form_header(f, name, value);
+    }
+    return true;
+}
+
+/* Of the branch, then of the transaction. */
+static bool put_lists(struct call_form *f, const struct call_form_options *options,
+                      const struct sm_work *work)
+{
+    size_t size = work->headers.size + work->txn_headers.size;
+    if (size == 0)
+        return true;
+    f->secrets = malloc(size);
+    assert(f->secrets != NULL);
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    return put_list(f, options, ns, work->headers) && put_list(f, options, ns, work->txn_headers);
+}
+
+/* ---- URL ---- */
+
+static bool url_text(struct call_form *f, const char *text, size_t size)
+{
+    if (f->url_size + size > sizeof(f->url))
+        return false;
+    memcpy(f->url + f->url_size, text, size);
+    f->url_size += size;
+    return true;
+}
+
+/* A query parameter; as Go's url.QueryEscape() writes it. */
+static bool url_parameter(struct call_form *f, const char *name, struct assent_bytes value)
+{
+    bool ok = url_text(f, name, strlen(name));
+    for (size_t i = 0; ok && i < value.size; i++) {
+        char escaped[3];
+        size_t n = escape(value.base[i], escaped);
+        ok = value.base[i] == ' ' ? url_text(f, "+", 1) : url_text(f, escaped, n);
+    }
+    return ok;
+}
+
+static bool dtm_url(struct call_form *f, const struct sm_work *work)
+{
+    struct assent_bytes url = work->url;
+    const uint8_t *fragment = memchr(url.base, '#', url.size);
+    if (fragment != NULL) /* never sent */
+        url.size = (size_t)(fragment - url.base);
+    const uint8_t *query = memchr(url.base, '?', url.size);
+    const char *glue = query == NULL ? "?" : query + 1 == url.base + url.size ? "" : "&";
+    bool ok = url_text(f, (const char *)url.base, url.size) && url_text(f, glue, strlen(glue)) &&
+              url_parameter(f, "branch_id=", work->branch) &&
+              url_parameter(f, "&gid=", sm_work_xid(work, NULL)) && url_parameter(f, "&op=", op_name(work)) &&
+              url_parameter(f, "&trans_type=", bytes_of(trans_type(work->mode)));
+    f->request.url = (struct assent_bytes){(const uint8_t *)f->url, f->url_size};
+    return ok;
+}
+
+/* ---- the whole ---- */
+
+static int jsonrpc_form(struct call_form *f, const struct sm_work *work, const char **why)
+{
+    struct jsonrpc_call call = {
+        .url = work->url,
+        .payload = work->payload,
+        .gid = sm_work_xid(work, NULL),
+        .trans_type = trans_type(work->mode),
+        .branch_id = work->branch,
+        .op = op_name(work),
+        .token = work->token,
+        .attempt = work->attempt,
+        .envelope = f->envelope.size > 0,
+    };
+    f->jsonrpc = true;
+    f->request.keep_max = CALLER_BODY_MAX;
+    f->body = jsonrpc_request(&call, &f->request.body.size, why);
+    f->request.body.base = (const uint8_t *)f->body;
+    return f->body != NULL ? ASSENT_OK : ASSENT_INVALID;
+}
+
+static struct assent_bytes header_get(const struct call_form *f, const char *name)
+{
+    for (uint32_t i = 0; i < f->request.n_headers; i++)
+        if (bytes_equal(f->headers[i].name, bytes_of(name)))
+            return f->headers[i].value;
+    return (struct assent_bytes){0};
+}
+
+/* Behind our own headers, which it covers. */
+static void put_signature(struct call_form *f, const struct call_form_options *options,
+                          const struct sm_work *work)
+{
+    const struct caller_request *r = &f->request;
+    if (options->keys == NULL)
+        return;
+    struct signature_call call = {.url = r->url, .method = r->get ? "GET" : "POST"};
+    if (!r->get)
+        call.body = r->body;
+    if (r->grpc) { /* participants see the message without its frame */
+        call.url = work->url;
+        call.body = grpc_message_of(r->body);
+    }
+    for (int i = 0; i < SIGNATURE_HEADERS; i++)
+        call.headers[i] = header_get(f, signature_headers[i]);
+    if (signature_make(options->keys, &call, options->signed_ms, f->signature))
+        call_form_header(f, bytes_of("Assent-Signature"), bytes_of(f->signature));
+}
+
+/* What a branch of DTM's clients reads of its call when that comes by gRPC. */
+static void put_metadata(struct call_form *f, const struct sm_work *work)
+{
+    const struct caller_header rows[] = {
+        {bytes_of("dtm-gid"), sm_work_xid(work, NULL)},
+        {bytes_of("dtm-trans_type"), bytes_of(trans_type(work->mode))},
+        {bytes_of("dtm-branch_id"), work->branch},
+        {bytes_of("dtm-op"), op_name(work)},
+        {bytes_of("dtm-dtm"), bytes_of("")},
+    };
+    for (size_t i = 0; work->style == SM_STYLE_DTM && i < sizeof(rows) / sizeof(rows[0]); i++)
+        call_form_header(f, rows[i].name, rows[i].value);
+}
+
+/* URL and body of the style. */
+static int style_form(struct call_form *f, const struct sm_work *work, const char **why)
+{
+    if (f->request.grpc) {
+        put_metadata(f, work);
+        return grpc_form(f, work, why);
+    }
+    if (work->protocol == SM_PROTOCOL_JSON_RPC && jsonrpc_wanted(work->url))
+        return jsonrpc_form(f, work, why);
+    if (work->style == SM_STYLE_NATIVE)
+        return ASSENT_OK;
+    f->request.get = work->payload.size == 0 && !bytes_equal(work->mode, bytes_of("XA"));
+    *why = "the URL is too long";
+    return dtm_url(f, work) ? ASSENT_OK : ASSENT_INVALID;
+}
+
+int call_form_open(struct call_form *f, const struct call_form_options *options, const struct sm_work *work,
+                   const char **why)
+{
+    bool dtm = work->style == SM_STYLE_DTM;
+    struct sm_work wrapped;
+    f->url_size = f->secrets_size = 0;
+    f->body = f->secrets = NULL;
+    f->envelope = (struct text){0};
+    f->jsonrpc = false;
+    f->request = (struct caller_request){
+        .url = work->url,
+        .body = work->payload,
+        .headers = f->headers,
+        .timeout_ms = options->timeout_ms,
+        .redirects = dtm ? CALLER_REDIRECTS_ANY : CALLER_REDIRECTS_SAME,
+        .keep_max = dtm ? 0 : ANSWER_WORD_BODY_MAX,
+        .grpc = grpc_url(work->url),
+    };
+    if (work->result != NULL || work->n_sources > 0) {
+        wrapped = *work;
+        work = &wrapped;
+        *why = f->why;
+        if (!call_form_pass_results(f, options, &wrapped))
+            return ASSENT_INVALID;
+        f->request.body = work->payload;
+    }
+    int rv = style_form(f, work, why);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (work->keep_result && !f->jsonrpc)
+        f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
+    put_own(f, work);
+    put_signature(f, options, work);
+    *why = f->why;
+    if (!put_lists(f, options, work))
+        return ASSENT_INVALID;
+    call_form_header(f, bytes_of("Content-Type"), bytes_of("application/json"));
+    if (dtm && !f->request.grpc)
+        call_form_header(f, bytes_of("Accept"), bytes_of("application/json"));
+    return ASSENT_OK;
+}
+
+void call_form_close(struct call_form *f)
+{
+    free(f->body);
+    free(f->secrets);
+    text_close(&f->envelope);
+    f->body = f->secrets = NULL;
+}

@@ -1,0 +1,63 @@
+/* The request for a piece of work, in each protocol.  Knows nothing of the scheduler and does no I/O. */
+#ifndef NODE_EXECUTOR_FORM_H
+#define NODE_EXECUTOR_FORM_H
+
+#include "common/codec/command.h"
+#include "node/base/json.h"
+#include "node/executor/format/signature.h"
+#include "node/executor/transport/caller.h"
+#include "statemachine/statemachine.h"
+
+struct seal;
+
+/* ---- executor_form.c: what a call looks like ---- */
+
+/* What a request depends on, besides its work. */
+struct call_form_options {
+    const struct seal *seal;           /* decrypts headers and results; may be NULL */
+    const struct signature_keys *keys; /* may be NULL */
+    int64_t signed_ms;                 /* wall time for the signature */
+    uint32_t timeout_ms;
+};
+
+/* Large; on the stack while a call starts. */
+struct call_form {
+    struct caller_request request; /* borrows from here and from the work */
+    struct caller_header headers[CALLER_HEADERS_MAX];
+    char token[24], attempt[16], grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
+    char incarnation[INCARNATION_DIGITS + 1];
+    size_t ids_size;
+    char ids[3 * (STORED_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX)]; /* encoded ones */
+    size_t url_size;
+    char url[CALLER_URL_BYTES_MAX];
+    char *secrets; /* values of headers that were sealed; NULL: none */
+    size_t secrets_size;
+    char why[80];
+    struct text envelope; /* the payload with step results; empty: the call has none */
+    char *body;           /* NULL: the payload is the body */
+    bool jsonrpc;         /* the answer must be a JSON-RPC one */
+};
+/* ASSENT_INVALID with a sentence in `why` (static, or the form's): the call cannot be made.  Close it
+ * after any outcome. */
+int call_form_open(struct call_form *f, const struct call_form_options *options, const struct sm_work *work,
+                   const char **why);
+void call_form_close(struct call_form *f);
+/* Add a header that is not there yet. */
+void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value);
+/* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`. */
+bool call_unseal(const struct seal *seal, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
+                 char *why, size_t why_size);
+
+/* ---- executor_grpc.c: calls to methods of services, grpc://HOST:PORT/package.Service/Method ---- */
+
+bool grpc_url(struct assent_bytes url);
+/* URL, body and headers of the protocol; as call_form_open(). */
+int grpc_form(struct call_form *f, const struct sm_work *work, const char **why);
+/* The message in such a body. */
+struct assent_bytes grpc_message_of(struct assent_bytes body);
+/* What the answer means; `status`: of HTTP; `decided`: the call knows only success and error.
+ * Unless it is SUCCESS, `error` gets a sentence. */
+enum sm_outcome grpc_outcome(const struct caller_call *http, int status, bool decided,
+                             char error[CALLER_ERROR_BYTES_MAX]);
+
+#endif /* NODE_EXECUTOR_FORM_H */

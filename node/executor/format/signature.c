@@ -1,0 +1,156 @@
+/* Signed calls: HMAC-SHA-256 of nettle. */
+#include "node/executor/format/signature.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <nettle/hmac.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "assent/limits.h"
+#include "common/secret_file.h"
+#include "node/executor/transport/url.h"
+
+struct key {
+    char *prefix;
+    struct hmac_sha256_ctx ctx; /* with the key set */
+};
+
+struct signature_keys {
+    uint32_t n;
+    struct key key[SIGNATURE_RULES_MAX];
+};
+
+/* Does the authority, or a part of the path, end before this byte? */
+static bool is_border(uint8_t b)
+{
+    return b == '/' || b == '?' || b == '#';
+}
+
+bool url_below(struct assent_bytes url, const char *prefix)
+{
+    size_t n = strlen(prefix);
+    if (url.size < n || memcmp(url.base, prefix, n) != 0)
+        return false;
+    return url.size == n || n == 0 || prefix[n - 1] == '/' || is_border(url.base[n]);
+}
+
+static bool read_key(const char *path, struct key *key, char *err, size_t err_size)
+{
+    struct secret_file file;
+    const char *why = secret_file_read(&file, path, SIGNATURE_KEY_MAX, SECRET_FILE_ANY);
+    const bool ok = why == NULL && file.size >= SIGNATURE_KEY_MIN;
+    if (ok)
+        hmac_sha256_set_key(&key->ctx, file.size, (const uint8_t *)file.text);
+    else if (why != NULL && file.error != EFBIG)
+        snprintf(err, err_size, "--branch-secret: %.200s: %s", path, why);
+    else
+        snprintf(err, err_size, "--branch-secret: %.200s: a key has %d to %d bytes", path, SIGNATURE_KEY_MIN,
+                 SIGNATURE_KEY_MAX);
+    secret_file_close(&file);
+    return ok;
+}
+
+bool signature_open(struct signature_keys **out, char *const *rules, uint32_t n, char *err, size_t err_size)
+{
+    struct signature_keys *keys = calloc(1, sizeof(*keys));
+    assert(keys != NULL);
+    *out = keys;
+    for (uint32_t i = 0; i < n; i++) {
+        const char *mark = strrchr(rules[i], '=');
+        if (mark == NULL || mark == rules[i] || mark[1] == 0 || i == SIGNATURE_RULES_MAX ||
+            memmem(rules[i], (size_t)(mark - rules[i]), "://", 3) == NULL) {
+            snprintf(
+                err, err_size,
+                "--branch-secret takes <beginning of the URL, with http:// or https://>=<file of the key>, "
+                "at most %d of them, not '%.80s'",
+                SIGNATURE_RULES_MAX, rules[i]);
+            goto err_after_keys;
+        }
+        struct key *key = &keys->key[keys->n++];
+        key->prefix = strndup(rules[i], (size_t)(mark - rules[i]));
+        assert(key->prefix != NULL);
+        if (!read_key(mark + 1, key, err, err_size))
+            goto err_after_keys;
+    }
+    return true;
+
+err_after_keys:
+    signature_close(keys);
+    *out = NULL;
+    return false;
+}
+
+void signature_close(struct signature_keys *keys)
+{
+    if (keys == NULL)
+        return;
+    for (uint32_t i = 0; i < keys->n; i++)
+        free(keys->key[i].prefix);
+    explicit_bzero(keys, sizeof(*keys));
+    free(keys);
+}
+
+const char *const signature_headers[SIGNATURE_HEADERS] = {
+    "Assent-Xid", "Assent-Namespace", "Assent-Encoding",    "Assent-Branch",
+    "Assent-Op",  "Assent-Token",     "Assent-Incarnation",
+};
+
+static const struct key *key_of(const struct signature_keys *keys, struct assent_bytes url)
+{
+    const struct key *best = NULL;
+    for (uint32_t i = 0; keys != NULL && i < keys->n; i++)
+        if (url_below(url, keys->key[i].prefix) &&
+            (best == NULL || strlen(keys->key[i].prefix) > strlen(best->prefix)))
+            best = &keys->key[i];
+    return best;
+}
+
+static void update(struct hmac_sha256_ctx *ctx, const char *text)
+{
+    hmac_sha256_update(ctx, strlen(text), (const uint8_t *)text);
+}
+
+static void put_digest(char out[SIGNATURE_BYTES_MAX], const char *name, struct hmac_sha256_ctx *ctx)
+{
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    size_t n = strlen(out);
+    hmac_sha256_digest(ctx, sizeof(digest), digest);
+    n += (size_t)snprintf(out + n, SIGNATURE_BYTES_MAX - n, ",%s=", name);
+    for (size_t i = 0; i < sizeof(digest); i++, n += 2)
+        snprintf(out + n, SIGNATURE_BYTES_MAX - n, "%02x", digest[i]);
+    assert(n < SIGNATURE_BYTES_MAX);
+}
+
+bool signature_make(const struct signature_keys *keys, const struct signature_call *call, int64_t now_ms,
+                    char out[SIGNATURE_BYTES_MAX])
+{
+    const struct key *key = key_of(keys, call->url);
+    char *target = key != NULL ? url_target(call->url) : NULL;
+    if (target == NULL)
+        return false;
+    snprintf(out, SIGNATURE_BYTES_MAX, "t=%lld", (long long)now_ms);
+    const char *const common[] = {out + 2, call->method, target};
+    struct hmac_sha256_ctx v1 = key->ctx, v2 = key->ctx;
+    for (size_t i = 0; i < sizeof(common) / sizeof(common[0]); i++) {
+        update(&v1, common[i]);
+        update(&v1, ".");
+        update(&v2, common[i]);
+        update(&v2, "\n");
+    }
+    struct hmac_sha256_ctx v3 = v2;
+    for (size_t i = 0; i < SIGNATURE_HEADERS; i++) {
+        v2 = v3; /* it covers all but the last */
+        hmac_sha256_update(&v3, call->headers[i].size, call->headers[i].base);
+        update(&v3, "\n");
+    }
+    hmac_sha256_update(&v1, call->body.size, call->body.base);
+    hmac_sha256_update(&v2, call->body.size, call->body.base);
+    hmac_sha256_update(&v3, call->body.size, call->body.base);
+    put_digest(out, "v1", &v1);
+    put_digest(out, "v2", &v2);
+    put_digest(out, "v3", &v3);
+    free(target);
+    return true;
+}

@@ -1,0 +1,74 @@
+/* What the owner of a call sees of its response. */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/codec/text.h"
+#include "node/executor/transport/caller_private.h"
+
+/* What a participant answered may hold anything. */
+static void describe(char *out, size_t size, const char *prefix, const char *text, size_t text_size)
+{
+    const size_t n = (size_t)snprintf(out, size, "%s", prefix);
+    assert(n < size);
+    text_clean(out + n, size - n, (struct assent_bytes){(const uint8_t *)text, text_size});
+}
+
+bool caller_answer_has(const struct caller_call *call, enum caller_word word)
+{
+    return call->response->has[word];
+}
+
+struct assent_bytes caller_answer(const struct caller_call *call)
+{
+    const struct caller_response *r = call->response;
+    return (struct assent_bytes){(const uint8_t *)r->body, r->size <= r->keep_max ? r->kept : 0};
+}
+
+uint64_t caller_answer_size(const struct caller_call *call)
+{
+    return call->response->size;
+}
+
+bool caller_unreachable(const struct caller_call *call)
+{
+    return call->response->unreachable;
+}
+
+bool caller_sent(const struct caller_call *call)
+{
+    return call->response->sent;
+}
+
+int caller_grpc_status(const struct caller_call *call, const char **message)
+{
+    const struct caller_response *r = call->response;
+    *message = r->grpc_message != NULL ? r->grpc_message : "";
+    return r->has_grpc_status ? r->grpc_status : -1;
+}
+
+uint64_t caller_retry_after_s(const struct caller_call *call)
+{
+    return call->response->retry_after_s;
+}
+
+void caller_answer_text(const struct caller_call *call, int status, char *out, size_t size)
+{
+    const struct caller_response *r = call->response;
+    char prefix[32];
+    snprintf(prefix, sizeof(prefix), "HTTP %d%s", status, r->kept > 0 ? ": " : "");
+    describe(out, size, prefix, r->body, r->kept < CALLER_BODY_KEPT ? r->kept : CALLER_BODY_KEPT);
+}
+
+void answer_deliver(struct caller_call *call, const struct caller_response *response)
+{
+    const int status = response->failure[0] == 0 ? response->status : 0;
+    char error[CALLER_ERROR_BYTES_MAX];
+    error[0] = 0;
+    call->response = response;
+    if (status == 0)
+        describe(error, sizeof(error), "", response->failure, strlen(response->failure));
+    else if (status < 200 || status > 299)
+        caller_answer_text(call, status, error, sizeof(error));
+    call->cb(call, status, error);
+}

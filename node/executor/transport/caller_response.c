@@ -1,0 +1,183 @@
+/* A response as it arrives. */
+#include "node/executor/transport/caller_response.h"
+
+#include <curl/curl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/codec/bytes.h"
+#include "node/base/grpc_wire.h"
+#include "node/executor/transport/url.h"
+
+static const char *const words[CALLER_WORD_NR] = {
+    [CALLER_WORD_ONGOING] = "ONGOING",
+    [CALLER_WORD_FAILURE] = "FAILURE",
+};
+
+static bool fail(struct caller_response *r, const char *why)
+{
+    if (r->failure[0] == 0)
+        snprintf(r->failure, sizeof(r->failure), "%s", why);
+    return false;
+}
+
+void response_reset(struct caller_response *r)
+{
+    free(r->location);
+    free(r->grpc_message);
+    free(r->body);
+    decoder_free(r->decoder);
+    *r = (struct caller_response){.keep_max = r->keep_max, .grpc = r->grpc, .sent = r->sent};
+}
+
+/* ---- the head ---- */
+
+void response_begin(struct caller_response *r, int status)
+{
+    const size_t head_size = r->head_size;
+    response_reset(r);
+    r->head_size = head_size;
+    r->status = status;
+}
+
+bool response_count_head(struct caller_response *r, size_t size)
+{
+    r->head_size += size;
+    if (r->head_size <= CALLER_HEAD_MAX)
+        return true;
+    snprintf(r->failure, sizeof(r->failure), "the head of the answer is larger than %d bytes",
+             CALLER_HEAD_MAX);
+    return false;
+}
+
+/* Seconds or a date (RFC 9110, 10.2.3). */
+static uint64_t read_retry_after(struct assent_bytes value)
+{
+    char text[64];
+    snprintf(text, sizeof(text), "%.*s", (int)value.size, (const char *)value.base);
+    const time_t at = text[0] >= '0' && text[0] <= '9' && strchr(text, ' ') == NULL
+                          ? -1
+                          : curl_getdate(text, NULL),
+                 now = time(NULL);
+    if (at >= 0)
+        return at > now ? (uint64_t)(at - now) : 0;
+    return text[0] >= '0' && text[0] <= '9' ? strtoull(text, NULL, 10) : 0;
+}
+
+static void read_grpc_message(struct caller_response *r, struct assent_bytes value)
+{
+    const size_t size = (value.size < CALLER_BODY_KEPT ? value.size : CALLER_BODY_KEPT) + 1;
+    free(r->grpc_message);
+    r->grpc_message = malloc(size);
+    if (r->grpc_message != NULL)
+        (void)grpc_message_read(value, r->grpc_message, size);
+}
+
+void response_add_header(struct caller_response *r, struct assent_bytes name, struct assent_bytes value)
+{
+    value = bytes_trimmed(value);
+    if (value.size == 0)
+        return;
+    if (header_is(name, "grpc-status"))
+        r->has_grpc_status = grpc_status_read(value, &r->grpc_status);
+    else if (header_is(name, "grpc-message"))
+        read_grpc_message(r, value);
+    if (r->head_ended)
+        return;
+    if (header_is(name, "Content-Encoding"))
+        r->coding = decoder_add_codings(r->coding, value);
+    else if (header_is(name, "Retry-After"))
+        r->retry_after_s = read_retry_after(value);
+    else if (header_is(name, "Location") && r->location == NULL)
+        r->location = strndup((const char *)value.base, value.size);
+}
+
+/* ---- the body ---- */
+
+/* Look for the words in the bytes that have come, and where they meet those before. */
+static void find_words(struct caller_response *r, const char *data, size_t size)
+{
+    size_t front = size < CALLER_WORD_BYTES_MAX - 1 ? size : CALLER_WORD_BYTES_MAX - 1;
+    memcpy(r->seam + r->seam_size, data, front);
+    r->seam_size += (uint32_t)front;
+    for (int i = 0; i < CALLER_WORD_NR; i++)
+        r->has[i] = r->has[i] || memmem(r->seam, r->seam_size, words[i], CALLER_WORD_BYTES_MAX) != NULL ||
+                    memmem(data, size, words[i], CALLER_WORD_BYTES_MAX) != NULL;
+    if (size > front) { /* the seam's end is not the end of what has come */
+        memcpy(r->seam, data + size - front, front);
+        r->seam_size = (uint32_t)front;
+    } else if (r->seam_size > CALLER_WORD_BYTES_MAX - 1) {
+        uint32_t drop = r->seam_size - (CALLER_WORD_BYTES_MAX - 1);
+        memmove(r->seam, r->seam + drop, CALLER_WORD_BYTES_MAX - 1);
+        r->seam_size = CALLER_WORD_BYTES_MAX - 1;
+    }
+}
+
+static bool keep_bytes(struct caller_response *r, const char *data, size_t size)
+{
+    const size_t limit = r->keep_max > CALLER_BODY_KEPT ? r->keep_max : CALLER_BODY_KEPT;
+    if (size > limit - r->kept)
+        size = limit - r->kept;
+    if (size == 0)
+        return true;
+    if (r->kept + size > r->capacity) {
+        const size_t capacity = r->kept + size > 2 * r->capacity ? r->kept + size : 2 * r->capacity;
+        char *larger = realloc(r->body, capacity);
+        if (larger == NULL)
+            return fail(r, "out of memory");
+        r->body = larger;
+        r->capacity = capacity;
+    }
+    memcpy(r->body + r->kept, data, size);
+    r->kept += size;
+    return true;
+}
+
+/* The status of a gRPC call follows the reply, which is therefore read to its end. */
+static bool is_cut_off(const struct caller_response *r)
+{
+    return r->size > CALLER_BODY_MAX && !(r->grpc && r->coding == DECODER_IDENTITY);
+}
+
+static bool add_decoded(void *response, const char *data, size_t size)
+{
+    struct caller_response *r = response;
+    if (r->size < CALLER_BODY_MAX)
+        find_words(r, data, size < CALLER_BODY_MAX - r->size ? size : (size_t)(CALLER_BODY_MAX - r->size));
+    if (!keep_bytes(r, data, size))
+        return false;
+    r->size += size;
+    return !is_cut_off(r);
+}
+
+bool response_add_body(struct caller_response *r, const void *data, size_t size)
+{
+    if (size == 0)
+        return true;
+    if (r->coding == DECODER_IDENTITY)
+        return add_decoded(r, data, size);
+    if (r->coding == DECODER_UNKNOWN)
+        return fail(r, "the response has an unsupported Content-Encoding");
+    if (r->decoder == NULL && (r->decoder = decoder_new(r->coding)) == NULL)
+        return fail(r, "out of memory");
+    if (!decoder_write(r->decoder, data, size, add_decoded, r) && !is_cut_off(r))
+        return fail(r, "the compressed response is corrupt");
+    return !is_cut_off(r);
+}
+
+bool response_is_closed(const struct caller_response *r)
+{
+    return r->failure[0] != 0 || is_cut_off(r);
+}
+
+void response_end(struct caller_response *r)
+{
+    if (!r->head_ended || r->status < 200)
+        fail(r, "the response ended within its head");
+    else if (r->decoder != NULL && !is_cut_off(r) && !decoder_is_complete(r->decoder))
+        fail(r, "the compressed response is truncated");
+    decoder_free(r->decoder);
+    r->decoder = NULL;
+}
