@@ -1,121 +1,25 @@
-"""Real servers on loopback for the tests of the archive: PostgreSQL, PgBouncer, nodes and a participant."""
+"""What the tests of the archive add to the shared fixture: a participant, and requests about the archive."""
 import contextlib
-import glob
-import http.client
 import http.server
 import json
 import os
-import shutil
-import signal
-import subprocess
 import sys
-import tempfile
 import threading
-import urllib.error
-import urllib.request
 import uuid
-from pathlib import Path
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import PATIENCE_S, free_ports, until  # noqa: E402
+import databases  # noqa: E402
+import nodes  # noqa: E402
+from processes import until  # noqa: E402
 
 __all__ = ["Cluster", "Participant", "Postgres", "until"]
 
-PROGRAMS = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
-UNPRIVILEGED = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else []
 
-
-class Postgres(contextlib.AbstractContextManager):
-    """A server, or a standby of `primary`.  Its commits are asynchronous unless a client asks otherwise."""
+class Postgres(databases.Postgres):
+    """Its commits are asynchronous unless a client asks otherwise."""
 
     def __init__(self, primary=None):
-        self.port, self.process = free_ports(1)[0], None
-        self.address = f"127.0.0.1:{self.port}"
-        self.folder = Path(tempfile.mkdtemp(prefix="assent-archive-"))
-        if UNPRIVILEGED:
-            shutil.chown(self.folder, "nobody")
-        if primary:
-            self.run("pg_basebackup", *primary.login(), "-D", "data", "-R", "-N", "-c", "fast")
-        else:
-            self.run("initdb", "-D", "data", "-U", "assent", "-A", "trust", "-N", "--no-locale", "-E", "UTF8")
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stop()
-        shutil.rmtree(self.folder)
-
-    def login(self):
-        return ["-h", "127.0.0.1", "-p", str(self.port), "-U", "assent"]
-
-    def run(self, program, *arguments, text=None):
-        done = subprocess.run([*UNPRIVILEGED, f"{PROGRAMS}/{program}", *arguments], cwd=self.folder, input=text,
-                              capture_output=True, encoding="utf-8", timeout=PATIENCE_S,
-                              env={"PGCLIENTENCODING": "UTF8", "PATH": os.environ["PATH"]})
-        if done.returncode != 0:
-            raise OSError(f"{program}: {done.stderr}")
-        return done.stdout
-
-    def execute(self, sql):
-        return self.run("psql", *self.login(), "-d", "postgres", "-XAtq", "-v", "ON_ERROR_STOP=1", text=sql).strip()
-
-    def query(self, sql):
-        """The rows, as dictionaries."""
-        return json.loads(self.execute(f"select coalesce(json_agg(q), '[]') from ({sql}) q"))
-
-    @contextlib.contextmanager
-    def hold(self, sql):
-        """Keeps a transaction open that has run `sql`, which must print nothing."""
-        command = [f"{PROGRAMS}/psql", *self.login(), "-XAtq", "-v", "ON_ERROR_STOP=1", "postgres"]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
-            print(f"begin; {sql}; select 1;", file=session.stdin, flush=True)
-            assert session.stdout.readline() == "1\n"
-            yield
-
-    def start(self):
-        until(self.try_start, "PostgreSQL answers")
-
-    def try_start(self):
-        """After kill() it refuses to start until the old processes are gone."""
-        if self.process is None or self.process.poll() is not None:
-            settings = ["fsync=off", "synchronous_commit=off", "wal_writer_delay=10s", "timezone=Asia/Shanghai"]
-            with open(self.folder / "log", "a") as log:
-                self.process = subprocess.Popen(
-                    [*UNPRIVILEGED, f"{PROGRAMS}/postgres", "-D", "data", "-p", str(self.port), "-h", "127.0.0.1", "-k", "",
-                     *(f"--{setting}" for setting in settings)], cwd=self.folder, stdout=log, stderr=log)
-        with contextlib.suppress(OSError):
-            return self.execute("select 1")
-
-    def stop(self):
-        if self.process is not None and self.process.poll() is None:
-            self.process.send_signal(signal.SIGINT)
-            self.process.wait(PATIENCE_S)
-
-    def kill(self):
-        pid = self.process.pid
-        self.process.send_signal(signal.SIGSTOP)  # so that it starts no child meanwhile
-        for child in subprocess.run(["ps", "-o", "pid=", "--ppid", str(pid)], capture_output=True).stdout.split():
-            os.kill(int(child), signal.SIGKILL)
-        self.process.kill()
-        self.process.wait()
-
-    @contextlib.contextmanager
-    def run_pooler(self):
-        """PgBouncer in transaction mode, which resets the session after each transaction.  Yields its address."""
-        port = free_ports(1)[0]
-        settings = self.folder / "pooler.ini"
-        settings.write_text(f"[databases]\npostgres = host=127.0.0.1 port={self.port} user=assent\n[pgbouncer]\n"
-                            f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n"
-                            "pool_mode = transaction\nserver_reset_query_always = 1\n")
-        settings.chmod(0o644)
-        command = [*UNPRIVILEGED, "/usr/sbin/pgbouncer", settings]
-        with subprocess.Popen(command, cwd=self.folder, stderr=subprocess.DEVNULL) as pooler:
-            try:
-                yield f"127.0.0.1:{port}"
-            finally:
-                pooler.kill()
+        super().__init__(["synchronous_commit=off", "wal_writer_delay=10s", "timezone=Asia/Shanghai"], primary=primary)
 
 
 class Participant(contextlib.AbstractContextManager):
@@ -152,88 +56,9 @@ class Participant(contextlib.AbstractContextManager):
         self.server.shutdown()
 
 
-class Cluster(contextlib.AbstractContextManager):
-    """Nodes without authentication, new or restored from `backup`.  After a failure the ends of their logs are shown."""
-
-    def __init__(self, build, size=1, flags=(), backup=None, env=None):
-        self.build, self.flags, self.env, self.processes = build, list(flags), env, {}
-        self.folder = Path(tempfile.mkdtemp(prefix="assent-archive-"))
-        ports = free_ports(3 * size)
-        self.addresses = {i + 1: f"127.0.0.1:{ports[i]}" for i in range(size)}
-        self.rpc = {i + 1: f"127.0.0.1:{ports[size + i]}" for i in range(size)}
-        self.members = ",".join(f"{i + 1}=127.0.0.1:{ports[2 * size + i]}" for i in range(size))
-        for node in self.addresses if backup else []:
-            subprocess.run([f"{build}/node/assentd", "restore", backup, *self.identify(node)], check=True,
-                           stdout=subprocess.DEVNULL)
-
-    def __enter__(self):
-        for node in self.addresses:
-            self.start(node)
-        return self
-
-    def __exit__(self, failure, *_):
-        for process in self.processes.values():
-            process.terminate()
-        codes = {process.wait(PATIENCE_S) for process in self.processes.values()} - {-signal.SIGTERM}  # still starting
-        for node in self.addresses if failure or any(codes) else []:
-            print(f"--- node {node}\n{self.read_log(node)[-3000:]}")
-        shutil.rmtree(self.folder)
-        assert failure or not any(codes), f"the nodes ended with {codes}"
-
-    def identify(self, node):
-        return ["--id", str(node), "--data", f"{self.folder}/{node}", "--cluster", self.members]
-
-    def start(self, node):
-        with open(self.folder / f"{node}.log", "a") as log:
-            self.processes[node] = subprocess.Popen(
-                [f"{self.build}/node/assentd", *self.identify(node), "--http", self.addresses[node], "--rpc", self.rpc[node],
-                 "--insecure", *self.flags], stdout=log, stderr=log, env=self.env)
-
-    def kill(self, node):
-        process = self.processes.pop(node)
-        process.kill()
-        process.wait()
-
-    def read_log(self, node=1):
-        return (self.folder / f"{node}.log").read_text(errors="replace")
-
-    def send(self, method, path, body=None, namespace=""):
-        """Status and text of the first definite response of any node.  `body` is a value, or JSON as bytes."""
-        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        headers = {"Content-Type": "application/json", **({"X-Assent-Namespace": namespace} if namespace else {}),
-                   **({"Idempotency-Key": uuid.uuid4().hex} if method != "GET" else {})}
-        responses = []
-
-        def attempt(address):
-            try:
-                request = urllib.request.Request(f"http://{address}{path}", data, headers, method=method)
-                with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
-                    responses.append((response.status, response.read().decode()))
-            except urllib.error.HTTPError as error:
-                text = error.read().decode()
-                if error.code not in (501, 503, 504) or "ARCHIVE_UNAVAILABLE" in text:  # 501: no feature level yet
-                    responses.append((error.code, text))
-            except (OSError, http.client.HTTPException):
-                pass
-            return responses
-
-        until(lambda: any(attempt(address) for address in self.addresses.values()), f"a node answers {method} {path}")
-        return responses[0]
-
-    def call(self, method, path, body=None, namespace=""):
-        """The data of a successful response of /api/v1."""
-        status, text = self.send(method, f"/api/v1{path}", body, namespace)
-        assert status < 300, f"{method} {path}: {status} {text}"
-        return json.loads(text)["data"]
-
-    def ctl(self, *arguments):
-        return subprocess.run([f"{self.build}/client/ctl/assentctl", "--endpoints", ",".join(self.addresses.values()),
-                               "--timeout", str(PATIENCE_S), *arguments],
-                              capture_output=True, encoding="utf-8", timeout=3 * PATIENCE_S)
-
+class Cluster(nodes.Cluster):
     def read_metric(self, name):
-        lines = self.send("GET", "/metrics")[1].splitlines()
-        return next(float(line.split()[1]) for line in lines if line.startswith(f"assent_{name} "))
+        return self.nodes[0].read_metric(name)
 
     def register(self, address, name="history", **fields):
         resource = {"kind": "postgresql", "address": address, "database": "postgres", "user": "assent", "tls": "disable"}

@@ -24,8 +24,8 @@ KEY = "单号'7\\\"%_; --"
 class AgingCluster(Cluster):
     """One node whose time can be moved on."""
 
-    def __init__(self, flags=()):
-        super().__init__(BUILD, flags=flags)
+    def __init__(self, options=()):
+        super().__init__(BUILD, options=options)
         self.clock, self.ahead_s = self.folder / "clock", 0
         self.clock.write_bytes(bytes(16))
         self.env = {**os.environ, "LD_PRELOAD": f"{BUILD}/tests/cluster/libclock_shift.so", "CLOCK_SHIFT_FILE": str(self.clock),
@@ -93,7 +93,7 @@ def ask_natively(cluster, xid):
     """The response to QUERY_TXN in the C library's protocol."""
     query = b"\x01\x93\x31\xc0\x91" + bytes([0xa0 + len(xid)]) + xid.encode()
     frames = [b"\x95\x01\x01\xa6assent\x01\xa1t", b"\x94\x04\x02\xc4" + bytes([len(query)]) + query + b"\xc2"]
-    host, port = cluster.rpc[1].split(":")
+    host, port = cluster.list_addresses("rpc")[0].split(":")
     with socket.create_connection((host, int(port)), timeout=60) as link, link.makefile("rb") as incoming:
         for frame in frames:
             link.sendall(struct.pack(">I", len(frame)) + frame)
@@ -188,8 +188,8 @@ def check_paging(pg, participant):
     with Cluster(BUILD, size=2) as cluster:
         cluster.register(pg.address)
         enable(cluster, "paging")
-        leader = cluster.call("GET", "/cluster")["leaderId"]
-        cluster.addresses = dict(sorted(cluster.addresses.items(), key=lambda item: item[0] == leader))
+        leader = cluster.find_leader()
+        cluster.nodes.sort(key=lambda node: node is leader)
         for order in "newest", "oldest":
             xids = [cluster.call("POST", "/transaction/begin", {"timeoutMs": 0}, order)["xid"] for _ in range(24)]
             waiting = xids[::3] + xids[1::3]
@@ -222,7 +222,7 @@ def check_paging(pg, participant):
 
 def check_faults(pg, participant):
     """An archive that is down, blocked, behind or incomplete is never taken for an empty one."""
-    with Cluster(BUILD, flags=["--request-timeout-ms", "4000"]) as cluster:
+    with Cluster(BUILD, options=["--request-timeout-ms", "4000"]) as cluster:
         cluster.register(pg.address)
         enable(cluster, "faults")
         await_shrunk(cluster, cluster.run_saga(participant.url, "old", businessKey="k"))
@@ -276,12 +276,11 @@ def check_faults(pg, participant):
         await_shrunk(cluster, cluster.run_saga(participant.url, "damaged"))
         pg.execute("update faults.transactions set details = '{\"xid\": {\"@base64\": 1}}' where xid = 'damaged'")
         expect_unavailable("/transaction/damaged", "one of its rows is damaged")
-        with hold_lock(pg, "faults.events"), socket.create_connection(cluster.addresses[1].split(":")) as link:
+        with hold_lock(pg, "faults.events"), socket.create_connection(cluster.nodes[0].address.split(":")) as link:
             link.sendall(b"GET /api/v1/timestamp/events HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
             cluster.call("DELETE", "/archive")
             assert cluster.call("GET", "/transaction/old")["detailsOmitted"]
-            cluster.processes[1].terminate()  # with that read under way
-            cluster.processes[1].wait(60)
+            cluster.nodes[0].stop()  # with that read under way
 
 
 @contextlib.contextmanager
@@ -388,17 +387,12 @@ def check_access(pg, participant):
         until(lambda: json.loads(cluster.ctl("--json", "key", "status").stdout) == [{"key": 1, "texts": 8, "archived": 8}],
               "only the archive needs the key")
 
-        certs = cluster.folder / "certs"
-        subprocess.run([ctl, "cert", "init", "--dir", certs, "127.0.0.1"], check=True, stdout=subprocess.DEVNULL)
-        cluster.processes[1].terminate()
-        assert cluster.processes[1].wait(60) == 0
-        cluster.processes[1] = subprocess.Popen(
-            [f"{BUILD}/node/assentd", *cluster.identify(1), "--http", cluster.addresses[1], "--rpc", cluster.rpc[1],
-             *cluster.flags, "--tls-cert-file", certs / "node-1.pem", "--tls-key-file", certs / "node-1-key.pem",
-             "--peer-ca-file", certs / "ca.pem"], stderr=subprocess.DEVNULL)
+        cluster.nodes[0].stop()
+        cluster.secure()
+        cluster.start()
 
         def run(role, namespace, *arguments):
-            env = {**os.environ, "ASSENT_ENDPOINTS": f"https://{cluster.addresses[1]}", "ASSENT_CA_FILE": str(certs / "ca.pem"),
+            env = {**os.environ, "ASSENT_ENDPOINTS": cluster.nodes[0].url, "ASSENT_CA_FILE": str(cluster.ca),
                    "ASSENT_TOKEN": tokens[role]}
             command = [ctl, "--json", "--timeout", "60", *(["--namespace", namespace] if namespace else []), *arguments]
             return json.loads(subprocess.run(command, env=env, capture_output=True).stdout)

@@ -138,7 +138,7 @@ def check_refusals(pg, participant):
 def check_outages(pg, participant):
     """Behind a pooler: the database is stopped, full, and restored from an old dump."""
     url = participant.url
-    with pg.run_pooler() as pooler, Cluster(BUILD, flags=["--alert-url", url + "/alert", "--alert-after", "1"]) as cluster:
+    with pg.run_pooler() as pooler, Cluster(BUILD, options=["--alert-url", url + "/alert", "--alert-after", "1"]) as cluster:
         cluster.register(pooler)
         cluster.call("PUT", "/archive", {"resource": "history", "schema": "outages", "keepMs": 0})
         xids = [cluster.run_saga(url)]
@@ -155,7 +155,7 @@ def check_outages(pg, participant):
         pg.start()
         cluster.register(pooler)
         cluster.await_archived()
-        dump = pg.run("pg_dump", *pg.login(), "-n", "outages", "postgres")
+        dump = pg.dump("-n", "outages")
 
         pg.execute("""create function public.refuse() returns trigger language plpgsql as $$
                       begin raise 'No space left on device' using errcode = '53100'; end $$;
@@ -202,7 +202,7 @@ def check_failover(pg, participant):
             standby.execute("select pg_promote()")
             cluster.await_archived()
             assert_exactly(standby, "failover", xids)
-            assert cluster.read_status()["missing"] == 0 and "archive_rewound" in cluster.read_log()
+            assert cluster.read_status()["missing"] == 0 and "archive_rewound" in cluster.nodes[0].read_log()
     pg.start()
 
 
@@ -228,11 +228,7 @@ def check_kills(pg, participant, rounds=1):
                 await_progress()
                 with pg.hold("lock kills.branches in share mode"):  # the leader dies in the middle of a batch
                     await_lock_wait(pg, "kills")
-                    leader = 0
-                    while leader == 0:
-                        leader = cluster.call("GET", "/cluster")["leaderId"]
-                    cluster.kill(leader)
-                    cluster.start(leader)
+                    cluster.kill_leader().start()
                     xids.append(cluster.run_saga(participant.url))
                 await_progress()
                 pg.kill()
@@ -259,9 +255,8 @@ def check_interruptions(pg, participant):
         with pg.hold("lock after.branches in share mode"):
             xids.append(cluster.run_saga(participant.url))
             await_lock_wait(pg, "after")
-            cluster.processes[1].terminate()
-            assert cluster.processes[1].wait() == 0
-        cluster.start(1)
+            cluster.nodes[0].stop()
+        cluster.start()
         cluster.await_archived()
         assert_exactly(pg, "after", xids)
 
@@ -308,7 +303,7 @@ def check_retention(pg, participant):
     """A week goes with its counts of encrypted values once its newest row has expired."""
     keys = pg.folder / "keys"
     subprocess.run([f"{BUILD}/client/ctl/assentctl", "key", "new", keys], check=True, stdout=subprocess.DEVNULL)
-    with Cluster(BUILD, flags=["--seal-key-file", keys]) as cluster:
+    with Cluster(BUILD, options=["--seal-key-file", keys]) as cluster:
         cluster.register(pg.address)
         xid = cluster.run_saga(participant.url, customData={"card": "secret"})
         for _ in range(2):  # rows that come again are counted once
@@ -316,7 +311,7 @@ def check_retention(pg, participant):
             enable(cluster, "weeks", "--keep-ms", "1h")
             cluster.await_archived()
             assert pg.execute("select key, sum(count) from weeks.keys group by key") == "1|3"
-        dump = pg.run("pg_dump", *pg.login(), "-n", "weeks", "postgres")
+        dump = pg.dump("-n", "weeks")
         assert dump.count("assent-sealed:1:1") == 3 and "secret" not in dump
 
         def row(name, created_days, finished_days):

@@ -9,7 +9,9 @@ import socket
 import subprocess
 import sys
 
-PATIENCE_S = 100
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S  # noqa: E402
 
 
 def bench(build, *arguments):
@@ -43,12 +45,8 @@ def databases(build):
 
 def main(sources, build):
     databases(build)
-    sys.path.insert(0, f"{sources}/tests/deploy")
-    from cluster import Cluster
-    with Cluster(build, nodes=1) as peer:
-        address = peer.addresses()[0]
-        with open(f"{peer.dir}/nodes/nodes.json", encoding="utf-8") as file:
-            pid = json.load(file)["nodes"][0]["pid"]
+    with Cluster(build) as peer:
+        address, pid = peer.nodes[0].address, peer.nodes[0].process.pid
         _, out, said = bench(build, "--dtm", f"{address},{pid}", "--dtm", address)
         rows = [json.loads(line) for line in out.splitlines()]
         names = [row.get("peer") or row["figure"] for row in rows]

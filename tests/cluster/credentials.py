@@ -10,34 +10,28 @@ import hmac
 import http.client
 import json
 import os
-import shutil
 import socket
 import ssl
 import struct
 import subprocess
 import sys
-import tempfile
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import free_ports  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S, until  # noqa: E402
 
-PATIENCE_S = 60
 BUILD = sys.argv.pop(1)
-DIR = Path(tempfile.mkdtemp(prefix="assent-credentials-"))
-HTTP, RPC, GRPC, RAFT = free_ports(4)
+CLUSTER = Cluster(BUILD, listeners=["dtm-grpc"], options=[
+    "--log-format", "json", "--tls-cert-file", "chain.pem", "--tls-key-file", "node.key",
+    "--tls-client-ca-file", "client-cas.pem", "--admin-token-file", "token", "--jwt-secret-file", "secret"])
+NODE, DIR = CLUSTER.nodes[0], CLUSTER.folder
+HTTP, RPC, GRPC = NODE.ports.values()
 ADMIN, SECRET = "the-admin-token-of-this-test", "a secret of more than 32 bytes, for HS256"
 CLOSED = (OSError, http.client.HTTPException)
-
-
-def until(what, holds):
-    end = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < end, f"not within {PATIENCE_S} s: {what}"
-        time.sleep(0.05)
 
 
 def openssl(*arguments):
@@ -61,7 +55,7 @@ def pem(*names):
 
 
 def logged(event):
-    lines = [json.loads(line) for line in (DIR / "log").read_text().split("\n")[:-1]]
+    lines = [json.loads(line) for line in NODE.read_log().split("\n")[:-1]]
     return [line for line in lines if line["event"] == event]
 
 
@@ -194,15 +188,8 @@ def accepts(token, certificate="client"):
         return False
 
 
-def node_command(*more):
-    return [f"{BUILD}/node/assentd", "--id", "1", "--data", "data", "--cluster", f"1=127.0.0.1:{RAFT}", "--log-format", "json",
-            "--http", f"127.0.0.1:{HTTP}", "--rpc", f"127.0.0.1:{RPC}", "--dtm-grpc", f"127.0.0.1:{GRPC}",
-            "--tls-cert-file", "chain.pem", "--tls-key-file", "node.key", "--tls-client-ca-file", "client-cas.pem",
-            "--admin-token-file", "token", "--jwt-secret-file", "secret", "--log-presize-mb", "0", *more]
-
-
 def setUpModule():
-    unittest.addModuleCleanup(shutil.rmtree, DIR)
+    unittest.addModuleCleanup(CLUSTER.close)
     for name in ("ca", "old-ca"):
         issue(name, f"/CN={name}", extension="basicConstraints=CA:TRUE")
     issue("intermediate", "/CN=intermediate", "ca", days=2, extension="basicConstraints=CA:TRUE")
@@ -212,20 +199,12 @@ def setUpModule():
     for name, text in (("chain.pem", pem("node", "intermediate")), ("client-cas.pem", pem("ca", "old-ca")),
                        ("token", ADMIN), ("secret", SECRET)):
         write(name, text)
-    refused = subprocess.run(node_command("--tls-priority", "NORMAL:+NO-SUCH"), cwd=DIR, capture_output=True, text=True,
-                             timeout=PATIENCE_S)
-    assert refused.returncode != 0 and "+NO-SUCH'" in refused.stderr.split(" at ")[-1], refused.stderr
-    with open(DIR / "log", "w") as log:
-        node = subprocess.Popen(node_command("--tls-priority", "NORMAL:-VERS-TLS1.2:-CIPHER-ALL:+AES-128-GCM"), cwd=DIR,
-                                stderr=log)
-
-    def stop():
-        node.terminate()
-        assert node.wait(PATIENCE_S) == 0, (DIR / "log").read_text()
-    unittest.addModuleCleanup(stop)
-    until("the node listens", lambda: accepts(ADMIN))
-    until("identities can be made", lambda: Http(ADMIN).call(
-        "PUT", "/api/v1/identities/client", {"role": "admin", "subject": "CN=client"})[0] == 200)
+    refusal = NODE.run_refused("--tls-priority", "NORMAL:+NO-SUCH")
+    assert "+NO-SUCH'" in refusal.split(" at ")[-1], refusal
+    NODE.start("--tls-priority", "NORMAL:-VERS-TLS1.2:-CIPHER-ALL:+AES-128-GCM")
+    until(lambda: accepts(ADMIN), "the node listens")
+    until(lambda: Http(ADMIN).call("PUT", "/api/v1/identities/client", {"role": "admin", "subject": "CN=client"})[0] == 200,
+          "identities can be made")
 
 
 class Revocation(unittest.TestCase):
@@ -235,13 +214,13 @@ class Revocation(unittest.TestCase):
         for connection in revoked + others:
             self.assertTrue(is_served(connection), connection)
         revoke()
-        until("new connections are refused", lambda: not accepts(token, certificate))
+        until(lambda: not accepts(token, certificate), "new connections are refused")
         for connection in revoked:
-            until(f"{connection} is refused", lambda: not is_served(connection))
+            until(lambda: not is_served(connection), f"{connection} is refused")
         for connection in others:
             self.assertTrue(is_served(connection), connection)
         restore()
-        until("the credential is valid again", lambda: accepts(token, certificate))
+        until(lambda: accepts(token, certificate), "the credential is valid again")
 
     def test_replaced_admin_token(self):
         self.check(ADMIN, "client", lambda: write("token", ADMIN + "-2"), lambda: write("token", ADMIN))
@@ -272,14 +251,14 @@ class Certificates(unittest.TestCase):
     def test_a_refused_certificate_is_logged(self):  # runs first: such lines are ten seconds apart
         issue("stranger", "/CN=stranger")
         self.assertFalse(accepts(ADMIN, "stranger"))
-        until("the log names it", lambda: logged("client_certificates_refused"))
+        until(lambda: logged("client_certificates_refused"), "the log names it")
         self.assertIn("subject CN=stranger", logged("client_certificates_refused")[0]["last"])
         self.assertFalse(accepts(ADMIN, None))
 
     def test_subjects_as_openssl_prints_them(self):
         issue("payer", "/C=CN/O=支付, Müller/street=1 Main/serialNumber=7/GN=Ann/CN=payer/emailAddress=ops@shop.example", "ca")
         self.assertFalse(accepts(None, "payer"))
-        until("the log names it", lambda: any("支付" in line["subject"] for line in logged("certificate_without_identity")))
+        until(lambda: any("支付" in line["subject"] for line in logged("certificate_without_identity")), "the log names it")
         for options in ("RFC2253", "RFC2253,-esc_msb", "RFC2253,oid"):
             subject = openssl("x509", "-in", "payer.pem", "-noout", "-subject", "-nameopt", options).strip()
             Http(None).data("PUT", "/identities/payer", {"role": "client", "subject": subject})
@@ -307,7 +286,7 @@ class Image(unittest.TestCase):
         check = next(line for line in dockerfile.splitlines() if line.startswith("HEALTHCHECK")).split(" CMD ")[1]
         command = [os.path.abspath(f"{BUILD}/client/ctl/assentctl"), *json.loads(check.replace(":8080", f":{HTTP}"))[1:]]
         variables = {"ASSENT_TLS_CERT_FILE": "chain.pem", "ASSENT_TLS_KEY_FILE": "node.key"}
-        until("it passes", lambda: subprocess.run(command, cwd=DIR, env=variables, capture_output=True).returncode == 0)
+        until(lambda: subprocess.run(command, cwd=DIR, env=variables, capture_output=True).returncode == 0, "it passes")
         self.assertEqual(subprocess.run(command, cwd=DIR, env={}, capture_output=True).returncode, 3)
 
 

@@ -4,17 +4,16 @@
 
 Everything runs twice: on a node without a key file, and on one that encrypts what it stores."""
 import base64
-import http.client
 import http.server
 import json
 import os
 import subprocess
 import sys
-import tempfile
 import threading
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import PATIENCE_S, free_ports, until  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S, until  # noqa: E402
 
 SECRET = "pay-4711-支付"
 PAYMENT = {"paymentId": SECRET, "n": 12345678901234567890}
@@ -51,17 +50,11 @@ class Participant(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class World:
-    def __init__(self, build, folder, url, sealed):
-        self.build, self.folder, self.url, self.sealed = build, folder, url, sealed
-        self.keys = os.path.join(folder, "keys")
-        raft, self.port, rpc = free_ports(3)
+class World(Cluster):
+    def __init__(self, build, url, sealed):
+        super().__init__(build, options=["--seal-key-file", "keys"] if sealed else [])
+        self.url, self.sealed, self.keys = url, sealed, f"{self.folder}/keys"
         self.write_keys(1)
-        with open(os.path.join(folder, "log"), "wb") as log:
-            self.node = subprocess.Popen(
-                [f"{build}/node/assentd", "--id", "1", "--data", f"{folder}/data", "--cluster", f"1=127.0.0.1:{raft}",
-                 "--http", f"127.0.0.1:{self.port}", "--rpc", f"127.0.0.1:{rpc}", "--insecure",
-                 *(["--seal-key-file", self.keys] if sealed else [])], stdout=log, stderr=log)
 
     def write_keys(self, *numbers):
         with open(os.open(self.keys + ".new", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
@@ -69,21 +62,11 @@ class World:
         os.rename(self.keys + ".new", self.keys)
 
     def log(self):
-        with open(os.path.join(self.folder, "log"), "rb") as log:
-            return log.read().decode()
+        return self.nodes[0].log.read_bytes().decode()
 
     def request(self, method, path, body=None, namespace=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
-        connection.request(method, path, None if body is None else json.dumps(body),
-                           {"Assent-Namespace": namespace} if namespace else {})
-        response = connection.getresponse()
-        return response.status, json.loads(response.read())
-
-    def is_ready(self):
-        try:
-            return self.request("GET", "/api/v1/transactions")[0] == 200
-        except OSError:
-            return False
+        status, text = self.nodes[0].request(method, path, body, {"Assent-Namespace": namespace} if namespace else {})
+        return status, json.loads(text)
 
     def api(self, method, path, body=None, namespace=None):
         status, response = self.request(method, "/api/v1" + path, body, namespace)
@@ -91,8 +74,7 @@ class World:
         return response["data"]
 
     def ctl(self, *args):
-        return subprocess.run([f"{self.build}/client/ctl/assentctl", "--endpoints", f"127.0.0.1:{self.port}", *args],
-                              check=True, capture_output=True, timeout=PATIENCE_S).stdout.decode()
+        return super().ctl(*args, check=True).stdout
 
     def wait(self, xid, status, namespace=None):
         path = f"/transaction/status/{xid}"
@@ -236,7 +218,7 @@ def results_are_encrypted_and_survive_a_new_key(w):
         until(lambda: w.log().count("seal_keys_read") > loads, "the node has read the keys")
 
     def stored(text):
-        return subprocess.run(["grep", "-rqaF", text, w.folder + "/data"], check=False).returncode == 0
+        return subprocess.run(["grep", "-rqaF", text, w.nodes[0].data], check=False).returncode == 0
 
     equal(stored("pay-4711"), not w.sealed)
     if not w.sealed:
@@ -269,20 +251,10 @@ def main():
     threading.Thread(target=server.serve_forever, daemon=True).start()
     for sealed in (False, True):
         Participant.calls.clear()
-        with tempfile.TemporaryDirectory(prefix="assent-results-") as folder:
-            w = World(os.path.abspath(sys.argv[1]), folder, f"http://127.0.0.1:{server.server_port}", sealed)
-            try:
-                until(w.is_ready, "the node is ready")
-                for test in TESTS:
-                    test(w)
-                    print(f"[ok] {test.__name__}{' (sealed)' if sealed else ''}", flush=True)
-            except BaseException:
-                print(w.log()[-3000:])
-                raise
-            finally:
-                w.node.terminate()
-                status = w.node.wait(PATIENCE_S)
-            assert status == 0, w.log()[-3000:]
+        with World(sys.argv[1], f"http://127.0.0.1:{server.server_port}", sealed) as w:
+            for test in TESTS:
+                test(w)
+                print(f"[ok] {test.__name__}{' (sealed)' if sealed else ''}", flush=True)
 
 
 if __name__ == "__main__":

@@ -4,21 +4,16 @@
 
 The same requests go to a node without a key file and to one with it: every kind of transaction that carries payloads,
 headers or data, repeated ones, and such that are refused.  Answers and calls to participants must be equal."""
-import http.client
 import http.server
-import json
 import os
 import re
-import subprocess
 import sys
 import tempfile
 import threading
-import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import free_ports  # noqa: E402
+from nodes import Cluster  # noqa: E402
 
-PATIENCE_S = 60
 SECRET = "4711-secret"
 PAYLOAD = {"card": SECRET, "n": [1, 2.50, None, "é\u0001"], "big": 12345678901234567890}
 HEADERS = {"X-Key": SECRET + " key"}
@@ -75,41 +70,21 @@ def requests(url):
     ]
 
 
-def ask(port, method, path, body):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)
-    connection.request(method, path, None if body is None else json.dumps(body))
-    answer = connection.getresponse()
-    text = answer.read().decode()
-    connection.close()
+def ask(node, method, path, body):
+    status, text = node.request(method, path, body)
     # times, and the tokens and incarnations that follow them
-    return answer.status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|incarnation|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
+    return status, re.sub(r'("(?:\w*Us|\w*Ms|timestamp|token|incarnation|eventId|digest)":)("[^"]*"|\d+)', r"\1#", text)
 
 
-def run(build, folder, url, flags):
+def run(build, url, flags):
     """What a node with these flags answers, whom it calls, and its files that hold the secret."""
-    port, raft = free_ports(2)
     Participant.calls = []
-    with open(os.path.join(folder, "log"), "w", encoding="utf-8") as log:
-        node = subprocess.Popen([os.path.join(build, "node/assentd"), "--id", "1", "--data", os.path.join(folder, "data"),
-                                 "--cluster", f"1=127.0.0.1:{raft}", "--http", f"127.0.0.1:{port}",
-                                 "--rpc", "127.0.0.1:0", "--insecure", *flags], stderr=log)
-    try:
-        until = time.monotonic() + PATIENCE_S
-        while True:
-            try:
-                if ask(port, "GET", "/readyz", None)[0] == 200:
-                    break
-            except OSError:
-                pass
-            if node.poll() is not None or time.monotonic() > until:
-                sys.exit("the node does not start: " + open(log.name, encoding="utf-8").read()[-2000:])
-            time.sleep(0.05)
-        answers = [(method, path, *ask(port, method, "/api/v1" + path, body)) for method, path, body in requests(url)]
-    finally:
-        node.terminate()
-        node.wait(PATIENCE_S)
-    files = [os.path.join(where, name) for where, _, names in os.walk(folder) for name in names]
-    return answers, sorted(map(str, Participant.calls)), [f for f in files if SECRET.encode() in open(f, "rb").read()]
+    with Cluster(build, options=flags) as cluster:
+        node = cluster.nodes[0]
+        answers = [(method, path, *ask(node, method, "/api/v1" + path, body)) for method, path, body in requests(url)]
+        node.stop()
+        found = [file for file in cluster.folder.rglob("*") if file.is_file() and SECRET.encode() in file.read_bytes()]
+    return answers, sorted(map(str, Participant.calls)), found
 
 
 def main():
@@ -117,12 +92,11 @@ def main():
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     url = f"http://127.0.0.1:{server.server_port}/"
-    with tempfile.TemporaryDirectory() as plain, tempfile.TemporaryDirectory() as sealed, \
-            tempfile.NamedTemporaryFile("w") as keys:
+    with tempfile.NamedTemporaryFile("w") as keys:
         keys.write(f"1 {1:0128d}\n")
         keys.flush()
-        answers, calls, found = run(build, plain, url, [])
-        sealed_answers, sealed_calls, sealed_found = run(build, sealed, url, ["--seal-key-file", keys.name])
+        answers, calls, found = run(build, url, [])
+        sealed_answers, sealed_calls, sealed_found = run(build, url, ["--seal-key-file", keys.name])
     for one, other in zip(answers, sealed_answers):
         assert one == other, f"\n{one}\n{other}"
     assert calls and calls == sealed_calls, f"\n{calls}\n{sealed_calls}"

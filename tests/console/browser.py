@@ -22,8 +22,7 @@ except ImportError:
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from isolation import isolate_network  # noqa: E402
 import pages  # noqa: E402
-from processes import free_ports  # noqa: E402
-from world import PORTS, World  # noqa: E402
+from world import World  # noqa: E402
 
 NEEDED = "apt-get install chromium chromium-driver python3-selenium"
 
@@ -145,31 +144,20 @@ def a_transfer_goes_on_when_its_leader_is_killed(w: World) -> None:
     w.browser.find_element(By.CSS_SELECTOR, "input[value=kill]").click()
     w.click("button", "Start the transfer")
     w.text(".note", "Kill the leader now")
-    w.local("kill", "--leader")
+    w.cluster.kill_leader()
     w.text(".note-line", "takes over")
     w.text(".note-line", "Committed: the money has moved")
-    w.local("up")
+    w.cluster.start()
     w.no_complaint()
 
 
 def who_logs_in_may_do_what_the_role_allows(w: World) -> None:
-    nodes, port = f"{w.dir}/secure", free_ports(PORTS)[0]
-    env = {**os.environ, "PATH": w.path, "ASSENT_ENDPOINTS": f"https://127.0.0.1:{port}",
-           "ASSENT_CA_FILE": f"{nodes}/certs/ca.pem"}
-
-    def ctl(*args: str) -> str:
-        return subprocess.run([w.ctl, *args], check=True, env=env, stdout=subprocess.PIPE,
-                              stderr=subprocess.DEVNULL, text=True, timeout=90).stdout
-
-    ctl("local", "up", "--secure", "--nodes", "1", "--dir", nodes, "--port", str(port))
-    try:
-        with open(f"{nodes}/admin-token") as f:
-            admin = env["ASSENT_TOKEN"] = f.read().strip()
-        ctl("txn", "begin", "xid=of-others", "timeoutMs:=0")
-        w.browser.get(f"https://127.0.0.1:{port}/console/#/identities")
+    with w.use_single_node(secure=True):
+        w.cluster.ctl("txn", "begin", "xid=of-others", "timeoutMs:=0", check=True)
+        w.open("#/identities")
         w.type("input[name=token]", "a wrong one" + Keys.ENTER)
         w.text(".note", "not valid")
-        w.type("input[name=token]", admin + Keys.ENTER)
+        w.type("input[name=token]", w.cluster.token + Keys.ENTER)
         w.click("button", "Add an identity")
         w.type("dialog input[name=identity]", "vera")
         w.type("dialog input[name=by]", "ann")
@@ -181,41 +169,27 @@ def who_logs_in_may_do_what_the_role_allows(w: World) -> None:
         w.browser.execute_script("window.before = true")
         w.click("button", "Log out")
         w.until("a fresh page", lambda: not w.browser.execute_script("return window.before"))
-        w.browser.get(f"https://127.0.0.1:{port}/console/#/transaction/of-others")
+        w.browser.get(f"{w.cluster.nodes[0].url}/console/#/transaction/of-others")
         w.type("input[name=token]", token + Keys.ENTER)
         w.text("h1", "of-others")
         w.click(".acts button", "Force stop")
         w.text("dialog .note", 'This needs the role "operator"')
         assert not w.browser.find_element(By.CSS_SELECTOR, "dialog [type=submit]").is_enabled()
         w.no_complaint()
-    finally:
-        ctl("local", "down", "--dir", nodes)
 
 
 def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
     """On a node of its own, which is recovered as after the loss of its majority."""
-    ports, data = free_ports(3), f"{w.dir}/recovered"
-    assentd, address = str(shutil.which("assentd", path=w.path)), f"127.0.0.1:{ports[1]}"
-    node = ports[0] - w.port
-
-    def start() -> subprocess.Popen[bytes]:
-        return subprocess.Popen([assentd, "--id", "1", "--data", data, "--cluster", f"1={address}", "--insecure",
-                                 "--http", f"127.0.0.1:{ports[0]}", "--rpc", f"127.0.0.1:{ports[2]}"],
-                                stderr=subprocess.DEVNULL)
-
-    process = start()
-    try:
-        w.until("a leader", lambda: w.api("GET", "/cluster", node=node)["ready"])
+    with w.use_single_node() as node:
         for xid in "order-1", "order-2", "order-3":
             w.api("POST", "/transaction/begin", {"xid": xid, "branches": [
-                {"branch": "stock", "confirmUrl": "", "cancelUrl": ""}]}, node)
-        process.terminate()
-        process.wait()
-        subprocess.run([assentd, "recover", "--id", "1", "--data", data, "--raft-address", address,
-                        "--accept-lost-entries"], check=True, capture_output=True, timeout=90)
-        process = start()
-        w.until("doubts", lambda: w.api("GET", "/transactions/counts", node=node)["outcomes"]["IN_DOUBT"])
-        w.open("#/overview", node)
+                {"branch": "stock", "confirmUrl": "", "cancelUrl": ""}]})
+        node.stop()
+        subprocess.run([node.program, "recover", "--id", "1", "--data", node.data, "--accept-lost-entries",
+                        "--raft-address", f"127.0.0.1:{w.cluster.peers[0]}"], check=True, capture_output=True)
+        w.cluster.start()
+        w.until("doubts", lambda: w.api("GET", "/transactions/counts")["outcomes"]["IN_DOUBT"])
+        w.open("#/overview")
         w.click("a.outcome", "Transactions in doubt: 3")
         w.click(".tx", "order-1")
         w.text(".outcome", "The decision may have been lost")
@@ -229,7 +203,7 @@ def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
         w.click("dialog button", "Commit")
         w.text(".title .badge", "Committed")
         w.text(".story", "Settle (Commit)")
-        w.open("#/transactions?outcome=IN_DOUBT", node)
+        w.open("#/transactions?outcome=IN_DOUBT")
         w.text(".tx", "In doubt")
         w.click("button", "Bulk action")
         w.text("dialog", "Transactions affected: 2")
@@ -237,11 +211,8 @@ def transactions_in_doubt_are_announced_and_settled(w: World) -> None:
         w.type("dialog input[name=reason]", "nothing was booked")
         w.click("dialog button", "Apply")
         w.text(".toast", "2 done")
-        w.until("two rollbacks", lambda: len(w.api("GET", "/transactions?status=ROLLED_BACK", node=node)["transactions"]) == 2)
+        w.until("two rollbacks", lambda: len(w.api("GET", "/transactions?status=ROLLED_BACK")["transactions"]) == 2)
         w.no_complaint()
-    finally:
-        process.kill()
-        process.wait()
 
 
 def the_list_is_live_and_goes_on_when_the_leader_dies(w: World) -> None:
@@ -249,14 +220,14 @@ def the_list_is_live_and_goes_on_when_the_leader_dies(w: World) -> None:
     w.open("#/transactions", node=(leader + 1) % 3)
     w.text(".tx", "many-0")
     w.browser.execute_script("window.same = true")
-    w.local("kill", "--leader")
+    w.cluster.kill_leader()
     other = (leader + 1) % 3
     w.until("a begin is taken", lambda: w.api(
         "POST", "/transaction/begin", {"xid": f"after-the-leader-{time.monotonic_ns()}", "timeoutMs": 0}, node=other))
     w.text(".tx", "after-the-leader")
     w.text(".state", "Leader: ")
     assert w.browser.execute_script("return window.same"), "the page was loaded again"
-    w.local("up")
+    w.cluster.start()
     w.no_complaint()
 
 
@@ -265,7 +236,7 @@ def the_page_waits_for_its_node(w: World) -> None:
     w.open("#/overview", node=leader)
     w.text("h1", "Overview")
     w.text(".drawing", "leader")
-    w.local("kill", "--leader")
+    w.cluster.kill_leader()
     w.text(".banner a", "node-")
     w.goes_on()
 
@@ -273,8 +244,8 @@ def the_page_waits_for_its_node(w: World) -> None:
 def a_minority_says_whom_it_cannot_reach(w: World) -> None:
     w.open("#/cluster")
     w.text("h1", "Cluster")
-    w.local("kill", "2")
-    w.local("kill", "3")
+    w.cluster.nodes[1].kill()
+    w.cluster.nodes[2].kill()
     w.text(".banner", "cannot reach node-2, node-3")
     w.goes_on()
 

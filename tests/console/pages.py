@@ -5,23 +5,17 @@ import csv
 import glob
 import io
 import json
-import os
 import re
 import signal
-import subprocess
-import sys
 import tempfile
 import time
 import urllib.request
 from pathlib import Path
 from typing import Any
 
-from processes import free_ports
+from databases import Postgres
 from proxy import run_proxy
-from world import PORTS, World
-
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "archive"))
-from fixture import Postgres  # noqa: E402
+from world import World
 
 ENTER = "\ue007"
 SHOP = "华东 商店"
@@ -78,7 +72,7 @@ def expect_unknown_state(w: World) -> None:
 
 
 def it_works_below_a_prefix_and_a_502_is_not_healthy(w: World) -> None:
-    with w.use_single_node() as node, run_proxy("/ops/assent", w.port) as proxy:
+    with w.use_single_node() as node, run_proxy("/ops/assent", node.ports["http"]) as proxy:
         w.browser.get(proxy.url + "/")
         w.text(".state .good", "Leader: node-1")
         assert w.browser.current_url.startswith(proxy.url + "/console/")
@@ -105,9 +99,9 @@ def a_node_that_hangs_is_not_healthy(w: World) -> None:
     with w.use_single_node() as node:
         w.open("#/overview")
         w.text(".empty", "Nothing needs attention")
-        node.send_signal(signal.SIGSTOP)
+        node.process.send_signal(signal.SIGSTOP)
         expect_unknown_state(w)
-        node.send_signal(signal.SIGCONT)
+        node.process.send_signal(signal.SIGCONT)
         w.text(".state .good", "Leader: node-1")
         w.text(".empty", "Nothing needs attention")
         w.no_complaint()
@@ -147,21 +141,15 @@ def trouble_in_another_namespace_is_announced_and_reached(w: World) -> None:
 
 
 def a_tenant_lands_in_its_namespace_and_sees_no_other(w: World) -> None:
-    nodes, port = f"{w.dir}/tenants", free_ports(PORTS)[0]
-    env = {**os.environ, "PATH": w.path, "ASSENT_ENDPOINTS": f"https://127.0.0.1:{port}",
-           "ASSENT_CA_FILE": f"{nodes}/certs/ca.pem"}
-
     def ctl(*args: str) -> None:
-        subprocess.run([w.ctl, *args], check=True, env=env, capture_output=True, timeout=90)
+        w.cluster.ctl(*args, check=True)
 
-    ctl("local", "up", "--secure", "--nodes", "1", "--dir", nodes, "--port", str(port))
-    try:
-        env["ASSENT_TOKEN"] = Path(nodes, "admin-token").read_text().strip()
+    with w.use_single_node(secure=True):
         ctl("--namespace", SHOP, "txn", "begin", "xid=of-the-shop", "timeoutMs:=0")
         ctl("--namespace", "bank", "txn", "begin", "xid=of-the-bank", "timeoutMs:=0")
         ctl("identity", "add", "legacy", "--role", "client@", "--role", f"viewer@{SHOP}")
-        w.browser.get(f"https://127.0.0.1:{port}/console/#/identities")
-        w.type("input[name=token]", env["ASSENT_TOKEN"] + ENTER)
+        w.open("#/identities")
+        w.type("input[name=token]", w.cluster.token + ENTER)
         w.text("[data-key=legacy]", "Default namespace: client")
         w.click("[data-key=legacy] button", "Change")
         sign_dialog(w)
@@ -195,8 +183,6 @@ def a_tenant_lands_in_its_namespace_and_sees_no_other(w: World) -> None:
         w.click(".nav a", "Cluster")
         w.text(".empty", 'Warnings need the role "operator"')
         w.no_complaint()
-    finally:
-        ctl("local", "down", "--dir", nodes)
 
 
 def locks_show_their_holders_and_waiters(w: World) -> None:
@@ -317,14 +303,14 @@ def the_warnings_of_a_node_are_translated(w: World) -> None:
 
 def the_reference_describes_every_route(w: World) -> None:
     with w.use_single_node():
-        with urllib.request.urlopen(f"http://127.0.0.1:{w.port}/api/v1/openapi.json") as response:
+        with urllib.request.urlopen(f"{w.cluster.nodes[0].url}/api/v1/openapi.json") as response:
             routes = sum(len(methods) for methods in json.load(response)["paths"].values())
         w.open("#/reference")
         w.until("all routes", lambda: len(w.find(".operation")) == routes)
         w.save_screenshot("reference")
         w.type("input[name=route]", "post freeze")
         w.click(".operation summary", "/api/v1/freeze")
-        w.text(".operation pre", f"curl -X POST 'http://127.0.0.1:{w.port}/api/v1/freeze'")
+        w.text(".operation pre", f"curl -X POST '{w.cluster.nodes[0].url}/api/v1/freeze'")
         cells = w.read_texts(".operation[open] td")
         assert "resource required" in cells and "GRANTED | WAITING | TIMED_OUT | NONE" in cells, cells
         w.save_screenshot("reference-route")

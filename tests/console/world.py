@@ -1,14 +1,9 @@
 """What the browser tests run on: three nodes, two banks and Chromium."""
 import contextlib
-import http.client
 import json
 import os
 import shutil
-import signal
-import subprocess
 import sys
-import tempfile
-import time
 from typing import Any, Callable, Iterator
 
 try:
@@ -19,26 +14,19 @@ except ImportError:
     webdriver = None  # type: ignore
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import free_ports  # noqa: E402
-
-PATIENCE_S = 40
-PORTS = 30  # from P on: those of a local cluster
+from nodes import Cluster  # noqa: E402
+from processes import until  # noqa: E402
 
 
 class World:
     """Nodes, banks, and a browser that looks at them."""
 
     def __init__(self, build: str) -> None:
-        self.dir = tempfile.mkdtemp(prefix="assent-console-")
-        self.ctl = f"{build}/client/ctl/assentctl"
-        self.demo = f"{build}/client/demo/assent-demo"
-        self.port = free_ports(PORTS)[0]
-        self.path = f"{build}/node:{os.environ['PATH']}"
-        self.banks: list[subprocess.Popen[str]] = []
-        # The browser can starve a node for longer than the default, and a click is not repeated after an election.
-        self.local("up", "--port", str(self.port), "--", "--election-ms", "2000")
-        self.bank_a = self.bank("alice=100000")
-        self.bank_b = self.bank("bob=0")
+        self.cluster = Cluster(build, 3)
+        self.cluster.start()
+        self.dir = self.cluster.folder
+        self.bank_a = "http://" + self.cluster.start_bank("alice=100000")[1]
+        self.bank_b = "http://" + self.cluster.start_bank("bob=0")[1]
         options = webdriver.ChromeOptions()
         for flag in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
                      "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
@@ -49,55 +37,32 @@ class World:
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.browser = webdriver.Chrome(service=Service(str(shutil.which("chromedriver"))), options=options)
 
-    def local(self, *args: str) -> None:
-        subprocess.run([self.ctl, "local", args[0], "--dir", f"{self.dir}/nodes", *args[1:]], check=True,
-                       env={**os.environ, "PATH": self.path}, stdout=subprocess.DEVNULL, timeout=90)
-
-    def bank(self, accounts: str) -> str:
-        """Start one; its URL."""
-        bank = subprocess.Popen([self.demo, "bank", "--listen", "127.0.0.1:0", "--data", f"{self.dir}/{accounts}",
-                                 "--accounts", accounts], stdout=subprocess.PIPE, text=True)
-        self.banks.append(bank)
-        assert bank.stdout is not None
-        return "http://" + bank.stdout.readline().split()[-1]
-
     def close(self) -> None:
         self.browser.quit()
-        for bank in self.banks:
-            bank.send_signal(signal.SIGTERM)
-            bank.wait()
-        self.local("down")
-        shutil.rmtree(self.dir)
+        self.cluster.close()
 
     def api(self, method: str, path: str, body: Any = None, node: int = 0, namespace: str = "") -> Any:
-        connection = http.client.HTTPConnection("127.0.0.1", self.port + node, timeout=30)
-        connection.request(method, "/api/v1" + path, json.dumps(body) if body is not None else None,
-                           {"X-Assent-Namespace": namespace.encode()} if namespace else {})
-        answer = json.loads(connection.getresponse().read())
-        connection.close()
+        _, text = self.cluster.nodes[node].request(method, "/api/v1" + path, body,
+                                                   {"X-Assent-Namespace": namespace.encode()} if namespace else {})
+        answer = json.loads(text)
         assert answer["success"], answer
         return answer["data"]
 
     def leader(self) -> int:
         """Number of the leading node, from 0."""
-        return int(self.until("a leader", lambda: self.api("GET", "/cluster")["leaderId"])) - 1
+        return int(self.cluster.find_leader().number) - 1
 
     @contextlib.contextmanager
-    def use_single_node(self, *options: str) -> Iterator[subprocess.Popen[bytes]]:
+    def use_single_node(self, *options: str, secure: bool = False) -> Iterator[Any]:
         """Meanwhile api() and open() lead to an empty cluster of one node, which cannot lose its leader."""
-        ports, shared = free_ports(3), self.port
-        process = subprocess.Popen(
-            [str(shutil.which("assentd", path=self.path)), "--id", "1", "--name", "node-1", "--insecure",
-             "--data", tempfile.mkdtemp(dir=self.dir), "--cluster", f"1=127.0.0.1:{ports[1]}",
-             "--http", f"127.0.0.1:{ports[0]}", "--rpc", f"127.0.0.1:{ports[2]}", *options], stderr=subprocess.DEVNULL)
-        self.port = ports[0]
+        shared, self.cluster = self.cluster, Cluster(self.cluster.build, options=options, secure=secure)
         try:
-            self.until("a leader", lambda: self.api("GET", "/cluster")["ready"])
-            yield process
+            with contextlib.closing(self.cluster):
+                self.cluster.nodes[0].start()
+                self.until("a leader", lambda: self.api("GET", "/cluster")["ready"])
+                yield self.cluster.nodes[0]
         finally:
-            self.port = shared
-            process.kill()
-            process.wait()
+            self.cluster = shared
 
     # ---- the browser ----
 
@@ -121,20 +86,13 @@ class World:
 
     def open(self, page: str, node: int = 0) -> None:
         self.browser.get("about:blank")
-        self.browser.get(f"http://127.0.0.1:{self.port + node}/console/{page}")
+        self.browser.get(f"{self.cluster.nodes[node].url}/console/{page}")
 
     def until(self, what: str, holds: Callable[[], Any]) -> Any:
-        end = time.monotonic() + PATIENCE_S
-        while time.monotonic() < end:
-            try:
-                found = holds()
-                if found:
-                    return found
-            except Exception:  # the page moves on while we look
-                pass
-            time.sleep(0.05)
-        text = self.browser.find_element(By.TAG_NAME, "body").text
-        raise AssertionError(f"not seen: {what}; the page says:\n{text}")
+        try:
+            return until(holds, what, tolerate=Exception)  # the page moves on while we look
+        except TimeoutError as error:
+            raise AssertionError(f"{error}; the page says:\n{self.browser.find_element(By.TAG_NAME, 'body').text}") from None
 
     def text(self, css: str, part: str) -> Any:
         return self.until(f"'{part}' in {css}", lambda: next(
@@ -161,6 +119,6 @@ class World:
 
     def goes_on(self) -> None:
         """The nodes that were killed run again: the page has no banner any more, and nothing to complain of."""
-        self.local("up")
+        self.cluster.start()
         self.until("no banner", lambda: not self.browser.find_elements(By.CSS_SELECTOR, ".banner"))
         self.no_complaint()

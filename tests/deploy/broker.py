@@ -14,8 +14,10 @@ import tempfile
 import time
 from typing import Any, Dict, Iterable, List, Optional
 
-from cluster import PATIENCE_S, Cluster, free_ports, until
-from isolation import isolate_network
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from isolation import isolate_network  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 try:
     import pika
@@ -24,7 +26,6 @@ except ImportError:
 
 SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 QUEUE = "seen"
-START_S = 3 * PATIENCE_S  # RabbitMQ needs ten seconds of processor time to start
 
 
 class Rabbit:
@@ -49,7 +50,7 @@ class Rabbit:
         with open(f"{self.dir}/out", "a", encoding="utf-8") as out:
             self.process = subprocess.Popen([SERVER], env=self.env, cwd=self.dir, stdout=out, stderr=out,
                                             start_new_session=True)
-        until("RabbitMQ listens", self.listens, START_S)
+        until(self.listens, "RabbitMQ listens", tolerate=OSError)
 
     def listens(self) -> bool:
         with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S):
@@ -96,9 +97,9 @@ class Reader:
 
 def publish(cluster: Cluster, rabbit: Rabbit) -> "subprocess.Popen[Any]":
     """Start the publisher; events count from its answer on."""
-    publisher = cluster.start(f"{cluster.build}/client/ctl/assentctl", "--endpoints", ",".join(cluster.addresses()),
-                              "--timeout", str(START_S + PATIENCE_S), "events", "--amqp", rabbit.url, "--position",
-                              f"{cluster.dir}/position", stderr=subprocess.PIPE, text=True)
+    publisher = cluster.spawn(f"{cluster.build}/client/ctl/assentctl", "--endpoints", ",".join(cluster.list_addresses()),
+                              "--timeout", str(2 * PATIENCE_S), "events", "--amqp", rabbit.url, "--position",
+                              f"{cluster.folder}/position", stderr=subprocess.PIPE, text=True)
     assert publisher.stderr is not None
     line = publisher.stderr.readline()
     assert "following" in line, line
@@ -107,8 +108,8 @@ def publish(cluster: Cluster, rabbit: Rabbit) -> "subprocess.Popen[Any]":
 
 def commit(cluster: Cluster, xids: Iterable[str]) -> None:
     for xid in xids:
-        cluster.post("/transaction/begin", {"xid": xid, "businessType": "order"})
-        cluster.post("/transaction/commit", {"xid": xid})
+        cluster.call("POST", "/transaction/begin", {"xid": xid, "businessType": "order"})
+        cluster.call("POST", "/transaction/commit", {"xid": xid})
 
 
 def check(events: List[Dict[str, Any]], xids: Iterable[str]) -> None:
@@ -131,7 +132,7 @@ def main() -> None:
     rabbit = Rabbit()
     try:
         rabbit.start()
-        with Cluster(sys.argv[2]) as cluster:
+        with Cluster(sys.argv[2], 3) as cluster:
             publisher = publish(cluster, rabbit)
             reader = Reader(rabbit)
             xids = [f"t{i}" for i in range(40)]
@@ -145,14 +146,14 @@ def main() -> None:
             rabbit.start()
             reader.open()
             reader.until_committed(xids[29])
-            cluster.local("kill", "--leader")  # it may be the node that the publisher follows
-            cluster.local("up")
+            cluster.kill_leader()  # it may be the node that the publisher follows
+            cluster.start()
             commit(cluster, xids[30:])
             reader.until_committed(xids[39])
             check(reader.events, xids)
             publisher.send_signal(signal.SIGTERM)
             assert publisher.wait(PATIENCE_S) == 0
-            with open(f"{cluster.dir}/position", encoding="utf-8") as position:
+            with open(f"{cluster.folder}/position", encoding="utf-8") as position:
                 assert position.read().strip() == reader.events[-1]["id"]
     finally:
         rabbit.close()

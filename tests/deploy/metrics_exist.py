@@ -11,7 +11,8 @@ import re
 import sys
 from typing import Dict, List, Set
 
-from cluster import Cluster
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from nodes import Cluster  # noqa: E402
 
 FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/how-to/monitoring.md",
          "docs/how-to/troubleshooting.md")
@@ -78,11 +79,11 @@ def runbooks(sources: str) -> List[str]:
 
 
 def main(sources: str, build: str) -> int:
-    with Cluster(build, nodes=1, tls=True) as cluster:
+    with Cluster(build, secure=True) as cluster:
         for i in range(20):
-            cluster.post("/transaction/begin", {"xid": f"t{i}"})
-            cluster.post("/transaction/commit", {"xid": f"t{i}"})
-        page = cluster.get("/metrics")
+            cluster.call("POST", "/transaction/begin", {"xid": f"t{i}"})
+            cluster.call("POST", "/transaction/commit", {"xid": f"t{i}"})
+        page = cluster.send("GET", "/metrics")[1]
     there = exposed(page)
     wrong = histograms(page) + runbooks(sources) + [w for file in FILES for w in uses(sources, file, there)]
     ended = 'assent_transactions_ended_total{outcome="committed"} 20'

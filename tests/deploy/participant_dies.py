@@ -6,6 +6,7 @@
 Three nodes, a bank and Prometheus run on free ports of 127.0.0.1, and end with the test.  The alerts are those of
 deploy/, but Prometheus looks every second, and they wait a second where they wait for minutes."""
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -13,8 +14,10 @@ import sys
 import urllib.request
 from typing import Any, Dict
 
-from cluster import Cluster, free_ports, until
-from isolation import isolate_network
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from isolation import isolate_network  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import free_ports, until  # noqa: E402
 
 ALERT = "AssentParticipantDown"
 
@@ -23,15 +26,15 @@ def prometheus(cluster: Cluster, sources: str) -> str:
     """Starts it; its address."""
     with open(f"{sources}/deploy/prometheus/assent-alerts.yaml", encoding="utf-8") as text:
         rules = re.sub(r"for: \w+", "for: 1s", text.read())
-    with open(f"{cluster.dir}/assent-alerts.yaml", "w", encoding="utf-8") as file:
+    with open(f"{cluster.folder}/assent-alerts.yaml", "w", encoding="utf-8") as file:
         file.write(rules)
-    with open(f"{cluster.dir}/prometheus.yaml", "w", encoding="utf-8") as file:
+    with open(f"{cluster.folder}/prometheus.yaml", "w", encoding="utf-8") as file:
         json.dump({"global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
                    "rule_files": ["assent-alerts.yaml"],
-                   "scrape_configs": [{"job_name": "assent", "static_configs": [{"targets": cluster.addresses()}]}]}, file)
+                   "scrape_configs": [{"job_name": "assent", "static_configs": [{"targets": cluster.list_addresses()}]}]}, file)
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    cluster.start("prometheus", f"--config.file={cluster.dir}/prometheus.yaml", f"--web.listen-address={address}",
-                  f"--storage.tsdb.path={cluster.dir}/prometheus", "--log.level=error", stdout=subprocess.DEVNULL)
+    cluster.spawn("prometheus", f"--config.file={cluster.folder}/prometheus.yaml", f"--web.listen-address={address}",
+                  f"--storage.tsdb.path={cluster.folder}/prometheus", "--log.level=error", stdout=subprocess.DEVNULL)
     return address
 
 
@@ -52,21 +55,21 @@ def main(sources: str, build: str) -> int:
         print("SKIPPED: Prometheus is not installed (apt-get install prometheus)")
         return 77
     isolate_network()
-    with Cluster(build) as cluster:
-        bank, at = cluster.bank("alice=1000")
+    with Cluster(build, 3) as cluster:
+        bank, at = cluster.start_bank("alice=1000")
         watch = prometheus(cluster, sources)
-        until("Prometheus reads three nodes", lambda: scrapes_all(watch, 3))
+        until(lambda: scrapes_all(watch, 3), "Prometheus reads three nodes", tolerate=OSError)
         assert ALERT not in alerts(watch), alerts(watch)
         bank.terminate()
         bank.wait()
-        cluster.post("/transaction/saga", {"xid": "t", "retryBaseMs": 20, "retryCapMs": 50, "steps": [
+        cluster.call("POST", "/transaction/saga", {"xid": "t", "retryBaseMs": 20, "retryCapMs": 50, "steps": [
             {"actionUrl": f"http://{at}/action", "compensateUrl": f"http://{at}/compensate",
              "payload": {"account": "alice", "amount": -100}}]})
-        alert = until(f"{ALERT} fires", lambda: alerts(watch).get(ALERT))
+        alert = until(lambda: alerts(watch).get(ALERT), f"{ALERT} fires", tolerate=OSError)
         print("fires:", alert["annotations"]["summary"], alert["annotations"]["description"])
-        cluster.bank("alice=1000", at)
-        until("the transaction ends", lambda: '"COMMITTED"' in cluster.get("/api/v1/transaction/t"))
-        until(f"{ALERT} goes", lambda: ALERT not in alerts(watch))
+        cluster.start_bank("alice=1000", at)
+        until(lambda: cluster.call("GET", "/transaction/t")["status"] == "COMMITTED", "the transaction ends", tolerate=OSError)
+        until(lambda: ALERT not in alerts(watch), f"{ALERT} goes", tolerate=OSError)
         print("gone, and the transaction is COMMITTED")
     return 0
 

@@ -17,7 +17,8 @@ import tempfile
 import urllib.request
 from typing import Any, Dict, List
 
-from cluster import PATIENCE_S, until
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from processes import PATIENCE_S, until  # noqa: E402
 
 try:
     import yaml  # type: ignore
@@ -181,17 +182,17 @@ class World:
 
     def settles(self) -> None:
         for pod in self.pods:
-            until(f"{pod.name} is ready", lambda: pod.probe("readinessProbe"))
-        until("all nodes see each other", lambda: all(node["state"] == "UP" for node in self.nodes()))
+            until(lambda: pod.probe("readinessProbe"), f"{pod.name} is ready", tolerate=OSError)
+        until(lambda: all(node["state"] == "UP" for node in self.nodes()), "all nodes see each other", tolerate=OSError)
 
 
 def update_waits_for_an_unready_pod(world: World) -> None:
     """Kubernetes deletes the last pod although the first one is down."""
     down, last = world.pods[0], world.pods[-1]
     down.stop()
-    until("two nodes serve", lambda: all(pod.probe("readinessProbe") for pod in world.pods[1:]))
+    until(lambda: all(pod.probe("readinessProbe") for pod in world.pods[1:]), "two nodes serve", tolerate=OSError)
     hook = last.begin_stop()
-    until("the hook waits", lambda: "is needed for a majority" in world.read(f"{last.name}/log"))
+    until(lambda: "is needed for a majority" in world.read(f"{last.name}/log"), "the hook waits", tolerate=OSError)
     world.ctl("clock", "tick")
     assert hook.poll() is None, "the hook lets a second pod stop"
     gives_up = last.run([*last.spec["lifecycle"]["preStop"]["exec"]["command"][:-1], "0"])
@@ -210,9 +211,9 @@ def grow_to_five(world: World) -> None:
         world.pods.append(Pod(world, number))
         world.pods[-1].start()
     for pod in world.pods[3:]:
-        until(f"{pod.name} runs", lambda: pod.probe("livenessProbe"))
+        until(lambda: pod.probe("livenessProbe"), f"{pod.name} runs", tolerate=OSError)
         world.ctl("member", "add", str(pod.number), f"{pod.name}.{DOMAIN}:9081")
-        until(f"{pod.name} is ready", lambda: pod.probe("readinessProbe"))
+        until(lambda: pod.probe("readinessProbe"), f"{pod.name} is ready", tolerate=OSError)
         world.ctl("member", "promote", str(pod.number))
     world.settles()
     assert [node["voter"] for node in world.nodes()] == [True] * 5, world.nodes()

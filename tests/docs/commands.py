@@ -23,6 +23,7 @@ import tempfile
 from typing import Dict, List, NamedTuple
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from nodes import ELECTION_MS  # noqa: E402
 from processes import free_ports  # noqa: E402
 
 SECONDS = 240
@@ -131,7 +132,7 @@ def run(folder: str, blocks: List[Block]) -> int:
     # what `make test` sets for the tests is not in a reader's shell
     shell = {k: v for k, v in os.environ.items() if k != "ASSENTD" and not k.startswith("MAKE")}
     reader = subprocess.Popen(["bash", "-c", script], cwd=folder, start_new_session=True,
-                              env={**shell, "ASSENT_ENDPOINTS": endpoints})
+                              env={**shell, "ASSENT_ENDPOINTS": endpoints, "ASSENT_ELECTION_MS": str(ELECTION_MS)})
     try:
         reader.wait(timeout=SECONDS)
     except subprocess.TimeoutExpired:

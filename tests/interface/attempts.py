@@ -16,12 +16,11 @@ import socket
 import ssl
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
 from client import Mismatch
-from node import PATIENCE_S, free_ports, once, until
+from node import PATIENCE_S, Cluster, once, until
 
 ADMIN = "the token of the first admin"
 SECRET = "a secret that the login server shares with the nodes"
@@ -74,40 +73,24 @@ def serve(host, handler):
 class Node:
     """A closed node, and what is asked of it byte by byte."""
 
-    def __init__(self, build, folder):
-        self.build, self.folder = build, folder
-        self.http, self.rpc, self.raft = free_ports(3)
-        for name in "certs", "strange":
-            subprocess.run([os.path.join(build, "client/ctl/assentctl"), "cert", "init", "--dir", self.path(name), "127.0.0.1"],
-                           check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_S)
-        flags = {"tls-cert-file": self.path("certs/node-1.pem"), "tls-key-file": self.path("certs/node-1-key.pem"),
-                 "peer-ca-file": self.path("certs/ca.pem"), "admin-token-file": self.file("admin-token", ADMIN),
-                 "jwt-secret-file": self.file("secret", SECRET), "jwt-key-file": self.file("key.pem", PUBLIC_KEY),
-                 "jwt-audience": "assent", "http-read-s": READ_S, "call-deny": FORBIDDEN}
-        self.process = self.start(1, f"1=127.0.0.1:{self.raft}", self.http, self.rpc, flags)
-        self.tls = ssl.create_default_context(cafile=self.path("certs/ca.pem"))
+    def __init__(self, build):
+        self.build, self.cluster = build, Cluster(build)
+        self.cluster.secure(ADMIN)
+        self.tls, self.raft = self.cluster.tls, self.cluster.peers[0]
+        self.http, self.rpc = self.cluster.nodes[0].ports.values()
+        subprocess.run([os.path.join(build, "client/ctl/assentctl"), "cert", "init", "--dir", self.path("strange"), "127.0.0.1"],
+                       check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_S)
+        for name, text in ("admin-token", ADMIN), ("secret", SECRET), ("key.pem", PUBLIC_KEY):
+            self.cluster.write_file(name, text, 0o644)
+        self.cluster.options += ["--jwt-secret-file", "secret", "--jwt-key-file", "key.pem", "--jwt-audience", "assent",
+                                 "--http-read-s", READ_S, "--call-deny", FORBIDDEN]
         self.before = None  # state() after the last attempt
 
     def path(self, name):
-        return os.path.join(self.folder, name)
-
-    def file(self, name, text):
-        with open(self.path(name), "w", encoding="utf-8") as out:
-            out.write(text)
-        os.chmod(self.path(name), 0o644)
-        return out.name
-
-    def start(self, number, cluster, port, rpc, flags):
-        words = [os.path.join(self.build, "node/assentd"), "--id", str(number), "--data", self.path(f"data-{number}"),
-                 "--cluster", cluster, "--http", f"127.0.0.1:{port}", "--rpc", f"127.0.0.1:{rpc}"]
-        for name, value in flags.items():
-            words += ["--" + name, str(value)]
-        with open(self.path(f"log-{number}"), "w", encoding="utf-8") as log:
-            return subprocess.Popen(words, stdout=log, stderr=log)
+        return os.path.join(self.cluster.folder, name)
 
     def log(self):
-        with open(self.path("log-1"), encoding="utf-8") as log:
-            return [json.loads(line, object_pairs_hook=once) for line in log]
+        return [json.loads(line, object_pairs_hook=once) for line in self.cluster.nodes[0].read_log().split("\n")[:-1]]
 
     def told(self, event, text=""):
         return any(line["event"] == event and text in json.dumps(line) for line in self.log())
@@ -279,21 +262,19 @@ def peers(node):
         node.refuses(what, attempt, (0,))
         until(lambda: refused() > before, f"the log tells of {what}")
 
-    port, rpc, raft = free_ports(3)
-    flags = {"tls-cert-file": node.path("certs/node-1.pem"), "tls-key-file": node.path("certs/node-1-key.pem"),
-             "peer-ca-file": node.path("certs/ca.pem"), "cluster-name": "other"}
-    other = node.start(2, f"1=127.0.0.1:{node.raft},2=127.0.0.1:{raft}", port, rpc, flags)
+    other = Cluster(node.build, 2, ["--tls-cert-file", node.path("certs/node-1.pem"), "--peer-ca-file", node.cluster.ca,
+                                    "--tls-key-file", node.path("certs/node-1-key.pem"), "--cluster-name", "other"])
+    other.peers[0] = node.raft
+    other.nodes[1].start()
     try:
         until(lambda: node.told("peer_refused", "another cluster"), "a node of another cluster is refused")
     finally:
-        other.terminate()
-        other.wait(PATIENCE_S)
+        other.close()
     if node.state() != node.before:
         raise Mismatch("a node of another cluster has changed something")
 
 
 def run(node):
-    until(lambda: node.process.poll() is not None or node.ask("GET", "/readyz")[0] == 200, "the node is ready")
     tokens = {name: f"the token of the {name}" for name in ("viewer", "client", "shop", "leaver")}
     for name, token in tokens.items():
         role: dict[str, object] = {"role": "viewer" if name == "viewer" else "client"}
@@ -330,15 +311,9 @@ def run(node):
 
 
 def main():
-    with tempfile.TemporaryDirectory(prefix="assent-attempts-") as folder:
-        node = Node(sys.argv[1], folder)
-        try:
-            run(node)
-        except (Mismatch, OSError, subprocess.SubprocessError) as fault:
-            sys.exit("\n".join(map(json.dumps, node.log()[-20:])) + f"\n{fault}")
-        finally:
-            node.process.terminate()
-            node.process.wait(PATIENCE_S)
+    node = Node(sys.argv[1])
+    with node.cluster:
+        run(node)
 
 
 if __name__ == "__main__":

@@ -6,13 +6,17 @@ against the document's schemas.  A field too many or too few in an answer is an 
 """
 import copy
 import json
+import os
+import sys
 import urllib.error
 import urllib.parse
 import urllib.request
 
 import jsonschema
 
-PATIENCE_S = 30
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from processes import PATIENCE_S  # noqa: E402
+
 ANY_STATUS = range(200, 600)
 
 

@@ -8,7 +8,6 @@ import base64
 import contextlib
 import itertools
 import json
-import os
 import shutil
 import socket
 import socketserver
@@ -20,7 +19,7 @@ import threading
 import urllib.error
 import urllib.request
 
-from node import PATIENCE_S, free_ports, is_ready, until
+from node import PATIENCE_S, Cluster, free_ports, until
 from protocols import Hpack
 
 METHOD = "/pay.Pay/Debit"
@@ -122,18 +121,14 @@ class Etcd:
         self.headers = {"Authorization": self.call("auth/authenticate", name="root", password="密:码")["token"]}
 
 
-class Node:
-    def __init__(self, build, folder, log, etcd):
-        raft, http, rpc, self.unused = free_ports(4)
-        self.url = f"http://127.0.0.1:{http}"
-        with open(f"{folder}/login", "w", encoding="utf-8-sig", newline="\r\n") as file:
-            file.write("root:密:码\n")
-        self.process = subprocess.Popen(
-            [os.path.join(build, "node/assentd"), "--id", "1", "--data", f"{folder}/data", "--insecure",
-             "--cluster", f"1=127.0.0.1:{raft}", "--http", f"127.0.0.1:{http}", "--rpc", f"127.0.0.1:{rpc}",
-             "--log-presize-mb", "0", "--branch-breaker-open-ms", "100ms", "--call-deny", DENIED,
-             "--call-etcd", f"127.0.0.1:{self.unused}", "--call-etcd", f"http://{etcd.address}/",
-             "--call-etcd-login-file", f"{folder}/login"], stdout=log, stderr=log)
+class Node(Cluster):
+    def __init__(self, build, etcd):
+        self.unused = free_ports(1)[0]
+        super().__init__(build, options=[
+            "--branch-breaker-open-ms", "100ms", "--call-deny", DENIED, "--call-etcd", f"127.0.0.1:{self.unused}",
+            "--call-etcd", f"http://{etcd.address}/", "--call-etcd-login-file", "login"])
+        self.url = self.nodes[0].url
+        self.write_file("login", "\ufeffroot:密:码\r\n")
 
     def submit(self, service):
         xid = f"t{next(XIDS)}"
@@ -256,16 +251,12 @@ def main():
           open(f"{folder}/log", "w+", encoding="utf-8") as log):
         etcd = Etcd(folder, log)
         stack.callback(etcd.stop)
-        node = Node(sys.argv[1], folder, log, etcd)
-        stack.callback(node.process.kill)
         try:
-            until(lambda: is_ready(node.url), "the node is ready")
-            names_without_a_registry(node)
-            service, instance = go_zero(node, etcd)
-            register = kratos_with_a_login(node, etcd, service)
-            etcd_fails_and_returns(node, etcd, service, instance, register)
-            node.process.terminate()  # with calls that still fail and look up
-            assert node.process.wait(PATIENCE_S) == 0
+            with Node(sys.argv[1], etcd) as node:  # it stops with calls that still fail and look up
+                names_without_a_registry(node)
+                service, instance = go_zero(node, etcd)
+                register = kratos_with_a_login(node, etcd, service)
+                etcd_fails_and_returns(node, etcd, service, instance, register)
         except BaseException:
             log.seek(0)
             print(log.read()[-4000:])

@@ -4,18 +4,17 @@ import http.server
 import json
 import os
 import socket
-import subprocess
 import sys
-import tempfile
 import threading
 import urllib.request
 
 from client import Mismatch
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
-__all__ = ["PATIENCE_S", "fetch", "free_ports", "once", "one_node", "until"]
+__all__ = ["PATIENCE_S", "Cluster", "fetch", "free_ports", "once", "one_node", "until"]
 
 
 def once(pairs):
@@ -46,35 +45,12 @@ class Participant(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def is_ready(address):
-    try:
-        with urllib.request.urlopen(address + "/readyz", timeout=5):
-            return True
-    except OSError:
-        return False
-
-
 @contextlib.contextmanager
 def one_node(build):
     """A node that lets everybody in: its address, the URL of a participant, and an address where no node ever runs.
     When something fails, the end of its log is shown."""
     participant = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
     threading.Thread(target=participant.serve_forever, daemon=True).start()
-    raft, port, rpc = free_ports(3)
-    address = f"http://127.0.0.1:{port}"
-    with (tempfile.TemporaryDirectory(prefix="assent-interface-") as folder, socket.socket() as other,
-          open(os.path.join(folder, "log"), "w+", encoding="utf-8") as log):
+    with Cluster(build) as cluster, socket.socket() as other:
         other.bind(("127.0.0.1", 0))  # and nobody listens
-        node = subprocess.Popen(
-            [os.path.join(build, "node", "assentd"), "--id", "1", "--data", os.path.join(folder, "data"),
-             "--cluster", f"1=127.0.0.1:{raft}", "--http", f"127.0.0.1:{port}", "--rpc", f"127.0.0.1:{rpc}",
-             "--insecure"], stdout=log, stderr=log)
-        try:
-            until(lambda: node.poll() is not None or is_ready(address), "the node is ready")
-            yield address, f"http://127.0.0.1:{participant.server_port}/call", f"127.0.0.1:{other.getsockname()[1]}"
-        except (Mismatch, OSError, subprocess.SubprocessError) as fault:
-            log.seek(0)
-            sys.exit(f"{log.read()[-2000:]}\n{fault}")
-        finally:
-            node.terminate()
-            node.wait(PATIENCE_S)
+        yield cluster.nodes[0].url, f"http://127.0.0.1:{participant.server_port}/call", f"127.0.0.1:{other.getsockname()[1]}"

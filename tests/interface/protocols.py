@@ -1,4 +1,4 @@
-"""Minimal clients of the five protocols, with one interface, and a secured node for them.
+"""Minimal clients of the five protocols, with one interface, and a node as they see it.
 
 Each client keeps one connection.  begin() and join() return "" on success, the node's message on a refusal,
 and CLOSED if the node closed the connection."""
@@ -9,16 +9,14 @@ import hmac
 import http.client
 import itertools
 import json
-import os
 import socket
 import ssl
 import struct
-import subprocess
 import time
 import urllib.parse
 import uuid
 
-from node import PATIENCE_S, free_ports, until
+from node import PATIENCE_S, until
 
 CLOSED = "the node closed the connection"
 JWT_SECRET = "a secret that the login server shares with the nodes"
@@ -42,36 +40,19 @@ def access_key(token):
 
 
 class Node:
-    """`folder` holds certs/, keys, secret and logins."""
+    """A node of a secured cluster that also listens for gRPC and Seata."""
 
-    def __init__(self, build, folder, name, number, cluster, options=()):
-        self.folder, self.name = folder, name
-        self.http, self.rpc, self.grpc, self.seata = free_ports(4)
-        self.tls = ssl.create_default_context(cafile=f"{folder}/certs/ca.pem")
-        self.h2 = ssl.create_default_context(cafile=f"{folder}/certs/ca.pem")
+    def __init__(self, node):
+        self.name, self.data, self.log, self.metric = str(node.number), node.data, node.read_log, node.read_metric
+        self.http, self.rpc, self.grpc, self.seata = node.ports.values()
+        self.ca, self.tls = node.cluster.ca, node.cluster.tls
+        self.h2 = ssl.create_default_context(cafile=self.ca)
         self.h2.set_alpn_protocols(["h2"])
-        flags = {"id": number, "data": name, "cluster": cluster, "log-presize-mb": 0,
-                 "http": f"127.0.0.1:{self.http}", "rpc": f"127.0.0.1:{self.rpc}",
-                 "dtm-grpc": f"127.0.0.1:{self.grpc}", "seata": f"127.0.0.1:{self.seata}",
-                 "tls-cert-file": "certs/node-1.pem", "tls-key-file": "certs/node-1-key.pem",
-                 "peer-ca-file": "certs/ca.pem", "jwt-secret-file": "secret", "seal-key-file": "keys",
-                 "seata-login-file": "logins", **dict(options)}
-        words = [word for flag, value in flags.items() for word in (f"--{flag}", str(value))]
-        with open(f"{folder}/{name}.log", "w", encoding="utf-8") as log:
-            self.process = subprocess.Popen([os.path.join(build, "node/assentd"), *words], cwd=folder,
-                                            stdout=log, stderr=log)
 
     def connect(self, port, tls=None, source="127.0.0.1"):
         plain = socket.create_connection(("127.0.0.1", port), PATIENCE_S, (source, 0))
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return tls.wrap_socket(plain, server_hostname="127.0.0.1") if tls else plain
-
-    def is_ready(self):
-        assert self.process.poll() is None, f"{self.name} has ended"
-        try:
-            return Http(self, ADMIN).ask("GET", "/readyz")[0] == 200
-        except OSError:
-            return False
 
     def must(self, method, path, body=None, ns=""):
         """As an administrator, across elections."""
@@ -83,14 +64,6 @@ class Node:
         until(is_answered, f"{method} {path} is answered")
         assert answers[-1][0] == 200, f"{method} {path}: {answers[-1]}"
         return json.loads(answers[-1][1])["data"]
-
-    def metric(self, name):
-        lines = Http(self, ADMIN).ask("GET", "/metrics")[1].splitlines()
-        return next(float(line.split()[-1]) for line in lines if line.startswith(f"assent_{name} "))
-
-    def log(self):
-        with open(f"{self.folder}/{self.name}.log", encoding="utf-8") as log:
-            return log.read()
 
 
 class Client:

@@ -12,11 +12,10 @@ import os
 import re
 import subprocess
 import sys
-import tempfile
 import time
 import types
 
-from node import PATIENCE_S, free_ports, until
+from node import PATIENCE_S, Cluster, until
 from protocols import (ADMIN, CLOSED, JWT_SECRET, NOWHERE, PROTOCOLS, Http, Native, Node, Seata, access_key, jwt,
                        sign_seata_login)
 
@@ -154,13 +153,13 @@ def the_audit_log_shows_identities_to_admins_only(world, protocol):
     expect(protocol(world.main, ADMIN).read_audit(), "stored")
     verified = subprocess.run(
         [world.assentctl, "--endpoints", f"https://127.0.0.1:{world.main.http}", "audit", "verify"], check=True,
-        env={**os.environ, "ASSENT_TOKEN": VIEWER, "ASSENT_CA_FILE": world.main.folder + "/certs/ca.pem"},
+        env={**os.environ, "ASSENT_TOKEN": VIEWER, "ASSENT_CA_FILE": str(world.main.ca)},
         capture_output=True, text=True, timeout=PATIENCE_S)
     expect(verified.stdout, "hidden from you")
 
 
 def find_ciphertext(node):
-    for path in glob.glob(f"{node.folder}/{node.name}/log/journal*"):
+    for path in glob.glob(f"{node.data}/log/journal*"):
         with open(path, "rb") as file:
             stored = file.read()
         assert SECRET.encode() not in stored
@@ -415,28 +414,23 @@ RULES = [
 ]
 
 
-def write_files(folder, assentctl):
-    for words in ["cert", "init", "--dir", "certs", "127.0.0.1"], ["key", "new", "keys"]:
-        subprocess.run([assentctl, *words], cwd=folder, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_S)
+def start(stack, build, options=(), size=1):
+    cluster = Cluster(build, size, listeners=["dtm-grpc", "seata"], secure=True, options=[
+        "--jwt-secret-file", "secret", "--seal-key-file", "keys", "--seata-login-file", "logins", *options])
     quotas = ["rate", "calm", "inflight", "body", "slow", *(f"all{i}" for i in range(10))]
     tokens = [BANK, SHOP, VIEWER, STORED, *(token_of(rule, Seata) for rule in quotas)]
-    for name, text in ("secret", JWT_SECRET), ("logins", "".join(f"{access_key(token)} {token}\n" for token in tokens)):
-        with open(f"{folder}/{name}", "w", encoding="utf-8") as file:
-            file.write(text)
+    cluster.write_file("secret", JWT_SECRET)
+    cluster.write_file("logins", "".join(f"{access_key(token)} {token}\n" for token in tokens))
+    cluster.write_file("keys", f"1 {os.urandom(64).hex()}\n")
+    return [Node(node) for node in stack.enter_context(cluster).nodes]
 
 
-def run(build, folder, nodes):
-    def start(name, options=(), number=1, cluster=None):
-        nodes.append(Node(build, folder, name, number, cluster or f"1=127.0.0.1:{free_ports(1)[0]}", options))
-        return nodes[-1]
-    assentctl = os.path.join(build, "client/ctl/assentctl")
-    write_files(folder, assentctl)
-    pair = "1=127.0.0.1:{},2=127.0.0.1:{}".format(*free_ports(2))
+def run(stack, build):
     world = types.SimpleNamespace(
-        assentctl=assentctl, main=start("main"), pair=[start(f"pair{i}", (), i, pair) for i in (1, 2)],
-        slow=start("slow", {"http-read-s": 1, "identity-requests-per-s": 1}),
-        small=start("small", {"http-read-s": 3600, "http-body-mb": 8, "identity-body-mb": 3, "identity-inflight": INFLIGHT}))
-    until(lambda: all(node.is_ready() for node in nodes), "the nodes are ready")
+        assentctl=os.path.join(build, "client/ctl/assentctl"), main=start(stack, build)[0], pair=start(stack, build, size=2),
+        slow=start(stack, build, ["--http-read-s", 1, "--identity-requests-per-s", 1])[0],
+        small=start(stack, build, ["--http-read-s", 3600, "--http-body-mb", 8, "--identity-body-mb", 3,
+                                   "--identity-inflight", INFLIGHT])[0])
     populate(world.main, BANK, "", "same")
     populate(world.main, SHOP, "shop", "same")
     failed = 0
@@ -451,22 +445,14 @@ def run(build, folder, nodes):
                 print(f"FAILED: {rule.__name__} over {protocol.__name__}", flush=True)
                 sys.excepthook(*sys.exc_info())
                 failed += 1
-    assert not any(SECRET in node.log() for node in nodes)
+    assert not any(SECRET in node.log() for node in (world.main, world.slow, world.small, *world.pair))
     return failed
 
 
 def main():
-    nodes: list[Node] = []
-    with tempfile.TemporaryDirectory(prefix="assent-tenants-") as folder:
-        try:
-            failed = run(os.path.abspath(sys.argv[1]), folder, nodes)
-        finally:
-            for node in nodes:
-                node.process.terminate()
-            for node in nodes:
-                if node.process.wait(PATIENCE_S) != 0:
-                    print(f"{node.name} ended with {node.process.returncode}:\n{node.log()[-3000:]}")
-    sys.exit(1 if failed or any(node.process.returncode != 0 for node in nodes) else 0)
+    with contextlib.ExitStack() as stack:
+        failed = run(stack, os.path.abspath(sys.argv[1]))
+    sys.exit(1 if failed else 0)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,6 @@
     java.py BUILD CACHE benchmark [SECONDS]   transfers under assent, Narayana and Atomikos; 20 s a round
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
-import glob
 import hashlib
 import os
 import re
@@ -20,8 +19,10 @@ HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
+from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
-from servers import PASSWORD, Servers, find_postgresql  # noqa: E402
+from processes import require  # noqa: E402
+from servers import PASSWORD, Servers  # noqa: E402
 
 # A JVM that lives for seconds spends most of them in its optimizing compiler.  The benchmark keeps it.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -65,11 +66,12 @@ def compile_tests(cache, folder):
 
 def describe(servers):
     """What the Java programs learn about the servers."""
-    return {**os.environ, "TEST_SOURCES": str(SOURCES), "TEST_NODES": servers.addresses(), "TEST_PASSWORD": PASSWORD,
-            "TEST_NODE_PIDS": ",".join(str(node.pid) for node in servers.nodes),
+    return {**os.environ, "TEST_SOURCES": str(SOURCES), "TEST_PASSWORD": PASSWORD,
+            "TEST_NODES": ",".join(servers.cluster.list_addresses()),
+            "TEST_NODE_PIDS": ",".join(str(node.process.pid) for node in servers.cluster.nodes),
             "TEST_PARTICIPANT_PORT": str(servers.participant_port),
-            "TEST_POSTGRESQL": f"jdbc:postgresql://127.0.0.1:{servers.postgresql_port}/bank",
-            "TEST_MARIADB": f"jdbc:mariadb://127.0.0.1:{servers.mariadb_port}/bank"}
+            "TEST_POSTGRESQL": f"jdbc:postgresql://127.0.0.1:{servers.postgresql.port}/bank",
+            "TEST_MARIADB": f"jdbc:mariadb://127.0.0.1:{servers.mariadb.port}/bank"}
 
 
 def run_suite(build, cache, folder, classes):
@@ -110,8 +112,8 @@ def run_tutorial(build, cache, folder, _):
         servers.start_databases()
         servers.start_cluster(1)
         page = (SOURCES / "docs/tutorial/spring.md").read_text(encoding="utf-8")
-        for written, real in (("/path/to/assent", origin.as_uri()), (":8080", f":{servers.http[0]}"),
-                              (":5432", f":{servers.postgresql_port}"), (":3306", f":{servers.mariadb_port}")):
+        for written, real in (("/path/to/assent", origin.as_uri()), (":8080", f":{servers.cluster.nodes[0].ports['http']}"),
+                              (":5432", f":{servers.postgresql.port}"), (":3306", f":{servers.mariadb.port}")):
             page = page.replace(written, real)
         output, compared = "", 0
         for language, text in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.DOTALL | re.MULTILINE):
@@ -122,7 +124,7 @@ def run_tutorial(build, cache, folder, _):
                 assert done.returncode == 0, f"{text}failed:\n{output}"
             elif language == "sql":
                 servers.psql(text)
-                servers.mariadb(f"use bank; {text}")
+                servers.mariadb.execute(f"use bank; {text}")
             elif language == "text":
                 assert text in output, f"the page shows\n{text}but the command printed\n{output}"
                 compared += 1
@@ -132,7 +134,7 @@ def run_tutorial(build, cache, folder, _):
                 file.write_text(text, encoding="utf-8")
         assert compared > 0
         assert servers.psql("select balance from account where id = 'alice'") == "7500"
-        assert servers.mariadb("select balance from bank.account where id = 'bob'") == "12500"
+        assert servers.mariadb.execute("select balance from bank.account where id = 'bob'") == "12500"
     (cache / "installed").write_text(digest_library())
 
 
@@ -141,21 +143,12 @@ def main():
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"
-    for program in ("javac", "mvn", "git", "mariadbd", "mariadb-install-db", f"{find_postgresql()}/postgres"):
-        if shutil.which(program) is None:
-            print(f"SKIPPED: {program} is not installed")
-            sys.exit(77)
+    require("javac", "mvn", "git", "mariadbd", "mariadb-install-db", f"{POSTGRESQL}/postgres")
     build, cache = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve()
     cache.mkdir(parents=True, exist_ok=True)
     os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} {' '.join(QUICK_START)} -Dmaven.repo.local={cache}/repository"
     with tempfile.TemporaryDirectory(prefix="assent-java-") as folder:
-        try:
-            parts[sys.argv[3]](build, cache, Path(folder), sys.argv[4:])
-        except (AssertionError, TimeoutError, subprocess.CalledProcessError) as error:
-            for log in sorted(glob.glob(f"{folder}/*.log")):
-                print(f"---- {os.path.basename(log)}", *Path(log).read_text(errors="replace").splitlines()[-10:], sep="\n")
-            failed = isinstance(error, subprocess.CalledProcessError)
-            sys.exit(f"{error.cmd[0]} failed {error.stderr or ''}" if failed else str(error))
+        parts[sys.argv[3]](build, cache, Path(folder), sys.argv[4:])
 
 
 if __name__ == "__main__":

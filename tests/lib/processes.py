@@ -1,9 +1,11 @@
 """What tests share that start programs on this machine."""
 import os
+import shutil
 import socket
+import sys
 import time
 
-PATIENCE_S = 60
+PATIENCE_S = 120  # the deadline of every wait; only a failing test reaches it
 
 
 # Where free_port.h takes its ports, in the same way.
@@ -58,9 +60,31 @@ def free_ports(n):
             return ports
 
 
-def until(condition, what, patience_s=PATIENCE_S):
-    end = time.monotonic() + patience_s
-    while not condition():
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def until(condition, what, patience_s=PATIENCE_S, tolerate=()):
+    """Returns the first true value of `condition`.  An exception of a type in `tolerate` counts as false."""
+    end, last = time.monotonic() + patience_s, ""
+    while True:
+        try:
+            if found := condition():
+                return found
+        except tolerate as error:
+            last = f" ({error})"
         if time.monotonic() > end:
-            raise TimeoutError(f"not within {patience_s} s: {what}")
+            raise TimeoutError(f"not within {patience_s} s: {what}{last}")
         time.sleep(0.05)
+
+
+def skip(why):
+    print(f"SKIPPED: {why}")
+    sys.exit(77)
+
+
+def require(*programs):
+    for program in programs:
+        if shutil.which(program) is None:
+            skip(f"{program} is not installed")

@@ -9,29 +9,24 @@ from processes import until
 import assent
 
 
-def run_server(server, *arguments):
-    try:
-        server.start(*arguments)
-        yield server
-    finally:
-        server.stop()
-
-
 @pytest.fixture(scope="session")
 def postgresql():
-    yield from run_server(servers.PostgreSql("postgresql"))
+    with servers.PostgreSql() as server:
+        yield server
 
 
 @pytest.fixture(scope="session")
 def mariadb():
-    yield from run_server(servers.MySql("mariadb"))
+    with servers.MySql() as server:
+        yield server
 
 
 @pytest.fixture(scope="session")
 def mysql():
     if "ASSENT_MYSQLD" not in os.environ:
         pytest.skip("MySQL is not installed: ASSENT_MYSQLD names its mysqld")
-    yield from run_server(servers.MySql("mysql"), os.environ["ASSENT_MYSQLD"])
+    with servers.MySql(os.environ["ASSENT_MYSQLD"]) as server:
+        yield server
 
 
 def pytest_terminal_summary(terminalreporter):
@@ -40,13 +35,9 @@ def pytest_terminal_summary(terminalreporter):
 
 
 @pytest.fixture(scope="session")
-def cluster(tmp_path_factory):
-    cluster = servers.Cluster(tmp_path_factory.mktemp("cluster"))
-    try:
-        cluster.start()
+def cluster():
+    with servers.Cluster() as cluster:
         yield cluster
-    finally:
-        cluster.local("down", "--wipe")
 
 
 @pytest.fixture
@@ -98,7 +89,7 @@ def resources(assent_node, postgresql, mariadb):
     with assent.Client(assent_node.url, timeout=90) as client:
         register(client, postgresql, mariadb)
         for database in postgresql, mariadb:
-            until(lambda: enrol(client, database), "the table is enrolled for AT", 120)
+            until(lambda: enrol(client, database), "the table is enrolled for AT")
     return postgresql, mariadb
 
 

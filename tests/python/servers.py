@@ -1,21 +1,17 @@
 """Servers of the tests' own, on loopback: databases, a secured cluster, a participant and a proxy that loses traffic."""
 import contextlib
-import glob
 import http.server
 import os
-import shutil
-import signal
-import socket
-import subprocess
-import tempfile
 import threading
 from pathlib import Path
 
 import aiomysql
+import databases
 import httpx
+import nodes
 import psycopg
 import pymysql
-from processes import free_ports, until
+from processes import until
 
 import assent
 
@@ -25,28 +21,13 @@ SOURCES = Path(__file__).resolve().parents[2]
 class Server:
     """A database server with a table `account`."""
 
-    def __init__(self, name):
-        self.name, self.port, self.process = name, free_ports(1)[0], None
-        self.folder = Path(tempfile.mkdtemp(prefix="assent-python-"))
-        self.become = []
-        if os.geteuid() == 0:  # they refuse to run as root
-            self.become = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
-            shutil.chown(self.folder, "nobody")
-
-    def launch(self, initialize, serve):
-        with open(self.folder / "log", "w") as log:
-            options = {"cwd": self.folder, "stdout": log, "stderr": log}
-            assert subprocess.run(self.become + initialize, **options).returncode == 0, (self.folder / "log").read_text()
-            self.process = subprocess.Popen(self.become + serve, **options)
-        until(self.is_ready, f"{self.name} answers", 120)
+    def __enter__(self):
+        super().__enter__()
+        self.name = self.resource["kind"]
         self.run("create table account (id varchar(64) primary key, balance bigint not null check (balance >= 0))")
         with contextlib.closing(self.connect()) as connection:
             assent.Guard(key=None).create_table(connection)
-
-    def is_ready(self):
-        assert self.process.poll() is None, (self.folder / "log").read_text()
-        with contextlib.suppress(psycopg.OperationalError, pymysql.OperationalError):
-            return self.run("select 1")
+        return self
 
     def run(self, sql, values=None):
         with contextlib.closing(self.connect(autocommit=True)) as connection:
@@ -55,12 +36,6 @@ class Server:
     def balance(self, account):
         return self.run("select balance from account where id = %s", [account])[0][0]
 
-    def stop(self):
-        if self.process is not None:
-            self.process.send_signal(self.STOP)
-            self.process.wait()
-        shutil.rmtree(self.folder)
-
 
 def execute(connection, sql, values=None):
     cursor = connection.cursor()
@@ -68,17 +43,11 @@ def execute(connection, sql, values=None):
     return list(cursor.fetchall()) if cursor.description else None
 
 
-class PostgreSql(Server):
-    STOP = signal.SIGQUIT
-
-    def start(self):
-        programs = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
+class PostgreSql(Server, databases.Postgres):
+    def __init__(self):
+        super().__init__()
         self.dsn = f"host=127.0.0.1 port={self.port} user=assent dbname=postgres sslmode=disable"
         self.url = f"postgresql+psycopg://assent@127.0.0.1:{self.port}/postgres"
-        self.resource = {"kind": "postgresql", "address": f"127.0.0.1:{self.port}", "database": "postgres", "user": "assent"}
-        self.launch([f"{programs}/initdb", "-D", "data", "-U", "assent", "-A", "trust", "-N", "--no-locale", "-E", "UTF8"],
-                    [f"{programs}/postgres", "-D", "data", "-p", str(self.port), "-h", "127.0.0.1", "-k", "",
-                     "-c", "fsync=off", "-c", "max_prepared_transactions=50"])
 
     def connect(self, **options):
         return psycopg.connect(self.dsn, **options)
@@ -88,18 +57,8 @@ class PostgreSql(Server):
 
     @contextlib.contextmanager
     def run_pooler(self):
-        """PgBouncer in transaction mode.  It resets the session after each transaction."""
-        port = free_ports(1)[0]
-        (self.folder / "pooler.ini").write_text(
-            f"[databases]\npostgres = host=127.0.0.1 port={self.port} user=assent\n[pgbouncer]\nlisten_addr = 127.0.0.1\n"
-            f"listen_port = {port}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\nserver_reset_query_always = 1\n")
-        (self.folder / "pooler.ini").chmod(0o644)
-        with subprocess.Popen([*self.become, "pgbouncer", "pooler.ini"], cwd=self.folder) as pooler:
-            try:
-                until(lambda: pooler.poll() is not None or is_listening(port), "PgBouncer listens")
-                yield self.dsn.replace(str(self.port), str(port))
-            finally:
-                pooler.kill()
+        with super().run_pooler() as address:
+            yield self.dsn.replace(str(self.port), address.split(":")[1])
 
     def list_prepared(self):
         return self.run("select gid from pg_prepared_xacts")
@@ -108,28 +67,11 @@ class PostgreSql(Server):
         self.run("select pg_terminate_backend(%s, 60000)", [connection.info.backend_pid])
 
 
-class MySql(Server):
-    """MariaDB, or MySQL if `mysqld` names its program."""
-    STOP = signal.SIGKILL
-
-    def start(self, mysqld=None):
+class MySql(Server, databases.MySql):
+    def __init__(self, mysqld=None):
+        super().__init__(["loose-innodb-snapshot-isolation=ON"], mysqld)  # MariaDB's default since 11.6
         self.options = {"host": "127.0.0.1", "port": self.port, "user": "root", "db": "bank"}
         self.url = f"mysql+pymysql://root@127.0.0.1:{self.port}/bank"
-        self.resource = {"kind": "mysql" if mysqld else "mariadb", "address": f"127.0.0.1:{self.port}",
-                         "database": "bank", "user": "root", "tls": "disable"}
-        (self.folder / "init.sql").write_text("create database bank;\n")
-        (self.folder / "init.sql").chmod(0o644)
-        common = ["--no-defaults", f"--datadir={self.folder}/data", f"--tmpdir={self.folder}", "--innodb-flush-method=nosync"]
-        serve = [f"--port={self.port}", "--bind-address=127.0.0.1", f"--socket={self.folder}/socket", "--pid-file=pid",
-                 f"--init-file={self.folder}/init.sql", "--innodb-buffer-pool-size=32M", "--skip-log-bin",
-                 "--innodb-flush-log-at-trx-commit=0", "--skip-performance-schema"]
-        if mysqld:
-            common += ["--auto-generate-certs=OFF"]
-            self.launch([mysqld, *common, "--initialize-insecure"], [mysqld, *common, *serve, "--mysqlx=OFF"])
-        else:
-            common += ["--innodb-log-file-size=16M"]
-            self.launch(["mariadb-install-db", *common, "--auth-root-authentication-method=normal", "--skip-test-db"],
-                        ["mariadbd", *common, *serve, "--loose-innodb-snapshot-isolation=ON"])  # the default since 11.6
 
     def connect(self, **options):
         return pymysql.connect(host="127.0.0.1", port=self.port, user="root", database="bank", ssl_disabled=True, **options)
@@ -146,47 +88,15 @@ class MySql(Server):
         until(lambda: not self.run(f"select 1 from information_schema.processlist where id = {session}"), "it has ended")
 
 
-class Cluster:
+class Cluster(nodes.Cluster):
     """Three nodes with TLS and authentication."""
 
-    def __init__(self, folder):
-        self.folder, self.port = folder, free_ports(30)[0]
-        self.nodes = [f"https://127.0.0.1:{self.port + i}" for i in range(3)]
-        self.ca = folder / "certs" / "ca.pem"
-
-    def local(self, *arguments):
-        ctl = f"{os.environ['ASSENT_BUILD_DIR']}/client/ctl/assentctl"
-        done = subprocess.run([ctl, "local", *arguments, "--dir", self.folder], capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-
-    def start(self):
-        """Also restarts killed nodes."""
-        self.local("up", "--secure", "--port", str(self.port))
-        self.token = (self.folder / "admin-token").read_text().strip()
+    def __init__(self):
+        super().__init__(os.environ["ASSENT_BUILD_DIR"], 3, secure=True)
+        self.urls = [node.url for node in self.nodes]
 
     def connect(self, **options):
-        return assent.Client(**{"nodes": self.nodes, "tls": self.ca, "token": self.token, "timeout": 90} | options)
-
-    def find_leader(self):
-        """Its index in `nodes`."""
-        with self.connect() as client:
-            return wait_for(lambda: client.request("GET", "cluster")["leaderId"]) - 1
-
-    def kill_leader(self):
-        leader = self.find_leader()
-        self.local("kill", str(leader + 1))
-        until(lambda: self.find_leader() != leader, "another node leads")
-
-
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
-def wait_for(get):
-    found = []
-    until(lambda: found.append(get()) or found[-1], "a value")
-    return found[-1]
+        return assent.Client(**{"nodes": self.urls, "tls": self.ca, "token": self.token, "timeout": 90} | options)
 
 
 @contextlib.contextmanager

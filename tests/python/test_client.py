@@ -206,7 +206,7 @@ def test_a_node_that_hangs_is_left(assent_node):
             def tick():
                 with contextlib.suppress(assent.OutcomeUnknown):
                     return client.lamport()
-            assert servers.wait_for(tick)
+            assert until(tick, "a tick succeeds")
         released.set()
 
 
@@ -271,7 +271,7 @@ def test_tls_and_tokens(cluster, monkeypatch):
     async def main():
         async def get_token():
             return cluster.token + "\n"
-        async with assent.AsyncClient(cluster.nodes, tls=cluster.ca, token=get_token) as client:
+        async with assent.AsyncClient(cluster.urls, tls=cluster.ca, token=get_token) as client:
             return await client.lamport()
 
     assert asyncio.run(main())
@@ -279,7 +279,7 @@ def test_tls_and_tokens(cluster, monkeypatch):
     with cluster.connect() as admin:
         admin.request("PUT", "identities/shop", {"grants": [{"namespace": "shop", "role": "client"}],
                                                  "tokenHash": hashlib.sha256(token.encode()).hexdigest()})
-    for name, value in {"ENDPOINTS": ",".join(cluster.nodes), "CA_FILE": cluster.ca, "TOKEN": token, "NAMESPACE": "shop"}.items():
+    for name, value in {"ENDPOINTS": ",".join(cluster.urls), "CA_FILE": cluster.ca, "TOKEN": token, "NAMESPACE": "shop"}.items():
         monkeypatch.setenv(f"ASSENT_{name}", str(value))
 
     def commit():
@@ -294,9 +294,9 @@ def test_tls_and_tokens(cluster, monkeypatch):
 
 def test_the_client_follows_the_leader_and_survives_its_death(cluster):
     def is_redirected(listed):
-        leader = cluster.find_leader()
-        followers = [node for index, node in enumerate(cluster.nodes) if index != leader]
-        with cluster.connect(nodes=followers + [cluster.nodes[leader]] * listed) as client:
+        leader = cluster.find_leader().url
+        followers = [url for url in cluster.urls if url != leader]
+        with cluster.connect(nodes=followers + [leader] * listed) as client:
             client.lamport()
             return client._transport._current == (2 if listed else 0)
 

@@ -24,13 +24,13 @@ def environment(cluster, postgresql, mariadb):
     with cluster.connect() as admin:
         register(admin, postgresql, mariadb)
         for database in postgresql, mariadb:
-            until(lambda: enrol(admin, database), "the table is enrolled for AT", 120)
+            until(lambda: enrol(admin, database), "the table is enrolled for AT")
         admin.request("PUT", "identities/bank", {"grants": [{"namespace": NAMESPACE, "role": "client"}],
                                                  "tokenHash": hashlib.sha256(token.encode()).hexdigest()})
-    for node in cluster.nodes:
+    for node in cluster.urls:
         with cluster.connect(nodes=node) as admin:
             admin.request("GET", "identities/bank")  # a linearizable read: the node now knows the token
-    return os.environ | {"ASSENT_ENDPOINTS": ",".join(cluster.nodes), "ASSENT_CA_FILE": str(cluster.ca),
+    return os.environ | {"ASSENT_ENDPOINTS": ",".join(cluster.urls), "ASSENT_CA_FILE": str(cluster.ca),
                          "ASSENT_TOKEN": token, "ASSENT_NAMESPACE": NAMESPACE}
 
 

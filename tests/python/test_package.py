@@ -8,8 +8,8 @@ from decimal import Decimal
 
 import httpx
 import pytest
-from processes import free_ports, until
-from servers import SOURCES, is_listening
+from processes import free_ports, is_listening, until
+from servers import SOURCES
 
 LIBRARY = SOURCES / "client/python"
 USERS_TEST = """

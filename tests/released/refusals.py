@@ -5,11 +5,9 @@
 The response to such a request is stored in the replicated state, error message included.  A reworded message
 therefore makes old and new nodes diverge, unless a feature level gates it.  The arguments are those of upgrade.py."""
 import json
-import os
 import sys
-import tempfile
 
-from upgrade import PATIENCE_S, Cluster, old_program, until
+from upgrade import Cluster, ask, check_alive, check_digests, old_program, until
 
 RELEASE = "51ad4fd"
 BY = {"by": "ann", "reason": "a test"}
@@ -76,73 +74,50 @@ REFUSED = [
 ]
 
 
-def post(cluster, node, path, body, key):
+def post(node, path, body, key):
     """(status, response); retries while the cluster has no leader."""
-    last = [0, b""]
-
     def attempt():
-        last[:] = cluster.ask(node, "/api/v1" + path, body, key)
-        return last[0] not in (0, 503, 504)
-    until(attempt, f"a response to {path}")
-    return last[0], json.loads(last[1])
+        status, text = ask(node, path, body, key)
+        return status not in (0, 503, 504) and (status, json.loads(text))
+    return until(attempt, f"a response to {path}")
 
 
-def check_digests(cluster, after):
-    def equal():
-        views = [cluster.view(i) for i in range(3)]
-        if not all(views) or len({view["appliedIndex"] for view in views}) > 1:
-            return False
-        assert len({view["digest"] for view in views}) == 1, f"the replicas differ after {after}"
-        return True
-    until(equal, "all nodes have applied the same index")
-
-
-def make_leader(cluster, node):
+def make_leader(node):
     def leads():
-        if cluster.view(node).get("leaderId") == node + 1:
+        if node.read_view().get("leaderId") == node.number:
             return True
-        cluster.ask(node, "/api/v1/cluster/transfer", {"id": node + 1})
+        ask(node, "/cluster/transfer", {"id": node.number})
         return False
-    until(leads, f"node {node + 1} leads")
+    until(leads, f"node {node.number} leads")
 
 
-def refusals(cluster, node):
-    """How many commands the node's state machine has refused."""
-    page = cluster.ask(node, "/metrics", timeout=PATIENCE_S)[1].decode()
-    return int(page.split("\nassent_apply_refusals_total ")[1].split()[0])
-
-
-def run(cluster, old, new):
-    for i, program in enumerate((old, old, new)):
-        cluster.start(i, program, wait=False)
-    until(lambda: all(cluster.view(i).get("featureLevel") == 7 for i in range(3)), "the old release's feature level")
+def run(cluster):
+    old, _, new = cluster.nodes
+    until(lambda: all(node.read_view().get("featureLevel") == 7 for node in cluster.nodes), "the old release's feature level")
     for i, (path, body) in enumerate(SETUP):
-        status, response = post(cluster, 0, path, body, f"setup-{i}")
+        status, response = post(old, path, body, f"setup-{i}")
         assert status == 200, (path, response)
-    for leader, follower in (0, 2), (2, 0):
-        make_leader(cluster, leader)
-        before = refusals(cluster, leader)
+    for leader, follower in (old, new), (new, old):
+        make_leader(leader)
+        before = leader.read_metric("apply_refusals_total")
         for i, (path, body) in enumerate(REFUSED):
-            status, response = post(cluster, leader, path, body, f"{leader}-{i}")
+            status, response = post(leader, path, body, f"{leader.number}-{i}")
             assert 400 <= status < 500, (path, body, response)
             check_digests(cluster, f"{path} {body}: {response}")
-            _, again = post(cluster, follower, path, body, f"{leader}-{i}")
+            _, again = post(follower, path, body, f"{leader.number}-{i}")
             assert again.get("error") == response["error"], (path, response, again)
-        applied = refusals(cluster, leader) - before
+        applied = leader.read_metric("apply_refusals_total") - before
         assert applied >= len(REFUSED), f"only {applied} of {len(REFUSED)} requests reached the state machine"
-    cluster.alive()
+    check_alive(cluster)
     print(f"{len(REFUSED)} refusals under an old and a new leader left the digests equal")
 
 
 def main():
     source, build, cache = sys.argv[1:]
-    old, new = old_program(source, cache, RELEASE, "-O0"), os.path.join(build, "node", "assentd")
-    with tempfile.TemporaryDirectory(prefix="assent-refusals-") as folder:
-        cluster = Cluster(folder)
-        try:
-            run(cluster, old, new)
-        finally:
-            cluster.close()
+    old, cluster = old_program(source, cache, RELEASE, "-O0"), Cluster(build, 3)
+    cluster.nodes[0].program = cluster.nodes[1].program = old
+    with cluster:
+        run(cluster)
 
 
 if __name__ == "__main__":

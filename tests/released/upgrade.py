@@ -9,18 +9,15 @@ What must hold: no node ends but by our signal, nothing that was acknowledged is
 keeps the first feature level until the last node is new, an old program is refused from then on."""
 import json
 import os
-import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
-import urllib.error
-import urllib.request
 import uuid
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from processes import PATIENCE_S, free_ports, until  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S, until  # noqa: E402
 
 RELEASE = "1e1f2d0"
 
@@ -50,73 +47,23 @@ def old_program(source, cache, release=RELEASE, optimize="-O1"):
     return program
 
 
-class Cluster:
-    def __init__(self, folder):
-        self.folder = folder
-        self.raft, self.http, self.rpc = free_ports(3), free_ports(3), free_ports(3)
-        self.nodes: list[subprocess.Popen | None] = [None] * 3
+def ask(node, path, body=None, key=None):
+    return node.request("GET" if body is None else "POST", "/api/v1" + path, body, {"Idempotency-Key": key} if key else {})
 
-    def start(self, i, program, wait=True):
-        members = ",".join(f"{k + 1}=127.0.0.1:{p}" for k, p in enumerate(self.raft))
-        with open(self.log(i), "a", encoding="utf-8") as log:
-            self.nodes[i] = subprocess.Popen(
-                [program, "--id", str(i + 1), "--name", f"n{i + 1}", "--data", f"{self.folder}/{i + 1}", "--cluster",
-                 members, "--http", f"127.0.0.1:{self.http[i]}", "--rpc", f"127.0.0.1:{self.rpc[i]}", "--insecure"],
-                stdout=log, stderr=log)
-        if wait:
-            until(lambda: self.get(i, "/readyz") is not None, f"node {i + 1} is ready")
 
-    def stop(self, i):
-        node, self.nodes[i] = self.nodes[i], None
-        node.send_signal(signal.SIGTERM)
-        code = node.wait(PATIENCE_S)
-        assert code == 0, f"node {i + 1} ended with {code}"
+def check_alive(cluster):
+    for node in cluster.nodes:
+        node.check_alive()
 
-    def close(self):
-        for node in self.nodes:
-            if node is not None:
-                node.kill()
-                node.wait()
 
-    def log(self, i):
-        return f"{self.folder}/{i + 1}.log"
-
-    def alive(self):
-        for i, node in enumerate(self.nodes):
-            assert node is None or node.poll() is None, f"node {i + 1} died with {node.returncode}"
-
-    def ask(self, i, path, body=None, key=None, timeout=5):
-        """(status, answer); status 0: nobody answered."""
-        headers = {"Idempotency-Key": key} if key else {}
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://127.0.0.1:{self.http[i]}{path}", data, headers)
-        try:
-            with urllib.request.urlopen(request, timeout=timeout) as r:
-                return r.status, r.read()
-        except urllib.error.HTTPError as e:
-            return e.code, e.read()
-        except OSError:
-            return 0, b""
-
-    def get(self, i, path):
-        status, answer = self.ask(i, path)
-        return answer if status == 200 else None
-
-    def view(self, i):
-        answer = self.get(i, "/api/v1/cluster")
-        return json.loads(answer)["data"] if answer else {}
-
-    def await_leader(self):
-        found = []
-        until(lambda: found.append(self.leader()) or found[-1] is not None, "there is a leader")
-        return found[-1]
-
-    def leader(self):
-        for i, node in enumerate(self.nodes):
-            view = self.view(i) if node is not None else {}
-            if view.get("leaderId"):
-                return view["leaderId"] - 1
-        return None
+def check_digests(cluster, after):
+    def equal():
+        views = [node.read_view() for node in cluster.nodes]
+        if not all(views) or len({view["appliedIndex"] for view in views}) > 1:
+            return False
+        assert len({view["digest"] for view in views}) == 1, f"the replicas differ after {after}"
+        return True
+    until(equal, "all nodes have applied the same index")
 
 
 class Load(threading.Thread):
@@ -132,7 +79,7 @@ class Load(threading.Thread):
         key, node = None if body is None else uuid.uuid4().hex, self.number
         end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end:
-            status, answer = self.cluster.ask(node % 3, "/api/v1" + path, body, key)
+            status, answer = ask(self.cluster.nodes[node % 3], path, body, key)
             if status == 200:
                 return json.loads(answer)["data"]
             if status not in (0, 503, 504):
@@ -162,13 +109,14 @@ def progress(cluster, loads):
     for load in loads:
         if load.fault:
             raise load.fault
-    cluster.alive()
+    check_alive(cluster)
 
 
-def replace(cluster, loads, i, program):
-    cluster.stop(i)
+def replace(cluster, loads, node, program):
+    node.stop()
     progress(cluster, loads)
-    cluster.start(i, program)
+    node.program = program
+    cluster.start()
     progress(cluster, loads)
 
 
@@ -181,33 +129,23 @@ def check_content(cluster, loads):
         for xid in load.committed:
             found = load.must(f"/transaction/status/{xid}", None)
             assert found["status"] == "COMMITTED", found
-
-    def equal():
-        views = [cluster.view(i) for i in range(3)]
-        if len({v.get("appliedIndex") for v in views}) > 1:
-            return False
-        assert len({v["digest"] for v in views}) == 1, "the replicas differ"
-        return True
-    until(equal, "all nodes stand at one index")
+    check_digests(cluster, "the upgrade")
 
 
 def upgrade(cluster, loads, old, new):
-    for i in range(3):
-        cluster.start(i, old, wait=False)
-    until(lambda: all(cluster.get(i, "/readyz") for i in range(3)), "the old cluster is ready")
     for load in loads:
         load.start()
     progress(cluster, loads)
-    leader = cluster.await_leader()
-    followers = [i for i in range(3) if i != leader]
+    leader = cluster.find_leader()
+    followers = [node for node in cluster.nodes if node is not leader]
     replace(cluster, loads, followers[0], new)
     replace(cluster, loads, followers[0], old)  # until all are new one may go back
     replace(cluster, loads, followers[0], new)
     replace(cluster, loads, followers[1], new)
-    cluster.await_leader()
-    assert cluster.view(followers[0])["featureLevel"] == 1, "the level rose with an old node in the cluster"
+    cluster.find_leader()
+    assert followers[0].read_view()["featureLevel"] == 1, "the level rose with an old node in the cluster"
     replace(cluster, loads, leader, new)
-    until(lambda: all(cluster.view(i).get("featureLevel", 0) >= 2 for i in range(3)), "the level rises")
+    until(lambda: all(node.read_view().get("featureLevel", 0) >= 2 for node in cluster.nodes), "the level rises")
     progress(cluster, loads)
     for load in loads:
         load.ending = True
@@ -217,32 +155,24 @@ def upgrade(cluster, loads, old, new):
     check_content(cluster, loads)
     tag = loads[0].made[0][:16]
     assert loads[0].made[-1][:16] != tag, "made xids do not hold the number that was drawn"
-    cluster.stop(leader)  # and now an old program is kept away from what it cannot read
-    cluster.start(leader, old, wait=False)
-    assert cluster.nodes[leader].wait(PATIENCE_S) != 0
-    cluster.nodes[leader] = None
-    with open(cluster.log(leader), encoding="utf-8") as log:
-        assert "use the version of assent that wrote it" in log.read(), "no word of why it does not start"
-    cluster.start(leader, new)
-    cluster.alive()
+    leader.stop()  # and now an old program is kept away from what it cannot read
+    leader.program = old
+    leader.start()
+    assert leader.wait() != 0
+    assert "use the version of assent that wrote it" in leader.read_log(), "no word of why it does not start"
+    leader.program = new
+    cluster.start()
     print(f"{sum(len(load.committed) for load in loads)} transactions survived the way from {RELEASE} to today")
 
 
 def main():
     source, build, cache = sys.argv[1:]
-    old, new = old_program(source, cache), os.path.join(build, "node", "assentd")
-    with tempfile.TemporaryDirectory(prefix="assent-upgrade-") as folder:
-        cluster = Cluster(folder)
-        loads = [Load(cluster, k) for k in range(3)]
-        try:
-            upgrade(cluster, loads, old, new)
-        except BaseException:
-            for i in range(3):
-                with open(cluster.log(i), encoding="utf-8") as log:
-                    print(f"--- node {i + 1}\n" + "".join(log.readlines()[-12:]))
-            raise
-        finally:
-            cluster.close()
+    old, cluster = old_program(source, cache), Cluster(build, 3)
+    new = cluster.nodes[0].program
+    for node in cluster.nodes:
+        node.program = old
+    with cluster:
+        upgrade(cluster, [Load(cluster, k) for k in range(3)], old, new)
 
 
 if __name__ == "__main__":

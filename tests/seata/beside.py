@@ -4,10 +4,8 @@
     beside.py BUILD CACHE"""
 import os
 import re
-import shutil
 import subprocess
 import sys
-import tempfile
 
 from seata import CLIENT, HERE, Cluster, fetch
 from isolation import isolate_network
@@ -16,21 +14,17 @@ from isolation import isolate_network
 def main(build, cache):
     fetch(cache, CLIENT)
     isolate_network()
-    folder = tempfile.mkdtemp(prefix="assent-beside-")
-    peer = Cluster(build, folder, 1)
-    address = peer.addresses()[0]
-    try:
+    with Cluster(build, 1) as peer:
+        address = peer.list_addresses()[0]
         done = subprocess.run([sys.executable, f"{HERE}/seata.py", build, cache, "--figures", "1", "--seconds", "1",
-                               "--beside", f"{address},{peer.nodes[0].pid}"], stdout=subprocess.PIPE, text=True, check=False)
-    finally:
-        peer.close()
+                               "--beside", f"{address},{peer.nodes[0].process.pid}"],
+                              stdout=subprocess.PIPE, text=True, check=False)
     print(done.stdout)
     if done.returncode == 0:
         figure = (r": [1-9]\d*/s, p50 [\d.]+ ms, p99 [\d.]+ ms; "
                   r"processor time for 1,000: servers \d\.\d*[1-9]\d* s, client [\d.]+ s\n")
         assert re.fullmatch(f"assent, nodes: 1{figure}Seata at {address}{figure}times as many, run by run:( [\\d.]+){{3}}\n",
                             done.stdout)
-    shutil.rmtree(folder)
     sys.exit(done.returncode)
 
 

@@ -2,19 +2,17 @@
 
 docs/how-to/migrate-from-seata.md."""
 import functools
-import glob
-import json
-import os
-import shutil
-import signal
-import subprocess
-import tempfile
-import urllib.error
 
-import processes
-from processes import free_ports
+from databases import Postgres
+from processes import until
 
-until = functools.partial(processes.until, patience_s=120)
+
+def try_sql(server, sql):
+    """Its rows, or None."""
+    try:
+        return server.execute(sql).split()
+    except OSError:
+        return None
 
 
 class MariaDb:
@@ -32,12 +30,8 @@ class MariaDb:
     def run(self, sql):
         return self.server.run(f"use c; {sql}")
 
-    def close(self):
-        pass
 
-
-class PostgreSql:
-    """A server of our own, on loopback."""
+class PostgreSql(Postgres):
     begin = "select assent_at.begin('{}')"
     locks = "select count(*) from assent_at.lock"
     schema = """
@@ -50,55 +44,20 @@ grant all on account, undo_log, undo_log_id_seq to service;
 insert into account select n, 1000 from generate_series(1, 100) n;
 """
 
-    def __init__(self, programs):
-        self.port = free_ports(1)[0]
-        self.folder = tempfile.mkdtemp(prefix="assent-seata-pg-")
-        become = []
-        if os.geteuid() == 0:  # it refuses to run as root
-            become = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
-            shutil.chown(self.folder, "postgres")
-        subprocess.run([*become, f"{programs}/initdb", "-D", f"{self.folder}/data", "-U", "assent", "-A", "trust", "-N"],
-                       check=True, cwd=self.folder, stdout=subprocess.DEVNULL)
-        with open(f"{self.folder}/log", "w", encoding="utf-8") as log:
-            self.server = subprocess.Popen(
-                [*become, f"{programs}/postgres", "-D", f"{self.folder}/data", "-p", str(self.port), "-h", "127.0.0.1",
-                 "-k", self.folder, "-c", "fsync=off"], cwd=self.folder, stdout=log, stderr=log)
-        until(lambda: self.run("select 1") is not None, "PostgreSQL answers")
-        assert self.run(self.schema) is not None
-        self.resource = {"kind": "postgresql", "address": f"127.0.0.1:{self.port}", "database": "postgres", "user": "assent"}
-        self.url = f"jdbc:postgresql://127.0.0.1:{self.port}/postgres?user=service"
+    def __init__(self):
+        super().__init__()
+        self.url = f"jdbc:postgresql://{self.address}/postgres?user=service"
 
     def run(self, sql):
-        """Its rows, or None."""
-        done = subprocess.run(["psql", "-X", "-q", "-A", "-t", "-h", "127.0.0.1", "-p", str(self.port), "-U", "assent",
-                               "-v", "ON_ERROR_STOP=1", "postgres"], input=sql, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-                              text=True, check=False)
-        return done.stdout.split() if done.returncode == 0 else None
-
-    def close(self):
-        self.server.send_signal(signal.SIGQUIT)
-        self.server.wait()
-        shutil.rmtree(self.folder)
-
-
-def postgresql_programs():
-    """Where they are; None: not installed."""
-    return next((os.path.dirname(path) for path in glob.glob("/usr/lib/postgresql/*/bin/initdb")), None)
+        return try_sql(self, sql)
 
 
 def held_for_all(java, cluster, db, kill_leader):
     """The leader dies while the service holds rows."""
     name = db.resource["kind"]
-    cluster.post(f"/api/v1/resource/{name}", db.resource)
-
-    def enrol(table):
-        try:
-            return cluster.post(f"/api/v1/resource/{name}/at/enrol", {"table": table})
-        except urllib.error.HTTPError:  # a busy machine takes longer than a request may
-            return None
-
+    cluster.call("POST", f"/resource/{name}", db.resource)
     for table in ("account", "undo_log"):
-        until(functools.partial(enrol, table), f"{table} is enrolled")
+        cluster.call("POST", f"/resource/{name}/at/enrol", {"table": table})
 
     def write(row):
         return db.run(f"update account set balance = balance + 1 where id = {row}") is not None
@@ -117,12 +76,12 @@ def held_for_all(java, cluster, db, kill_leader):
                 until(functools.partial(write, row), "the row is free")
             assert balance(1) == before[-1] + (1 if what == "committed" else 21), "somebody else's change was lost"
         elif what == "others":
-            begun = json.loads(cluster.post("/api/v1/transaction/begin", {
-                "xid": f"by-sql-{name}", "mode": "AT", "branches": [{"branch": "b", "resource": name}]}))
-            branch = db.begin.format(begun["data"]["preparedIds"]["b"])
+            begun = cluster.call("POST", "/transaction/begin", {
+                "xid": f"by-sql-{name}", "mode": "AT", "branches": [{"branch": "b", "resource": name}]})
+            branch = db.begin.format(begun["preparedIds"]["b"])
             assert db.run(f"begin; {branch}; update account set balance = 7 where id = 4; commit") is not None
         elif what == "refused":
-            cluster.post("/api/v1/transaction/commit", {"xid": f"by-sql-{name}"})
+            cluster.call("POST", "/transaction/commit", {"xid": f"by-sql-{name}"})
             until(lambda: write(4), "the row is free")
 
     before: list[int] = []

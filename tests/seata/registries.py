@@ -3,18 +3,17 @@
 
     registries.py BUILD"""
 import concurrent.futures
+import contextlib
 import json
-import os
 import signal
 import socket
-import subprocess
 import sys
 import urllib.error
 import urllib.request
 
 from nacos import Nacos
-from seata import PATIENCE_S, Cluster, read, stage, until
-from processes import free_ports
+from seata import Cluster
+from processes import PATIENCE_S, free_ports, until
 
 
 def ask(address, path, body=None):
@@ -66,7 +65,7 @@ def refused_requests(address):
 
 
 def nodes_come_and_go(cluster, nacos):
-    addresses = cluster.addresses()
+    addresses = cluster.list_addresses()
     everyone = set(addresses)
     until(lambda: nacos.addresses() == everyone, "all nodes have registered")
     assert json.loads(ask(addresses[0], "/api/v1/auth/login", b'{"username":"a","password":"b"}')[1])["code"] == "200"
@@ -78,20 +77,20 @@ def nodes_come_and_go(cluster, nacos):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             watches = [pool.submit(until, lambda other=other, term=term: watch(other, term) == 200, "the watch ends")
                        for other in others]
-            cluster.end(addresses.index(leader), how)
+            cluster.nodes[addresses.index(leader)].stop(how)
             for one in watches:
                 one.result()
         for other in others:
             assert await_listing(other, set(others))[0] != term
         until(lambda: nacos.addresses() == set(others), "Nacos lists the survivors")
-        cluster.nodes[addresses.index(leader)] = cluster.start(addresses.index(leader))
+        cluster.start()
         until(lambda: nacos.addresses() == everyone, "the node has registered again")
-    assert [node.poll() for node in cluster.nodes] == [None] * 3
+    assert [node.process.poll() for node in cluster.nodes] == [None] * 3
     print("ok the leader is killed, and stopped")
 
     await_listing(addresses[0], everyone)
     for i in (1, 2):
-        cluster.end(i, signal.SIGKILL)
+        cluster.nodes[i].kill()
     until(lambda: listing(addresses[0]) == (0, everyone, []), "a node without a majority names no leader")
     assert watch(addresses[0], 0) == 304
     print("ok a minority sends no client away")
@@ -99,63 +98,56 @@ def nodes_come_and_go(cluster, nacos):
 
 def a_watch_waits(cluster):
     """The only node cannot lose its leadership, so nothing ends the watch but its stop."""
-    address = cluster.addresses()[0]
+    address = cluster.list_addresses()[0]
     until(lambda: listing(address)[2] == [address], "the node names itself")
     body = f"default={listing(address)[0]}"
-    link = socket.create_connection(("127.0.0.1", cluster.seata[0]), PATIENCE_S)
+    link = socket.create_connection(("127.0.0.1", cluster.nodes[0].ports["seata"]), PATIENCE_S)
     for piece in ("POST /meta", f"data/v1/watch HTTP/1.1\r\ncontent-LENGTH: {len(body)}\r\n\r\n", body):
         link.sendall(piece.encode())
         listing(address)
     return link
 
 
-def nacos_3_with_a_login(build, folder, parts):
-    os.mkdir(folder := f"{folder}/alone")
-    parts.append(nacos := Nacos(3, ("ann", "p&ss 密码")))
-    with open(f"{folder}/login", "w", encoding="utf-8-sig") as file:
-        file.write("ann p&ss 密码\r\n")
+def nacos_3_with_a_login(build, stack):
+    nacos = stack.enter_context(contextlib.closing(Nacos(3, ("ann", "p&ss 密码"))))
     names = {"namespace": "prod", "group": "支付", "service": "tc", "cluster": "east"}
     options = ["--seata-nacos", f"127.0.0.1:{free_ports(1)[0]}", "--seata-nacos", f"http://{nacos.address}/nacos/",
-               "--seata-nacos-login-file", f"{folder}/login", *(f"--seata-nacos-{k}={v}" for k, v in names.items())]
-    parts.append(cluster := Cluster(build, folder, 1, options))
-    until(lambda: nacos.addresses(**names) == set(cluster.addresses()), "the node has registered at the second server")
+               "--seata-nacos-login-file", "login", *(f"--seata-nacos-{k}={v}" for k, v in names.items())]
+    cluster = Cluster(build, 1, options)
+    cluster.write_file("login", "\ufeffann p&ss 密码\r\n")
+    stack.enter_context(cluster)
+    until(lambda: nacos.addresses(**names) == set(cluster.list_addresses()), "the node has registered at the second server")
     nacos.restart()
     until(lambda: nacos.addresses(**names), "the node has logged in and registered again")
     with a_watch_waits(cluster) as link:
-        cluster.end(0, signal.SIGTERM)
+        cluster.nodes[0].stop()
         assert link.recv(100).startswith(b"HTTP/1.1 304 ")
-    assert cluster.nodes[0].returncode == 0
     until(lambda: not nacos.addresses(**names), "the node has removed itself")
-    log = read(f"{folder}/1.log")
+    log = cluster.nodes[0].read_log()
     assert "nacos_failed" in log and "密码" not in log and "accessToken" not in log
     print("ok Nacos 3 with a login")
 
 
-def bad_options(build, folder, nacos):
-    with open(f"{folder}/word", "w", encoding="utf-8") as file:
-        file.write("password\n")
-    seata = ["--seata", "127.0.0.1:0", "--seata-nacos"]
-    for options, said in (([*seata, "nacos"], "takes host:port"),
-                          ([*seata, f"ftp://{nacos.address}"], "takes an http:// or https:// URL"),
-                          ([*seata, f"http://ann:secret@{nacos.address}"], "without credentials"),
-                          ([*seata, nacos.address, "--seata-nacos-login-file", f"{folder}/word"], "not USER PASSWORD"),
-                          ([*seata, nacos.address, "--seata-advertise", "0.0.0.0:8091"], "cannot register 0.0.0.0:8091")):
-        done = subprocess.run([f"{build}/node/assentd", "--id", "1", "--data", f"{folder}/refused", "--insecure", "--cluster",
-                               f"1=127.0.0.1:{free_ports(1)[0]}", "--http", "127.0.0.1:0", "--rpc", "127.0.0.1:0", *options],
-                              capture_output=True, text=True, timeout=PATIENCE_S, check=False)
-        assert done.returncode > 0 and said in done.stderr and "Sanitizer" not in done.stderr, done.stderr
+def bad_options(cluster, nacos):
+    cluster.write_file("word", "password\n")
+    for options, said in ((["nacos"], "takes host:port"),
+                          ([f"ftp://{nacos.address}"], "takes an http:// or https:// URL"),
+                          ([f"http://ann:secret@{nacos.address}"], "without credentials"),
+                          ([nacos.address, "--seata-nacos-login-file", "word"], "not USER PASSWORD"),
+                          ([nacos.address, "--seata-advertise", "0.0.0.0:8091"], "cannot register 0.0.0.0:8091")):
+        refusal = cluster.nodes[0].run_refused("--seata-nacos", *options)
+        assert said in refusal, refusal
     print("ok bad options")
 
 
 def main(build):
-    with stage("registries") as (folder, parts):
-        parts.append(nacos := Nacos())
-        parts.append(cluster := Cluster(build, folder, 3, ["--seata-nacos", nacos.address]))
-        nodes_come_and_go(cluster, nacos)
-        cluster.close()
-        nacos_3_with_a_login(build, folder, parts)
-        bad_options(build, folder, nacos)
+    with contextlib.ExitStack() as stack:
+        nacos = stack.enter_context(contextlib.closing(Nacos()))
+        with Cluster(build, 3, ["--seata-nacos", nacos.address]) as cluster:
+            nodes_come_and_go(cluster, nacos)
+        nacos_3_with_a_login(build, stack)
+        bad_options(stack.enter_context(contextlib.closing(Cluster(build, 1))), nacos)
 
 
 if __name__ == "__main__":
-    main(os.path.abspath(sys.argv[1]))
+    main(sys.argv[1])

@@ -16,8 +16,6 @@ the address of the one that leads, and the processes of all."""
 import argparse
 import collections
 import contextlib
-import functools
-import json
 import os
 import shutil
 import signal
@@ -26,18 +24,16 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "lib"))
 import held  # noqa: E402
-import processes  # noqa: E402
+import nodes  # noqa: E402
+from databases import POSTGRESQL, MySql  # noqa: E402
 from isolation import isolate_network  # noqa: E402
-from processes import free_ports  # noqa: E402
+from processes import require, skip, until  # noqa: E402
 from third import Third  # noqa: E402
 
-PATIENCE_S = 120
-until = functools.partial(processes.until, patience_s=PATIENCE_S)
 CLIENT = "org.apache.seata:2.6.0"
 MARIADB = ("mariadbd", "mariadb-install-db", "mariadb")
 # A JVM that lives for seconds spends most of them in its optimising compiler.  Measurements keep it.
@@ -52,17 +48,6 @@ create table undo_log (branch_id bigint not null, xid varchar(128) not null, con
   unique key ux_undo_log (xid, branch_id)) engine=innodb;
 insert into account select seq, 1000 from seq_1_to_100;
 """
-
-
-def skip(why):
-    print(f"SKIPPED: {why}")
-    sys.exit(77)
-
-
-def require(*programs):
-    for program in programs:
-        if shutil.which(program) is None:
-            skip(f"{program} is not installed")
 
 
 def read(path):
@@ -105,94 +90,33 @@ def fetch(cache, client, program="Client.java"):
     return f"{classes}:{jars}/*"
 
 
-class Databases:
-    """A MariaDB of our own, on loopback, with two schemas."""
+class Databases(MySql):
+    """A running MariaDB with two schemas."""
 
-    def __init__(self, folder):
-        self.port = free_ports(1)[0]
-        self.socket = f"{folder}/mariadb.sock"
-        data = f"{folder}/mariadb"
-        user = ["--user=root"] if os.geteuid() == 0 else []
-        subprocess.run(["mariadb-install-db", "--no-defaults", f"--datadir={data}", "--auth-root-authentication-method=normal",
-                        "--skip-test-db", *user], check=True, stdout=subprocess.DEVNULL)
-        with open(f"{folder}/mariadb.log", "w", encoding="utf-8") as log:
-            self.server = subprocess.Popen(
-                ["mariadbd", "--no-defaults", f"--datadir={data}", f"--socket={self.socket}", f"--port={self.port}",
-                 "--bind-address=127.0.0.1", "--innodb-flush-log-at-trx-commit=0", "--innodb-lock-wait-timeout=10", *user],
-                stdout=log, stderr=log)
-        until(lambda: self.run("select 1") is not None, "MariaDB answers")
+    def __init__(self):
+        super().__init__(["innodb-lock-wait-timeout=10"])
+        self.start()
         for name in "ab":
-            assert self.run(SCHEMA.format(name)) is not None
+            self.execute(SCHEMA.format(name))
 
     def run(self, sql):
-        """Its rows, or None."""
-        done = subprocess.run(["mariadb", "--no-defaults", "-uroot", f"--socket={self.socket}", "-N", "-B"], input=sql,
-                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, check=False)
-        return done.stdout.split() if done.returncode == 0 else None
-
-    def close(self):
-        self.server.kill()
-        self.server.wait()
+        return held.try_sql(self, sql)
 
 
-class Cluster:
-    def __init__(self, build, folder, nodes=3, options=()):
-        self.program, self.folder, self.options = f"{build}/node/assentd", folder, options
-        self.raft, self.http, self.rpc, self.seata = (free_ports(nodes) for _ in range(4))
-        self.nodes: list[subprocess.Popen[bytes]] = [self.start(i) for i in range(nodes)]
-        until(lambda: all(self.ready(i) for i in range(nodes)), "the cluster is ready")
+class Cluster(nodes.Cluster):
+    """Nodes that listen for Seata's clients."""
 
-    def start(self, i):
-        members = ",".join(f"{k + 1}=127.0.0.1:{p}" for k, p in enumerate(self.raft))
-        with open(f"{self.folder}/{i + 1}.log", "a", encoding="utf-8") as log:
-            return subprocess.Popen(
-                [self.program, "--id", str(i + 1), "--name", f"n{i + 1}", "--data", f"{self.folder}/{i + 1}",
-                 "--cluster", members, "--http", f"127.0.0.1:{self.http[i]}", "--rpc", f"127.0.0.1:{self.rpc[i]}", "--insecure",
-                 "--seata", f"127.0.0.1:{self.seata[i]}", *self.options], stdout=log, stderr=log)
+    def __init__(self, build, size=3, options=()):
+        super().__init__(build, size, options, listeners=["seata"])
 
-    def end(self, i, how):
-        node = self.nodes[i]
-        node.send_signal(how)
-        node.wait(PATIENCE_S)
+    def list_open(self):
+        return self.call("GET", "/transactions?status=ACTIVE,COMMITTING,ROLLING_BACK,SUSPENDED&limit=1000")["transactions"]
 
-    def get(self, i, path):
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.http[i]}{path}", timeout=5) as answer:
-                return answer.read()
-        except OSError:
-            return None
+    def list_addresses(self, listener="seata"):
+        return super().list_addresses(listener)
 
-    def post(self, path, body):
-        request = urllib.request.Request(f"http://127.0.0.1:{self.http[0]}{path}", json.dumps(body).encode())
-        with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
-            return answer.read()
-
-    def ready(self, i):
-        return self.get(i, "/readyz") is not None
-
-    def leader(self):
-        for i in range(3):
-            answer = self.get(i, "/api/v1/cluster")
-            if answer and json.loads(answer)["data"].get("leaderId"):
-                return json.loads(answer)["data"]["leaderId"] - 1
-        return None
-
-    def open(self):
-        """Transactions that have not ended; None: nobody says."""
-        for i in range(3):
-            answer = self.get(i, "/api/v1/transactions?status=ACTIVE,COMMITTING,ROLLING_BACK,SUSPENDED&limit=1000")
-            if answer:
-                return json.loads(answer)["data"]["transactions"]
-        return None
-
-    def addresses(self):
-        return [f"127.0.0.1:{port}" for port in self.seata]
-
-    def close(self):
-        for node in self.nodes:
-            if node.poll() is None:
-                node.kill()
-                node.wait()
+    def find_node(self, port):
+        return next(node for node in self.nodes if node.ports["seata"] == port)
 
 
 class Java:
@@ -231,18 +155,20 @@ def cases(java, cluster):
             print(line.strip(), flush=True)
             done += 1
         elif line.startswith("mended "):
-            cluster.post("/api/v1/transaction/resume", {"xid": line.split()[1], "move": "retry", "by": "ann", "reason": "mended"})
+            cluster.call("POST", "/transaction/resume",
+                         {"xid": line.split()[1], "move": "retry", "by": "ann", "reason": "mended"})
     assert program.wait() == 0 and done == 6, f"the client says why in {java.folder}/cases.log"
 
 
-def gone_and_back(java):
+def gone_and_back(java, cluster):
     """All instances of a service die after the decision; a new one gets the confirm.  They compress what they send."""
     first = java.start("hang", compressor="gzip")
     xid = next((line.split()[1] for line in first.stdout if line.startswith("hangs ")), None)
     first.kill()
     first.wait()
     assert xid, "the service ended by itself"
-    time.sleep(1)  # nobody is there: calls fail meanwhile
+    until(lambda: any(branch.get("lastError") for branch in cluster.call("GET", f"/transaction/{xid}")["branches"]),
+          "a call has failed because nobody is there")
     second = java.start("adopt", xid, compressor="lz4")
     assert "ok adopted" in second.stdout.read() and second.wait() == 0, "nobody was asked again"
     print("ok gone and back")
@@ -252,16 +178,16 @@ def called_by_others(java, cluster, databases):
     """A transaction that somebody began over HTTP has branches at a Java service, at another service and in a database."""
     url, other, asked = "seata://shop/TCC/stock", Third(), []
     other.act = lambda: asked.append(1)
-    cluster.post("/api/v1/resource/books",
+    cluster.call("POST", "/resource/books",
                  {"kind": "mariadb", "address": f"127.0.0.1:{databases.port}", "database": "b", "user": "root"})
-    begun = json.loads(cluster.post("/api/v1/transaction/begin", {"xid": "mixed", "branches": [
+    begun = cluster.call("POST", "/transaction/begin", {"xid": "mixed", "branches": [
         {"branch": "17", "confirmUrl": url, "cancelUrl": url, "payload": {"actionContext": {"sku": "ä-7"}}},
         {"branch": "other", "confirmUrl": other.url, "cancelUrl": f"{other.url}cancel"},
-        {"branch": "books", "confirmUrl": "xa://books", "cancelUrl": "xa://books"}]}))
-    name = "'{}', '{}', 1634956148".format(*begun["data"]["preparedIds"]["books"].rsplit(":", 1))
+        {"branch": "books", "confirmUrl": "xa://books", "cancelUrl": "xa://books"}]})
+    name = "'{}', '{}', 1634956148".format(*begun["preparedIds"]["books"].rsplit(":", 1))
     prepared = databases.run(f"xa start {name}; insert into b.entry values ('mixed'); xa end {name}; xa prepare {name}")
     assert prepared is not None, "the branch in the database cannot be prepared"
-    cluster.post("/api/v1/transaction/commit", {"xid": "mixed"})
+    cluster.call("POST", "/transaction/commit", {"xid": "mixed"})
     service = java.start("adopt", "mixed", compressor="deflater" if java.old else "zstd")
     assert "ok adopted" in service.stdout.read() and service.wait() == 0, "the service was not called"
     committed = "delete from b.entry where number = 'mixed' returning number"
@@ -271,28 +197,24 @@ def called_by_others(java, cluster, databases):
 
 
 def replace(cluster, victim, how):
-    """End a node and start it again."""
-    print(f"node {victim + 1}: {signal.Signals(how).name}", flush=True)
-    cluster.end(victim, how)
-    time.sleep(2)
-    cluster.nodes[victim] = cluster.start(victim)
-    until(lambda: cluster.ready(victim), f"node {victim + 1} is back")
+    """End a node, and start it again when the others have a leader."""
+    print(f"node {victim.number}: {signal.Signals(how).name}", flush=True)
+    victim.stop(how)
+    cluster.find_leader()
+    cluster.start()
 
 
 def held_for_all(java, cluster, databases):
     def kill_leader():
-        until(lambda: cluster.leader() is not None, "somebody leads")
-        replace(cluster, cluster.leader(), signal.SIGKILL)
+        replace(cluster, cluster.find_leader(), signal.SIGKILL)
 
-    programs = held.postgresql_programs()
-    if programs is None:
+    held.held_for_all(java, cluster, held.MariaDb(databases, SCHEMA), kill_leader)
+    if not os.path.exists(POSTGRESQL):
         print("SKIPPED: Seata's client is not tested with PostgreSQL, which is not installed (postgresql)")
-    for make in (lambda: held.MariaDb(databases, SCHEMA), lambda: held.PostgreSql(programs))[:2 if programs else 1]:
-        db = make()
-        try:
-            held.held_for_all(java, cluster, db, kill_leader)
-        finally:
-            db.close()
+        return
+    with held.PostgreSql() as db:
+        db.execute(db.schema)
+        held.held_for_all(java, cluster, db, kill_leader)
 
 
 def step_by_step(java, cluster):
@@ -300,8 +222,7 @@ def step_by_step(java, cluster):
     for line in program.stdout:
         print(line.strip(), flush=True)
         if line.startswith("step "):
-            until(lambda: cluster.leader() is not None, "somebody leads")
-            replace(cluster, cluster.leader(), signal.SIGKILL)
+            replace(cluster, cluster.find_leader(), signal.SIGKILL)
             program.stdin.write("\n")
             program.stdin.flush()
     assert program.wait() == 0, f"the client says why in {java.folder}/steps.log"
@@ -311,9 +232,7 @@ def disturb(cluster, seconds):
     """Kill the leader, stop one node after the other; each comes back before the next goes."""
     end, turn = time.monotonic() + seconds, 0
     while time.monotonic() < end:
-        victim = cluster.leader() if turn % 2 == 0 else turn // 2 % 3
-        if victim is None:
-            continue
+        victim = cluster.find_leader() if turn % 2 == 0 else cluster.nodes[turn // 2 % 3]
         replace(cluster, victim, signal.SIGKILL if turn % 2 == 0 else signal.SIGTERM)
         time.sleep(3)
         turn += 1
@@ -394,7 +313,7 @@ def load(java, cluster, databases, seconds):
     disturb(cluster, seconds - 10)
     told = [line.split() for line in program.stdout if line.startswith("transfer ")]
     assert program.wait() == 0
-    until(lambda: cluster.open() == [], "every transaction has ended")
+    until(lambda: cluster.list_open() == [], "every transaction has ended")
     a, b = (set(databases.run(f"select number from {name}.entry")) for name in "ab")
     assert a == b, f"in one database only: {a ^ b}"
     total = sum(int(databases.run(f"select sum(balance) from {name}.account")[0]) for name in "ab")
@@ -445,11 +364,12 @@ def main():
         isolate_network()
     with stage("seata") as (folder, parts):
         if not options.figures:
-            parts.append(databases := Databases(folder))
-        parts.append(cluster := Cluster(os.path.abspath(options.build), folder, options.figures or 3))
-        java = Java(folder, classes, cluster.addresses(), databases)
+            parts.append(databases := Databases())
+        parts.append(cluster := Cluster(options.build, options.figures or 3))
+        cluster.start()
+        java = Java(folder, classes, cluster.list_addresses(), databases)
         if options.figures:
-            sides = [(f"assent, nodes: {options.figures}", java, [node.pid for node in cluster.nodes], options.seconds)]
+            sides = [(f"assent, nodes: {options.figures}", java, [node.process.pid for node in cluster.nodes], options.seconds)]
             if options.beside:
                 address, *servers = options.beside.split(",")
                 sides.append((f"Seata at {address}", Java(folder, classes, [address]), servers, options.seconds))
@@ -459,7 +379,7 @@ def main():
             load(java, cluster, databases, options.load)
         else:
             cases(java, cluster)
-            gone_and_back(java)
+            gone_and_back(java, cluster)
             called_by_others(java, cluster, databases)
             held_for_all(java, cluster, databases)
 

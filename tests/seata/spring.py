@@ -17,9 +17,9 @@ import urllib.parse
 import urllib.request
 
 from nacos import Nacos
-from seata import HERE, MARIADB, PATIENCE_S, QUICK_START, Cluster, Databases, fetch, replace, require, stage, until
+from seata import HERE, MARIADB, QUICK_START, Cluster, Databases, fetch, replace, require, stage, until
 from isolation import isolate_network
-from processes import free_ports
+from processes import PATIENCE_S, free_ports
 from third import Third
 
 
@@ -127,7 +127,8 @@ def pay(third, shop, stock):
 
 
 def pay_through_balancer(cluster, balancer, third, shop, stock):
-    victims = {"nobody": None, "the leader": cluster.leader, "the node that the services talk to": lambda: balancer.node}
+    victims = {"nobody": None, "the leader": cluster.find_leader,
+               "the node that the services talk to": lambda: cluster.nodes[balancer.node]}
     for who, victim in victims.items():
         for third.agrees in (True, False):
             third.act = lambda who=victim: who and replace(cluster, who(), signal.SIGKILL)
@@ -137,19 +138,15 @@ def pay_through_balancer(cluster, balancer, third, shop, stock):
 
 def pay_through_registry(name, cluster, third, shop, stock):
     """The node that began the open transaction is killed, and stays down.  With the raft registry that is the leader."""
-    dead = []
-
     def kill():
-        port = int(next(t["xid"] for t in cluster.open() if t["status"] == "ACTIVE").split(":")[1])
-        dead.append(cluster.seata.index(port))
-        cluster.end(dead[0], signal.SIGKILL)
+        port = int(next(t["xid"] for t in cluster.list_open() if t["status"] == "ACTIVE").split(":")[1])
+        cluster.find_node(port).kill()
         until(lambda: all(port not in s.get("/coordinators") for s in (shop, stock)), "the services have heard of it")
 
     for third.act, third.agrees in ((kill, True), (lambda: None, False), (lambda: None, True)):
         pay(third, shop, stock)
     print(f"ok {name}: the open transaction commits although its node dies, and new ones go on", flush=True)
-    cluster.nodes[dead[0]] = cluster.start(dead[0])
-    until(lambda: cluster.ready(dead[0]), "the node is back")
+    cluster.start()
 
 
 def main(build, cache):
@@ -157,10 +154,11 @@ def main(build, cache):
     classes = fetch(cache, "org.apache.seata:2.5.0", "spring/Shop.java")
     isolate_network()
     with stage("spring") as (folder, parts):
-        parts.append(databases := Databases(folder))
+        parts.append(databases := Databases())
         parts.append(nacos := Nacos())
-        parts.append(cluster := Cluster(build, folder, options=["--seata-nacos", nacos.address]))
-        parts.append(balancer := Balancer(cluster.seata))
+        parts.append(cluster := Cluster(build, options=["--seata-nacos", nacos.address]))
+        cluster.start()
+        parts.append(balancer := Balancer([node.ports["seata"] for node in cluster.nodes]))
         parts.append(third := Third())
 
         @contextlib.contextmanager
@@ -169,13 +167,13 @@ def main(build, cache):
             parts.append(shop := Service(folder, classes, "a", databases, settings, stock.url))
             until(lambda: stock.has_started() and shop.has_started(), "both services have started")
             yield shop, stock
-            until(lambda: cluster.open() == [], "every transaction has ended")
+            until(lambda: cluster.list_open() == [], "every transaction has ended")
             shop.close()
             stock.close()
 
-        with run_services("registry.type=raft", f"registry.raft.server-addr={','.join(cluster.addresses())}") as services:
+        with run_services("registry.type=raft", f"registry.raft.server-addr={','.join(cluster.list_addresses())}") as services:
             pay_through_registry("raft", cluster, third, *services)
-        until(lambda: nacos.addresses() == set(cluster.addresses()), "all nodes have registered")
+        until(lambda: nacos.addresses() == set(cluster.list_addresses()), "all nodes have registered")
         with run_services("registry.type=nacos", f"registry.nacos.server-addr={nacos.address}",
                           "registry.nacos.group=SEATA_GROUP") as services:
             pay_through_registry("Nacos", cluster, third, *services)
