@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-thread bench bench-peers bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -111,13 +111,18 @@ check: build-dev ## run the unit and state machine tests (under two minutes once
 	$(call say,"running the unit tests")
 	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
 
-test: build-dev ## run all tests with ASan and UBSan, then the threaded ones with TSan
+test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, then the threaded ones with TSan
 	@$(MAKE) --no-print-directory build-thread
 	$(call say,"running the tests")
-	@status=0; $(call run_tests,dev) || status=1; \
+	@status=0; $(call run_tests,dev) -LE integration || status=1; \
 	  printf '\n== running the tests of threads with the thread sanitizer\n'; \
 	  $(call run_tests,thread) -L threads || status=1; \
 	  $(call summarize,dev thread); exit $$status
+
+test-integration: build-dev ## run the other tests: Java, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
+	@deploy/setup.sh integration
+	$(call say,"running the integration tests")
+	@status=0; $(call run_tests,dev) -L integration || status=1; $(call summarize,dev); exit $$status
 
 test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
@@ -176,7 +181,7 @@ lint: setup ## run all linters on all sources (minutes)
 	@tests/lint/run.sh build/lint $(JOBS)
 
 lint-new: ## lint the files added after commit 51ad4fd, as CI does
-	@deploy/setup.sh build guard test check
+	@deploy/setup.sh build guard test integration check
 	@$(call preset,dev)
 	@tests/lint/run.sh --new build/dev $(JOBS)
 

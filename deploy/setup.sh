@@ -3,7 +3,7 @@
 # It prints the changes first.  It starts and enables no server, creates no database cluster,
 # and stops if apt would remove a package or upgrade an installed server.
 #
-# usage: setup.sh [GROUP...]    build guard databases test package check; default: all
+# usage: setup.sh [GROUP...]    build guard databases test integration package check; default: all
 # ASSENT_SETUP=no in the environment makes it do nothing.
 set -eu
 
@@ -146,18 +146,20 @@ set_up_packages() {
     say "installed; no server was started or enabled"
 }
 
-# Debian packages neither.  The directory is outside any home: under root, tests run mysqld as nobody.
-set_up_conda_tools() {
-    [ -x $tools/bin/mysqld ] && [ -x $tools/bin/helm ] && return
+# set_up_conda_tool PROGRAM PACKAGE: for what Debian does not package.
+# The directory is outside any home: under root, tests run mysqld as nobody.
+set_up_conda_tool() {
+    [ ! -x "$tools/bin/$1" ] || return 0
     if ! command -v micromamba >/dev/null; then
-        say "micromamba is not installed, so MySQL and helm are not; tests that need them are skipped"
+        say "micromamba is not installed, so $1 is not; tests that need it are skipped"
         return
     fi
-    say "micromamba will install MySQL 8.4 and helm from conda-forge into $tools"
+    say "micromamba will install $2 from conda-forge into $tools"
     require_root
     as_root install -d -o "$(id -u)" $tools
-    (umask 022 && micromamba create -q -y --always-copy -p $tools --override-channels -c conda-forge \
-        mysql-server=8.4 kubernetes-helm=3) || die "micromamba failed"
+    if [ -d $tools/conda-meta ]; then action=install; else action=create; fi
+    (umask 022 && micromamba $action -q -y --always-copy -p $tools --override-channels -c conda-forge "$2") ||
+        die "micromamba failed"
 }
 
 [ "${ASSENT_SETUP:-}" != no ] || exit 0
@@ -172,4 +174,5 @@ if command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; then
 else
     say "this system has no apt: install the equivalents of $list yourself (groups: $groups)"
 fi
-case " $groups " in *" test "*) set_up_conda_tools ;; esac
+case " $groups " in *" test "*) set_up_conda_tool mysqld mysql-server=8.4 ;; esac
+case " $groups " in *" integration "*) set_up_conda_tool helm kubernetes-helm=3 ;; esac

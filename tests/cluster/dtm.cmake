@@ -7,7 +7,7 @@ endif()
 set_tests_properties(test_dtm PROPERTIES PROCESSORS 2)
 
 # The same by gRPC, with DTM's own client for Go.  Its first build takes minutes.
-assent_test(test_dtm_go test_dtm_go.c LIBS test_cluster guard_server TIMEOUT 900 LABEL cluster)
+assent_test(test_dtm_go test_dtm_go.c LIBS test_cluster guard_server TIMEOUT 900 LABEL integration)
 add_dependencies(test_dtm_go assentd)
 target_compile_definitions(test_dtm_go PRIVATE
     SOURCE="${CMAKE_SOURCE_DIR}/tests/dtm/go" CLIENT="${CMAKE_CURRENT_BINARY_DIR}/dtm-client")

@@ -9,13 +9,13 @@ function(assent_deploy_test name script)
 endfunction()
 
 assent_deploy_test(deploy_metrics_exist metrics_exist.py)
-assent_deploy_test(deploy_participant_dies participant_dies.py)
+assent_deploy_test(deploy_participant_dies participant_dies.py LABELS integration)
 assent_deploy_test(deploy_pods pods.py TIMEOUT 600 COST 40)
-assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40)
+assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40 LABELS integration)
 
 add_test(NAME deploy_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.sh ${CMAKE_SOURCE_DIR})
 
 add_test(NAME deploy_alerts COMMAND sh -c
     "command -v promtool >/dev/null || { echo 'SKIPPED: promtool is not installed (prometheus)' && exit 77; }
      promtool test rules '${CMAKE_CURRENT_SOURCE_DIR}/alerts.yaml'")
-set_tests_properties(deploy_alerts deploy_chart PROPERTIES LABELS deploy TIMEOUT 240 SKIP_RETURN_CODE 77)
+set_tests_properties(deploy_alerts deploy_chart PROPERTIES LABELS integration TIMEOUT 240 SKIP_RETURN_CODE 77)

@@ -36,4 +36,4 @@ set_tests_properties(interface_slow_snapshot PROPERTIES TIMEOUT 300 LABELS clust
 # gRPC participants that are named by service, with a real etcd.
 add_test(NAME interface_discovery
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/discovery.py ${CMAKE_BINARY_DIR})
-set_tests_properties(interface_discovery PROPERTIES TIMEOUT 300 LABELS cluster SKIP_RETURN_CODE 77)
+set_tests_properties(interface_discovery PROPERTIES TIMEOUT 300 LABELS integration SKIP_RETURN_CODE 77)

@@ -21,7 +21,8 @@ assent_test(test_executor_manager executor/test_executor_manager.c LIBS executor
 target_link_options(test_executor_database PRIVATE -Wl,--wrap=sm_work_load)
 assent_test(test_caller_http1 executor/test_caller_http1.c LIBS executor_world certs PkgConfig::GNUTLS LABEL threads)
 # Against grpc-go and Go's HTTP server.  Their first build takes minutes.
-assent_test(test_caller_go executor/test_caller_go.c LIBS executor_world assent_grpc_wire TIMEOUT 900 LABEL cluster)
+assent_test(test_caller_go executor/test_caller_go.c LIBS executor_world assent_grpc_wire TIMEOUT 900
+    LABEL integration)
 target_compile_definitions(test_caller_go PRIVATE
     SOURCE="${CMAKE_SOURCE_DIR}/tests/dtm/go" PARTICIPANT="${CMAKE_CURRENT_BINARY_DIR}/go-participant")
 assent_test(test_executor_participants executor/test_executor_participants.c LIBS assent_executor)

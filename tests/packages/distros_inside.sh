@@ -28,9 +28,9 @@ for step in $STEPS; do
         ;;
     test)
         make down
-        deploy/setup.sh build guard test
+        deploy/setup.sh build guard test integration
         check_no_services
-        make test
+        make test test-integration
         ;;
     *) echo "unknown step '$step': up, transfer or test" >&2 && exit 1 ;;
     esac

@@ -16,10 +16,11 @@ if(PYTHON3 AND TARGET assentd)
         ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/released)
     add_test(NAME released_refusals COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/refusals.py ${CMAKE_SOURCE_DIR}
         ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/released)
-    set_tests_properties(released_upgrade released_refusals PROPERTIES TIMEOUT 900 COST 90 PROCESSORS 2 LABELS released
-        SKIP_RETURN_CODE 77 ENVIRONMENT_MODIFICATION PKG_CONFIG_PATH=path_list_prepend:${CMAKE_CURRENT_BINARY_DIR}/pkgconfig)
+    set_tests_properties(released_upgrade released_refusals PROPERTIES TIMEOUT 900 COST 90 PROCESSORS 2
+        LABELS "released;integration" SKIP_RETURN_CODE 77
+        ENVIRONMENT_MODIFICATION PKG_CONFIG_PATH=path_list_prepend:${CMAKE_CURRENT_BINARY_DIR}/pkgconfig)
     add_test(NAME released_data COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/data.py ${CMAKE_BINARY_DIR})
-    set_tests_properties(released_data PROPERTIES TIMEOUT 300 PROCESSORS 2 LABELS released SKIP_RETURN_CODE 77)
+    set_tests_properties(released_data PROPERTIES TIMEOUT 600 LABELS released SKIP_RETURN_CODE 77)
 endif()
 
 add_executable(released_program old_program.c)
