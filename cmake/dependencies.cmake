@@ -14,7 +14,7 @@ macro(assent_require name)
 endmacro()
 
 foreach(module libuv lmdb libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2 libprotobuf-c
-        libxxhash nettle gnutls libjwt-gnutls openssl libbrotlidec)
+        libxxhash nettle gnutls openssl libbrotlidec)
     string(TOUPPER ${module} name)
     string(REGEX REPLACE "[^A-Z0-9]" "_" name ${name})
     assent_require(${name} ${module})
@@ -34,7 +34,6 @@ function(assent_bound_version name found lowest below reason)
 endfunction()
 # 0.9.70 and above are what LMDB's development branches report.
 assent_bound_version(LMDB "${LMDB_VERSION}" 0.9.24 0.9.70 "it reads LMDB's pages, whose layout differs in other versions")
-assent_bound_version(libjwt "${LIBJWT_GNUTLS_VERSION}" 1.10 3 "version 3 has another API")
 assent_bound_version(libmicrohttpd "${LIBMICROHTTPD_VERSION}" 0.9.75 2 "other versions have another API")
 
 # The allocator of assentd; builds with sanitizers have those of the sanitizers.
