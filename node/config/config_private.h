@@ -11,7 +11,24 @@
  * by commas, those of RULES, which hold commas, by semicolons. */
 enum option_kind { OPTION_TEXT, OPTION_UINT, OPTION_BOOL, OPTION_LISTENERS, OPTION_LIST, OPTION_RULES };
 
+/* The headings of --help and of the manual, in their order. */
+enum option_group {
+    OPTIONS_ESSENTIAL,
+    OPTIONS_NODE,
+    OPTIONS_SECURITY,
+    OPTIONS_CONSENSUS,
+    OPTIONS_STORAGE,
+    OPTIONS_CALLS,
+    OPTIONS_LIMITS,
+    OPTIONS_MONITORING,
+    OPTIONS_DTM,
+    OPTIONS_SEATA,
+    OPTIONS_TESTING,
+    OPTION_GROUP_NR
+};
+
 struct option_def {
+    enum option_group group;
     const char *name;
     enum option_kind kind;
     size_t offset;

@@ -475,6 +475,12 @@ static void help_and_version_are_answers(void **state)
     config_manual(out);
     fclose(out);
     assert_non_null(strstr(text, "--http-idle-s"));
+    const char *first = strstr(text, "\nEssentials of a secured cluster:\n  --id ");
+    assert_non_null(first);
+    uint32_t essentials = 0;
+    for (const char *at = first, *end = strstr(first, "\n\n"); (at = strstr(at + 1, "\n  --")) < end;)
+        essentials++;
+    assert_int_equal(essentials, 10);
     assert_non_null(strstr(text, "| `http-idle-s` | 1 to 86400 s | 75 |"));
     free(text);
 }
