@@ -137,7 +137,6 @@ add_library(assent_node STATIC
     api/grpc/grpc_health.c
     api/grpc/grpc_reflection.c
     api/grpc/grpc_stream.c
-    api/http/answers.c
     api/http/arguments.c
     api/http/backup_audit.c
     api/http/framing.c
@@ -157,6 +156,7 @@ add_library(assent_node STATIC
     api/http/request_decode.c
     api/http/request_http.c
     api/http/route_find.c
+    api/http/route_request.c
     api/http/routes.c
     api/http/stream.c
     api/http/tls.c

@@ -1,4 +1,4 @@
-/* What each path answers, as tables: the counterpart of the fields of a request (schema.c).
+/* What each path answers, as tables: the counterpart of the fields of a request (codec/commands/).
  * OpenAPI is written from them, and test_openapi compares them with what a node really says. */
 #ifndef NODE_ANSWERS_H
 #define NODE_ANSWERS_H
@@ -43,6 +43,9 @@ struct answer {
 };
 
 /* What the row answers in `data`, or as a whole if it is ROUTE_PLAIN; NULL: no JSON. */
-const struct answer *route_answer(const struct route *route);
+static inline const struct answer *route_answer(const struct route *route)
+{
+    return route->response;
+}
 
 #endif /* NODE_ANSWERS_H */

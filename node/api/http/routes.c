@@ -1,17 +1,353 @@
-/* Every path of the HTTP interface, as rows: method, pattern, what it is, and a sentence
- * for OpenAPI.
+/* Every path of the HTTP interface, as rows: method, pattern, what it is, the shape of its response, and a
+ * sentence for OpenAPI.  The shapes come first; test_openapi fails if a response has a field that they lack.
  *
  * The first row that fits is taken, so a path without braces is above one that has them in the
  * same place.  Rows may share method and path; `when` then tells which one a body means. */
 #include "node/api/http/routes.h"
 
-#include <string.h>
-
-#include "node/api/http/stream.h"
-#include "node/config/serves.h"
-#include "node/executor/simulate.h"
+#include "common/codec/parameters.h"
+#include "node/api/http/answers.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
+
+#define STATUSES "ACTIVE PREPARING COMMITTING COMMITTED ROLLING_BACK ROLLED_BACK SUSPENDED RUNNING STOPPED"
+#define MODES    "TCC XA AT SAGA MESSAGE WORKFLOW"
+#define ORDERS   "EQUAL BEFORE AFTER CONCURRENT"
+#define OUTCOMES "IN_DOUBT HEURISTIC UNVERIFIED"
+#define FREEZES  "exclusive shared"
+#define BRANCHES                                                                                             \
+    "REGISTERED CONFIRMING CONFIRMED CANCELLING CANCELLED EXECUTING EXECUTED FAILED COMPENSATING "           \
+    "COMPENSATED ACCEPTED TRYING TRIED RECORDED"
+
+#define BOOL(n)                                                                                              \
+    {                                                                                                        \
+        n, ANSWER_BOOL                                                                                       \
+    }
+#define UINT(n)                                                                                              \
+    {                                                                                                        \
+        n, ANSWER_UINT                                                                                       \
+    }
+#define INT(n)                                                                                               \
+    {                                                                                                        \
+        n, ANSWER_INT                                                                                        \
+    }
+#define TIME(n)                                                                                              \
+    {                                                                                                        \
+        n, ANSWER_TIME                                                                                       \
+    }
+#define TEXT(n)                                                                                              \
+    {                                                                                                        \
+        n, ANSWER_TEXT                                                                                       \
+    }
+#define WORD(n, w)                                                                                           \
+    {                                                                                                        \
+        n, ANSWER_TEXT, 0, w                                                                                 \
+    }
+#define JSON(n)                                                                                              \
+    {                                                                                                        \
+        n, ANSWER_JSON                                                                                       \
+    }
+#define COUNTS(n)                                                                                            \
+    {                                                                                                        \
+        n, ANSWER_COUNTS                                                                                     \
+    }
+#define LIST(n, of)                                                                                          \
+    {                                                                                                        \
+        n, ANSWER_OBJECTS, 0, NULL, &(of)                                                                    \
+    }
+#define MAYBE(k, n)                                                                                          \
+    {                                                                                                        \
+        n, ANSWER_##k, ANSWER_MAYBE                                                                          \
+    }
+#define OR_NULL(k, n)                                                                                        \
+    {                                                                                                        \
+        n, ANSWER_##k, ANSWER_NULL                                                                           \
+    }
+/* One of the words, or "" where there is none. */
+#define WORD_IF(n, w)                                                                                        \
+    {                                                                                                        \
+        n, ANSWER_TEXT, ANSWER_EMPTY, w                                                                      \
+    }
+#define NEXT                                                                                                 \
+    {                                                                                                        \
+        "next", ANSWER_TEXT, ANSWER_NULL                                                                     \
+    } /* place of the next page; null: this was the last */
+
+/* A shape `x` with these fields; `named` in OpenAPI. */
+#define SHAPE(x, named, ...)                                                                                 \
+    static const struct answer_field x##_fields[] = {__VA_ARGS__, {NULL}};                                   \
+    static const struct answer x = {named, x##_fields}
+
+/* ---- transactions */
+
+#define STANDING                                                                                             \
+    TEXT("xid"), WORD("status", STATUSES), WORD_IF("was", STATUSES), WORD("stands", STATUSES),               \
+        WORD("mode", MODES), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TEXT("reason"), \
+        TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),                        \
+        MAYBE(TEXT, "incarnation"), MAYBE(MEMBERS, "results"), MAYBE(UINT, "resultsOmitted"),                \
+    {                                                                                                        \
+        "outcome", ANSWER_TEXT, ANSWER_MAYBE, OUTCOMES                                                       \
+    }
+#define ARCHIVED        MAYBE(BOOL, "archived")
+#define ARCHIVE_MISSING MAYBE(UINT, "archiveMissing") /* records that the archive has lost */
+#define RETRIES         UINT("retryBaseMs"), UINT("retryCapMs"), UINT("retryFactor"), UINT("retryJitter")
+
+SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"), ARCHIVED);
+/* With waitMs the status answers, which does not know who created it. */
+SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, "preparedIds"),
+      MAYBE(UINT, "globalStatus"));
+SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES),
+      UINT("branchCount"), MAYBE(TEXT, "preparedId"));
+SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES));
+SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES),
+      WORD("branchStatus", BRANCHES));
+SHAPE(resolved, "BranchResolved", TEXT("xid"), TEXT("branch"),
+      WORD("decision", "COMMIT ROLLBACK WAIT OPERATOR"), WORD("status", STATUSES), BOOL("presumed"));
+SHAPE(finding, "BranchEvidence", TEXT("branch"), TEXT("resource"), BOOL("registered"),
+      WORD("evidence", "PREPARED COMMITTED ROLLED_BACK ABSENT UNKNOWN"), TEXT("detail"));
+SHAPE(evidence, "TransactionEvidence", TEXT("xid"), WORD("status", STATUSES),
+      WORD_IF("suggestion", "COMMIT ROLLBACK MIXED"), BOOL("more"), LIST("branches", finding));
+SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"), NEXT);
+
+SHAPE(step, "WorkflowStep", TEXT("branch"), TEXT("op"), WORD("status", "SUCCEEDED FAILED"), JSON("data"),
+      TIME("recordedUs"));
+SHAPE(workflow, "Workflow", STANDING, BOOL("created"), TEXT("name"), TEXT("callbackUrl"), JSON("data"),
+      TIME("nextCallbackUs"), UINT("callbacks"), JSON("result"), LIST("steps", step));
+SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("status", STATUSES),
+      UINT("stepCount"));
+
+#define HEAD                                                                                                 \
+    TEXT("xid"), WORD("status", STATUSES), WORD("stands", STATUSES), WORD("mode", MODES),                    \
+        TEXT("businessType"), TEXT("businessKey"), TEXT("owner"), TEXT("reason"), UINT("branchCount"),       \
+        UINT("pendingCount"), UINT("timeoutMs"), RETRIES, TIME("createdUs"), TIME("deadlineUs"),             \
+        TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError"),           \
+        WORD_IF("outcome", OUTCOMES)
+
+SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
+SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("outcome", OUTCOMES),
+      MAYBE(TEXT, "confirmUrl"), MAYBE(TEXT, "cancelUrl"), MAYBE(TEXT, "actionUrl"),
+      MAYBE(TEXT, "compensateUrl"), MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
+      {"statements", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &statement},
+      {"action", ANSWER_TEXT, ANSWER_MAYBE, "SUCCEEDED FAILED UNKNOWN"}, MAYBE(TIME, "acknowledgeUs"),
+      JSON("payload"), UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"),
+      TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
+      {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
+      MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"));
+SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
+      WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), TEXT("reason"));
+SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
+      ARCHIVE_MISSING, TEXT("parent"), UINT("nestedCount"), UINT("nestedOpen"), TEXT("traceparent"),
+      JSON("customData"), UINT("branchesOmitted"), WORD_IF("suspendedFrom", STATUSES),
+      LIST("timeline", happened), LIST("branches", branch),
+      /* of a saga and a message */
+      MAYBE(BOOL, "concurrent"),
+      {"onFailure", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, "compensate retry suspend"},
+      MAYBE(UINT, "retryLimit"), MAYBE(UINT, "delayMs"), MAYBE(TEXT, "queryUrl"), MAYBE(TIME, "nextQueryUs"),
+      MAYBE(UINT, "queries"),
+      /* of a workflow */
+      MAYBE(TEXT, "name"), MAYBE(TEXT, "callbackUrl"), MAYBE(JSON, "data"), MAYBE(TIME, "nextCallbackUs"),
+      MAYBE(UINT, "callbacks"), MAYBE(JSON, "result"), {"steps", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &step});
+SHAPE(listed, "TransactionListed", HEAD, ARCHIVED);
+SHAPE(transactions, "TransactionPage", LIST("transactions", listed), NEXT, ARCHIVE_MISSING);
+SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("status", STATUSES),
+      WORD("mode", MODES), TEXT("businessType"), TEXT("businessKey"), TEXT("reason"), UINT("branchCount"),
+      UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"));
+SHAPE(tree, "TransactionTree", TEXT("xid"), TEXT("root"), UINT("omitted"), LIST("nodes", tree_node), ARCHIVED,
+      ARCHIVE_MISSING);
+SHAPE(count, "TransactionCount", WORD("mode", MODES), WORD("status", STATUSES), UINT("count"));
+SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MAYBE(UINT, "callsPending"),
+      MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"));
+SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
+      UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
+SHAPE(summaries, "NamespacePage", LIST("namespaces", summary), NEXT);
+
+#define TOTALS                                                                                               \
+    UINT("total"), UINT("unfinished"), UINT("committed"), UINT("rolledBack"), UINT("stopped"),               \
+        UINT("committedPerMille"), UINT("averageMs"), UINT("longestMs")
+SHAPE(of_mode, "ModeStatistics", WORD("mode", MODES), TOTALS);
+SHAPE(of_type, "BusinessStatistics", WORD("mode", MODES), TEXT("businessType"), TOTALS);
+SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of_type),
+      MAYBE(UINT, "totalTransactions"), MAYBE(UINT, "successfulTransactions"),
+      MAYBE(UINT, "failedTransactions"), MAYBE(NUMBER, "successRate"), MAYBE(NUMBER, "averageExecutionTime"),
+      MAYBE(COUNTS, "transactionsByType"));
+
+/* ---- settings, the record, topics, the catalogue */
+
+SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"), MAYBE(BOOL, "presumeAbort"));
+SHAPE(call_limit, "CallLimit", TEXT("prefix"), UINT("concurrency"), UINT("ratePerSecond"));
+SHAPE(call_limits, "CallLimits", LIST("limits", call_limit));
+SHAPE(archive_key, "ArchiveKey", UINT("key"), UINT("texts"));
+SHAPE(archive, "Archive", BOOL("enabled"), TEXT("resource"), TEXT("schema"), UINT("retentionDays"),
+      UINT("keepMs"), UINT("backlog"), TIME("oldestUs"), UINT("lagMs"), BOOL("backfilling"), UINT("written"),
+      UINT("missing"), TEXT("lastError"), {"keys", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &archive_key});
+SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
+      TEXT("subject"), WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), UINT("position"),
+      UINT("link"), TEXT("previous"), TEXT("hash"), MAYBE(BOOL, "hidden"), ARCHIVED);
+SHAPE(acts, "ActPage", LIST("acts", act), NEXT, ARCHIVE_MISSING);
+
+SHAPE(topic_changed, "TopicChanged", TEXT("topic"), UINT("version"), UINT("urlCount"));
+SHAPE(topic_removed, "TopicRemoved", TEXT("topic"));
+SHAPE(subscriber, "Subscriber", TEXT("url"), TEXT("remark"), TIME("subscribedUs"));
+SHAPE(topic, "Topic", TEXT("topic"), UINT("version"), UINT("urlCount"), LIST("urls", subscriber));
+SHAPE(topics, "TopicPage", LIST("topics", topic), NEXT);
+
+SHAPE(business_changed, "BusinessTypeChanged", TEXT("businessType"), WORD("mode", MODES), UINT("branchCount"),
+      BOOL("created"));
+SHAPE(business_removed, "BusinessTypeRemoved", TEXT("businessType"));
+SHAPE(parameter, "BusinessParameter", TEXT("name"), WORD("type", PARAMETER_TYPES), {"minimum", ANSWER_JSON},
+      {"maximum", ANSWER_JSON}, OR_NULL(UINT, "scale"), OR_NULL(UINT, "minLength"),
+      OR_NULL(UINT, "maxLength"), BOOL("optional"));
+SHAPE(business, "BusinessType", TEXT("businessType"), WORD("mode", MODES), TEXT("description"),
+      {"template", ANSWER_MEMBERS}, {"parameters", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &parameter});
+SHAPE(businesses, "BusinessTypePage", LIST("businessTypes", business), NEXT);
+
+/* ---- registered databases */
+
+SHAPE(resource_changed, "ResourceChanged", TEXT("resource"), UINT("revision"), BOOL("created"));
+SHAPE(resource_removed, "ResourceRemoved", TEXT("resource"));
+SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", "postgresql mariadb mysql application"),
+      TEXT("address"), TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
+      WORD("tls", "prefer disable require verify"), UINT("pool"), UINT("revision"), TIME("changedUs"));
+SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", "postgresql mariadb mysql application"),
+      TEXT("tag"));
+SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
+SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
+      MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));
+SHAPE(prepared_branch, "PreparedBranch", TEXT("preparedId"), OR_NULL(UINT, "ageMs"), TEXT("owner"),
+      TEXT("database"), MAYBE(TEXT, "namespace"), MAYBE(TEXT, "xid"), MAYBE(TEXT, "branch"),
+      MAYBE(TEXT, "status"), {"next", ANSWER_TEXT, ANSWER_MAYBE, "WAIT COMMIT ROLLBACK OPERATOR"});
+SHAPE(participant, "Participant", TEXT("participant"), WORD("breaker", "CLOSED OPEN HALF_OPEN"),
+      UINT("calls"), UINT("failures"), UINT("recentUs"), UINT("longestUs"), UINT("idleMs"), UINT("inFlight"),
+      UINT("queued"));
+SHAPE(participants, "Participants", UINT("nodeId"), UINT("orphans"), LIST("participants", participant));
+SHAPE(fault_rule, "FaultRule", TEXT("rule"), UINT("fired"));
+SHAPE(faults, "Faults", UINT("node"), BOOL("allowed"), LIST("rules", fault_rule));
+SHAPE(prepared, "PreparedBranches", TEXT("resource"), LIST("prepared", prepared_branch), BOOL("more"));
+SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
+SHAPE(listed_table, "Table", TEXT("table"));
+SHAPE(listed_tables, "Tables", TEXT("resource"), LIST("tables", listed_table), BOOL("more"));
+SHAPE(problem, "TableProblem", TEXT("table"), TEXT("problem"));
+SHAPE(problems, "TableProblems", TEXT("resource"), LIST("problems", problem));
+
+/* ---- freezes */
+
+SHAPE(freeze, "Freeze", TEXT("xid"), TEXT("resource"), WORD("status", "GRANTED WAITING TIMED_OUT NONE"),
+      WORD_IF("mode", FREEZES), UINT("token"), TIME("grantedUs"), WORD_IF("waitingFor", FREEZES),
+      TIME("waitingSinceUs"), TIME("deadlineUs"));
+SHAPE(freezes, "FreezePage", LIST("freezes", freeze), NEXT);
+SHAPE(holder, "FreezeHolder", TEXT("xid"), WORD("mode", FREEZES), UINT("token"), TIME("grantedUs"));
+SHAPE(waiter, "FreezeWaiter", TEXT("xid"), WORD("mode", FREEZES), BOOL("upgrade"), TIME("waitingSinceUs"),
+      TIME("deadlineUs"));
+SHAPE(frozen, "FrozenResource", TEXT("resource"), LIST("holders", holder), LIST("waiters", waiter));
+SHAPE(frozen_row, "FrozenResourceListed", TEXT("resource"), WORD("mode", FREEZES), UINT("holders"),
+      UINT("waiters"));
+SHAPE(frozen_page, "FrozenResourcePage", LIST("freezes", frozen_row), NEXT);
+SHAPE(locks, "RowLocks", BOOL("lockable"), BOOL("holderRollsBack"), TEXT("why"));
+
+/* ---- clocks */
+
+SHAPE(lamport, "LamportClock", TEXT("clock"), UINT("value"), MAYBE(UINT, "first"));
+SHAPE(vector, "VectorStamp", TEXT("clock"), TEXT("node"), UINT("epoch"), COUNTS("vector"));
+SHAPE(member, "VectorMember", TEXT("node"), WORD("status", "ACTIVE LEAVING"), UINT("counter"),
+      MAYBE(NAMES, "waitingFor"));
+/* Of one member it is a stamp, of all the clock. */
+SHAPE(vector_clock, "VectorClock", TEXT("clock"), UINT("epoch"), COUNTS("vector"), MAYBE(TEXT, "node"),
+      MAYBE(UINT, "oldestEpoch"), {"members", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &member});
+SHAPE(vector_retired, "VectorMemberRetired", TEXT("clock"), TEXT("node"), UINT("epoch"), UINT("final"),
+      WORD("status", "LEAVING RETIRED"), UINT("waiting"));
+SHAPE(vector_order, "VectorOrder", WORD("order", ORDERS));
+
+#define WRITE COUNTS("dot"), COUNTS("past"), JSON("value"), TIME("timeUs"), UINT("position")
+SHAPE(sibling, "Sibling", WRITE);
+SHAPE(written, "VersionWritten", TEXT("object"), COUNTS("dot"),
+      {"order", ANSWER_TEXT, ANSWER_MAYBE, "EQUAL OLDER NEWER CONCURRENT"}, COUNTS("version"),
+      BOOL("conflict"), {"siblings", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &sibling});
+SHAPE(object, "VersionedObject", TEXT("object"), COUNTS("version"), BOOL("conflict"),
+      WORD("resolution", "siblings last_write largest"), UINT("history"), LIST("siblings", sibling));
+SHAPE(past, "PastVersion", WRITE, WORD("operation", "increment merge resolve"), BOOL("current"));
+SHAPE(history, "VersionHistory", TEXT("object"), UINT("recorded"), BOOL("truncated"), LIST("history", past));
+SHAPE(version_order, "VersionOrder", WORD("order", "EQUAL OLDER NEWER CONCURRENT"));
+
+#define EVENT_VECTOR(n)                                                                                      \
+    {                                                                                                        \
+        n, ANSWER_COUNTS, ANSWER_MAYBE | ANSWER_NULL                                                         \
+    }
+SHAPE(event, "TimestampEvent", TEXT("eventId"), TEXT("node"), OR_NULL(TEXT, "type"),
+      OR_NULL(TEXT, "business"), JSON("data"), TIME("timeUs"), UINT("lamport"), UINT("position"),
+      BOOL("synced"), TIME("originTimeUs"), UINT("originLamport"), MAYBE(TEXT, "nodeId"),
+      MAYBE(UINT, "lamportTimestamp"), MAYBE(TEXT, "createdAt"), EVENT_VECTOR("vectorClock"),
+      EVENT_VECTOR("versionVector"), EVENT_VECTOR("originVectorClock"), EVENT_VECTOR("originVersionVector"),
+      ARCHIVED);
+SHAPE(events, "TimestampEventPage", LIST("events", event), NEXT, ARCHIVE_MISSING);
+SHAPE(event_stamps, "TimestampStamps", TEXT("eventId"), TEXT("nodeId"), UINT("lamportTime"),
+      OR_NULL(COUNTS, "vectorClock"), OR_NULL(COUNTS, "versionVector"));
+SHAPE(event_pair, "TimestampPair", {"event1", ANSWER_OBJECT, 0, NULL, &event_stamps},
+      {"event2", ANSWER_OBJECT, 0, NULL, &event_stamps});
+SHAPE(event_order, "TimestampOrder", TEXT("eventId1"), TEXT("eventId2"), WORD("order", ORDERS),
+      WORD("basis", "SAME LOG LAMPORT TIME VECTOR"), BOOL("certain"), TEXT("why"), INT("timeDifferenceUs"),
+      INT("lamportDifference"), WORD("lamportRelation", ORDERS),
+      {"vectorClockRelation", ANSWER_TEXT, ANSWER_MAYBE, ORDERS},
+      {"versionVectorRelation", ANSWER_TEXT, ANSWER_MAYBE, "EQUAL OLDER NEWER CONCURRENT"},
+      BOOL("hasConflict"), {"details", ANSWER_OBJECT, 0, NULL, &event_pair});
+
+SHAPE(tso, "Timestamps", UINT("timestamp"), UINT("first"), UINT("count"), UINT("physicalMs"),
+      UINT("logical"));
+SHAPE(numbers, "SequenceNumbers", TEXT("name"), UINT("first"), UINT("last"));
+SHAPE(sequence, "Sequence", TEXT("name"), UINT("last"));
+SHAPE(session, "Session", UINT("client"), UINT("ttlMs"));
+
+#define LIVES WORD("status", "ACTIVE INACTIVE FAILED"), TIME("heartbeatUs")
+SHAPE(app_node, "ApplicationNode", TEXT("node"), TEXT("address"), JSON("metadata"), LIVES,
+      TIME("registeredUs"), UINT("ageMs"), UINT("inactiveMs"), UINT("failedMs"));
+SHAPE(app_nodes, "ApplicationNodes", LIST("nodes", app_node));
+SHAPE(heartbeat, "Heartbeat", TEXT("node"), LIVES);
+SHAPE(app_node_removed, "ApplicationNodeRemoved", TEXT("node"));
+
+SHAPE(named, "NamedClock", TEXT("name"), MAYBE(UINT, "value"));
+SHAPE(inventory, "NamedClockPage", LIST("names", named), NEXT);
+SHAPE(named_removed, "ClockRemoved", WORD("kind", "lamport vector version sequence"), TEXT("name"));
+
+/* ---- who may log in */
+
+#define ROLES "viewer client operator admin"
+SHAPE(grant, "GrantShown", TEXT("namespace"), WORD("role", ROLES));
+SHAPE(identity_changed, "IdentityChanged", TEXT("identity"), UINT("revision"), BOOL("created"));
+SHAPE(identity_removed, "IdentityRemoved", TEXT("identity"));
+SHAPE(identity, "Identity", TEXT("identity"), WORD_IF("role", ROLES), LIST("grants", grant), TEXT("subject"),
+      {"tokens", ANSWER_NAMES}, UINT("revision"), TIME("changedUs"));
+SHAPE(identities, "IdentityPage", LIST("identities", identity), NEXT);
+SHAPE(whoami, "Caller", TEXT("name"), BOOL("anonymous"), WORD_IF("role", ROLES), LIST("grants", grant));
+
+/* ---- the cluster and its nodes */
+
+SHAPE(levels, "FeatureLevels", UINT("oldest"), UINT("newest"));
+SHAPE(cluster_node, "ClusterNode", UINT("id"), TEXT("name"),
+      WORD("role", "FOLLOWER CANDIDATE LEADER STOPPED"), BOOL("voter"), TEXT("raftAddress"),
+      TEXT("httpAddress"), TEXT("rpcAddress"), TEXT("version"), MAYBE(BOOL, "insecure"),
+      {"featureLevels", ANSWER_OBJECT, 0, NULL, &levels}, WORD("state", "UP DOWN"), UINT("matchIndex"),
+      {"recovery", ANSWER_TEXT, ANSWER_MAYBE, "BOOTSTRAPPING JOINING WAITING CATCHING_UP CONFLICT"});
+SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), UINT("incarnation"), UINT("nodeId"),
+      UINT("term"), UINT("leaderId"), UINT("index"), UINT("commitIndex"), UINT("appliedIndex"),
+      UINT("snapshotIndex"), BOOL("ready"), MAYBE(TEXT, "digest"), UINT("stateBytes"),
+      UINT("stateLimitBytes"), {"warnings", ANSWER_NAMES}, BOOL("insecure"), BOOL("exposed"),
+      UINT("featureLevel"), LIST("nodes", cluster_node));
+SHAPE(warning, "LoggedWarning", TIME("timeUs"), WORD("level", "warning error"), TEXT("event"),
+      TEXT("details"));
+SHAPE(warnings, "RecentWarnings", UINT("nodeId"), LIST("warnings", warning));
+SHAPE(membership, "MembershipChanged", TEXT("detail"));
+SHAPE(snapshot, "SnapshotTaken", UINT("nodeId"), TEXT("httpAddress"), TEXT("crc"), UINT("index"),
+      UINT("term"), UINT("size"), TEXT("digest"), TEXT("path"));
+
+SHAPE(raft_details, "HealthDetails", UINT("term"), UINT("leaderId"), TEXT("reason"));
+SHAPE(raft_health, "ComponentHealth", WORD("status", "UP DOWN"),
+      {"details", ANSWER_OBJECT, 0, NULL, &raft_details});
+SHAPE(components, "HealthComponents", {"raft", ANSWER_OBJECT, 0, NULL, &raft_health});
+SHAPE(health, "Health", WORD("status", "UP DOWN"), {"components", ANSWER_OBJECT, 0, NULL, &components});
+SHAPE(app, "Program", TEXT("name"), TEXT("version"));
+SHAPE(info_node, "NodeInfo", UINT("id"), TEXT("name"), TEXT("cluster"), UINT("uptimeMs"));
+SHAPE(info, "Info", {"app", ANSWER_OBJECT, 0, NULL, &app}, {"node", ANSWER_OBJECT, 0, NULL, &info_node});
+
+/* ---- the routes */
 
 /* Who may ask this node; in the other rows the command, the query or leader_call.h says it. */
 #define EVERYBODY  .needs = {ROLE_PUBLIC, REACH_ANY}
@@ -21,377 +357,289 @@
 
 const struct route routes[] = {
     /* transactions */
-    {"POST", "/transaction/begin", ROUTE_COMMAND, COMMAND_TXN_BEGIN, "Begin a global transaction."},
-    {"POST", "/transaction/branch", ROUTE_COMMAND, COMMAND_TXN_BRANCH, "Register a branch."},
-    {"POST", "/transaction/branch/change", ROUTE_COMMAND, COMMAND_BRANCH_CHANGE,
+    {"POST", "/transaction/begin", ROUTE_COMMAND, COMMAND_TXN_BEGIN, &begun, "Begin a global transaction."},
+    {"POST", "/transaction/branch", ROUTE_COMMAND, COMMAND_TXN_BRANCH, &registered, "Register a branch."},
+    {"POST", "/transaction/branch/change", ROUTE_COMMAND, COMMAND_BRANCH_CHANGE, &branch_changed,
      "Change a branch before the decision."},
-    {"POST", "/transaction/commit", ROUTE_COMMAND, COMMAND_TXN_COMMIT, "Decide to commit."},
-    {"POST", "/transaction/finished", ROUTE_COMMAND, COMMAND_TXN_FINISHED,
+    {"POST", "/transaction/commit", ROUTE_COMMAND, COMMAND_TXN_COMMIT, &standing, "Decide to commit."},
+    {"POST", "/transaction/finished", ROUTE_COMMAND, COMMAND_TXN_FINISHED, &standing,
      "Report that the application has committed its prepared branches itself, or has ended one at an "
      "application resource."},
-    {"POST", "/transaction/rollback", ROUTE_COMMAND, COMMAND_TXN_ROLLBACK, "Decide to roll back."},
-    {"POST", "/transaction/resolve", ROUTE_COMMAND, COMMAND_TXN_RESOLVE,
+    {"POST", "/transaction/rollback", ROUTE_COMMAND, COMMAND_TXN_ROLLBACK, &standing, "Decide to roll back."},
+    {"POST", "/transaction/resolve", ROUTE_COMMAND, COMMAND_TXN_RESOLVE, &resolved,
      "Get the recovery decision for a prepared branch; an unknown xid cannot commit afterwards."},
-    {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_SAGA_SUBMIT, "Submit a saga with all its steps."},
-    {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, "Execute a saga business type.",
-     .when = "businessData", .says = {"mode=SAGA"}},
-    {"POST", "/transaction/resume", ROUTE_COMMAND, COMMAND_TXN_RESUME, "Resume a suspended saga."},
-    {"POST", "/transaction/message", ROUTE_COMMAND, COMMAND_MESSAGE_SUBMIT,
+    {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_SAGA_SUBMIT, &begun,
+     "Submit a saga with all its steps."},
+    {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
+     "Execute a saga business type.", .when = "businessData", .says = {"mode=SAGA"}},
+    {"POST", "/transaction/resume", ROUTE_COMMAND, COMMAND_TXN_RESUME, &standing, "Resume a suspended saga."},
+    {"POST", "/transaction/message", ROUTE_COMMAND, COMMAND_MESSAGE_SUBMIT, &begun,
      "Submit a new or prepared message."},
-    {"POST", "/transaction/message", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE,
+    {"POST", "/transaction/message", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
      "Execute a message business type.", .when = "businessData", .says = {"mode=MESSAGE"}},
-    {"POST", "/transaction/message/prepare", ROUTE_COMMAND, COMMAND_MESSAGE_PREPARE,
+    {"POST", "/transaction/message/prepare", ROUTE_COMMAND, COMMAND_MESSAGE_PREPARE, &begun,
      "Prepare a message; it is delivered once it is submitted or its status query succeeds."},
-    {"POST", "/transaction/workflow/prepare", ROUTE_COMMAND, COMMAND_WORKFLOW_PREPARE,
+    {"POST", "/transaction/workflow/prepare", ROUTE_COMMAND, COMMAND_WORKFLOW_PREPARE, &workflow,
      "Begin a workflow, or get its recorded steps."},
-    {"POST", "/transaction/workflow/step", ROUTE_COMMAND, COMMAND_WORKFLOW_STEP,
+    {"POST", "/transaction/workflow/step", ROUTE_COMMAND, COMMAND_WORKFLOW_STEP, &recorded,
      "Record the result of a workflow step."},
-    {"POST", "/transaction/workflow/end", ROUTE_COMMAND, COMMAND_WORKFLOW_END, "End a workflow."},
-    {"POST", "/transaction/acknowledge", ROUTE_COMMAND, COMMAND_BRANCH_ACKNOWLEDGE,
+    {"POST", "/transaction/workflow/end", ROUTE_COMMAND, COMMAND_WORKFLOW_END, &standing, "End a workflow."},
+    {"POST", "/transaction/acknowledge", ROUTE_COMMAND, COMMAND_BRANCH_ACKNOWLEDGE, &acknowledged,
      "Report the outcome of an asynchronous step."},
-    {"GET", "/transaction/status/{xid}", ROUTE_QUERY, QUERY_TXN_STATUS, "Get the status of a transaction."},
-    {"GET", "/transaction/{xid}", ROUTE_QUERY, QUERY_TXN, "Get a transaction with its branches."},
-    {"GET", "/transaction/{xid}/tree", ROUTE_QUERY, QUERY_TXN_TREE,
+    {"GET", "/transaction/status/{xid}", ROUTE_QUERY, QUERY_TXN_STATUS, &standing,
+     "Get the status of a transaction."},
+    {"GET", "/transaction/{xid}", ROUTE_QUERY, QUERY_TXN, &transaction,
+     "Get a transaction with its branches."},
+    {"GET", "/transaction/{xid}/tree", ROUTE_QUERY, QUERY_TXN_TREE, &tree,
      "Get a transaction and its nested transactions."},
-    {"GET", "/transaction/{xid}/evidence", ROUTE_LEADER, SPECIAL_EVIDENCE,
+    {"GET", "/transaction/{xid}/evidence", ROUTE_LEADER, SPECIAL_EVIDENCE, &evidence,
      "Get the state of a transaction's branches in the registered databases."},
-    {"GET", "/transactions", ROUTE_QUERY, QUERY_TXN_LIST, "List transactions."},
-    {"GET", "/transactions/counts", ROUTE_QUERY, QUERY_TXN_COUNTS, "Count transactions by mode and status."},
-    {"POST", "/transaction/{xid}/correct", ROUTE_COMMAND, COMMAND_TXN_CORRECT,
+    {"GET", "/transactions", ROUTE_QUERY, QUERY_TXN_LIST, &transactions, "List transactions."},
+    {"GET", "/transactions/counts", ROUTE_QUERY, QUERY_TXN_COUNTS, &counts,
+     "Count transactions by mode and status."},
+    {"POST", "/transaction/{xid}/correct", ROUTE_COMMAND, COMMAND_TXN_CORRECT, &standing,
      "Operator action: change the URL or payload of a branch."},
-    {"POST", "/transaction/{xid}/{act}", ROUTE_COMMAND, COMMAND_TXN_ACT,
+    {"POST", "/transaction/{xid}/{act}", ROUTE_COMMAND, COMMAND_TXN_ACT, &standing,
      "Operator action: retry, skip, force, pause, resume, back (roll back) or settle."},
-    {"POST", "/transactions/{act}", ROUTE_COMMAND, COMMAND_TXN_ACT_MANY,
+    {"POST", "/transactions/{act}", ROUTE_COMMAND, COMMAND_TXN_ACT_MANY, &acted_many,
      "Apply an operator action to a page of the transactions that match a filter."},
-    {"POST", "/transaction/tcc", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, "Execute a TCC business type.",
-     .says = {"mode=TCC"}},
-    {"POST", "/transaction/at", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, "Execute an AT business type.",
-     .says = {"mode=AT"}},
-    {"POST", "/xa-jta/xa/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, "Execute an XA business type.",
-     .says = {"mode=XA"}},
-    {"POST", "/xa-jta/xa/execute", ROUTE_COMMAND, COMMAND_TXN_BEGIN,
+    {"POST", "/transaction/tcc", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
+     "Execute a TCC business type.", .says = {"mode=TCC"}},
+    {"POST", "/transaction/at", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
+     "Execute an AT business type.", .says = {"mode=AT"}},
+    {"POST", "/xa-jta/xa/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
+     "Execute an XA business type.", .says = {"mode=XA"}},
+    {"POST", "/xa-jta/xa/execute", ROUTE_COMMAND, COMMAND_TXN_BEGIN, &begun,
      "Execute an XA transaction: try all branches in order, then decide.", .when = "branches",
      .says = {"mode=XA", "execute=true", "order=forward"}},
-    {"POST", "/xa-jta/jta/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, "Execute an XA business type.",
-     .says = {"mode=XA"}},
-    {"POST", "/xa-jta/jta/execute", ROUTE_COMMAND, COMMAND_TXN_BEGIN,
+    {"POST", "/xa-jta/jta/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
+     "Execute an XA business type.", .says = {"mode=XA"}},
+    {"POST", "/xa-jta/jta/execute", ROUTE_COMMAND, COMMAND_TXN_BEGIN, &begun,
      "Execute an XA transaction: try all branches in order, then decide.", .when = "branches",
      .says = {"mode=XA", "execute=true", "order=forward"}},
-    {"GET", "/xa-jta/xa/statistics", ROUTE_QUERY, QUERY_STATISTICS, "Get XA statistics by business type.",
-     .says = {"mode=XA"}},
-    {"GET", "/statistics", ROUTE_QUERY, QUERY_STATISTICS,
+    {"GET", "/xa-jta/xa/statistics", ROUTE_QUERY, QUERY_STATISTICS, &statistics,
+     "Get XA statistics by business type.", .says = {"mode=XA"}},
+    {"GET", "/statistics", ROUTE_QUERY, QUERY_STATISTICS, &statistics,
      "Get totals, rates and durations by mode and business type."},
 
     /* namespaces */
-    {"GET", "/namespaces", ROUTE_QUERY, QUERY_NAMESPACES, "List the namespaces in use, with their counts."},
-    {"GET", "/namespace", ROUTE_QUERY, QUERY_NAMESPACE, "Get the counts of the request's namespace."},
+    {"GET", "/namespaces", ROUTE_QUERY, QUERY_NAMESPACES, &summaries,
+     "List the namespaces in use, with their counts."},
+    {"GET", "/namespace", ROUTE_QUERY, QUERY_NAMESPACE, &summary,
+     "Get the counts of the request's namespace."},
 
     /* settings and the record of acts */
-    {"GET", "/settings", ROUTE_QUERY, QUERY_SETTINGS, "Get the cluster settings."},
-    {"POST", "/settings", ROUTE_COMMAND, COMMAND_SETTINGS_PUT, "Change the cluster settings."},
-    {"GET", "/call-limits", ROUTE_QUERY, QUERY_CALL_LIMITS, "List the limits on calls to URL prefixes."},
-    {"POST", "/call-limits", ROUTE_COMMAND, COMMAND_CALL_LIMIT_PUT,
+    {"GET", "/settings", ROUTE_QUERY, QUERY_SETTINGS, &settings, "Get the cluster settings."},
+    {"POST", "/settings", ROUTE_COMMAND, COMMAND_SETTINGS_PUT, &settings, "Change the cluster settings."},
+    {"GET", "/call-limits", ROUTE_QUERY, QUERY_CALL_LIMITS, &call_limits,
+     "List the limits on calls to URL prefixes."},
+    {"POST", "/call-limits", ROUTE_COMMAND, COMMAND_CALL_LIMIT_PUT, &call_limit,
      "Limit the concurrency and rate of calls to a URL prefix."},
-    {"POST", "/call-limits/remove", ROUTE_COMMAND, COMMAND_CALL_LIMIT_REMOVE,
+    {"POST", "/call-limits/remove", ROUTE_COMMAND, COMMAND_CALL_LIMIT_REMOVE, &call_limit,
      "Remove the limit of a prefix."},
-    {"GET", "/archive", ROUTE_QUERY, QUERY_ARCHIVE, "Get the configuration and backlog of the archive."},
-    {"PUT", "/archive", ROUTE_COMMAND, COMMAND_ARCHIVE_PUT,
+    {"GET", "/archive", ROUTE_QUERY, QUERY_ARCHIVE, &archive,
+     "Get the configuration and backlog of the archive."},
+    {"PUT", "/archive", ROUTE_COMMAND, COMMAND_ARCHIVE_PUT, &archive,
      "Enable the archive, or change its configuration."},
-    {"DELETE", "/archive", ROUTE_COMMAND, COMMAND_ARCHIVE_REMOVE, "Disable the archive."},
-    {"GET", "/audit", ROUTE_QUERY, QUERY_AUDIT, "Read the audit log."},
+    {"DELETE", "/archive", ROUTE_COMMAND, COMMAND_ARCHIVE_REMOVE, &archive, "Disable the archive."},
+    {"GET", "/audit", ROUTE_QUERY, QUERY_AUDIT, &acts, "Read the audit log."},
 
     /* topics */
-    {"GET", "/topics", ROUTE_QUERY, QUERY_TOPICS, "List topics and their subscribers."},
-    {"GET", "/topics/{topic}", ROUTE_QUERY, QUERY_TOPICS, "List the subscribers of a topic."},
-    {"POST", "/topics/{topic}", ROUTE_COMMAND, COMMAND_TOPIC_SUBSCRIBE, "Subscribe a URL to a topic."},
-    {"POST", "/topics/{topic}/unsubscribe", ROUTE_COMMAND, COMMAND_TOPIC_UNSUBSCRIBE,
+    {"GET", "/topics", ROUTE_QUERY, QUERY_TOPICS, &topics, "List topics and their subscribers."},
+    {"GET", "/topics/{topic}", ROUTE_QUERY, QUERY_TOPICS, &topic, "List the subscribers of a topic."},
+    {"POST", "/topics/{topic}", ROUTE_COMMAND, COMMAND_TOPIC_SUBSCRIBE, &topic_changed,
+     "Subscribe a URL to a topic."},
+    {"POST", "/topics/{topic}/unsubscribe", ROUTE_COMMAND, COMMAND_TOPIC_UNSUBSCRIBE, &topic_changed,
      "Unsubscribe a URL from a topic."},
-    {"DELETE", "/topics/{topic}", ROUTE_COMMAND, COMMAND_TOPIC_REMOVE, "Remove a topic."},
+    {"DELETE", "/topics/{topic}", ROUTE_COMMAND, COMMAND_TOPIC_REMOVE, &topic_removed, "Remove a topic."},
 
     /* the business catalogue */
-    {"PUT", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_PUT,
+    {"PUT", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_PUT, &business_changed,
      "Create or replace a business type."},
-    {"POST", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_PUT,
+    {"POST", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_PUT, &business_changed,
      "Create or replace a business type."},
-    {"GET", "/business/{businessType}", ROUTE_QUERY, QUERY_BUSINESS, "Get a business type."},
-    {"DELETE", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_REMOVE,
+    {"GET", "/business/{businessType}", ROUTE_QUERY, QUERY_BUSINESS, &business, "Get a business type."},
+    {"DELETE", "/business/{businessType}", ROUTE_COMMAND, COMMAND_BUSINESS_REMOVE, &business_removed,
      "Remove a business type; its running transactions continue."},
-    {"POST", "/business/{businessType}/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE,
+    {"POST", "/business/{businessType}/execute", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,
      "Execute a business type of any mode."},
-    {"GET", "/business", ROUTE_QUERY, QUERY_BUSINESS, "List business types."},
+    {"GET", "/business", ROUTE_QUERY, QUERY_BUSINESS, &businesses, "List business types."},
 
     /* registered databases */
-    {"GET", "/resources", ROUTE_QUERY, QUERY_RESOURCES, "List registered databases."},
-    {"PUT", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT,
+    {"GET", "/resources", ROUTE_QUERY, QUERY_RESOURCES, &resources, "List registered databases."},
+    {"PUT", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT, &resource_changed,
      "Register a database, or replace its registration."},
-    {"POST", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT,
+    {"POST", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT, &resource_changed,
      "Register a database, or replace its registration."},
-    {"GET", "/resource/{resource}", ROUTE_QUERY, QUERY_RESOURCES, "Get a registered database."},
-    {"GET", "/resource/{resource}/kind", ROUTE_QUERY, QUERY_RESOURCE_KIND,
+    {"GET", "/resource/{resource}", ROUTE_QUERY, QUERY_RESOURCES, &resource, "Get a registered database."},
+    {"GET", "/resource/{resource}/kind", ROUTE_QUERY, QUERY_RESOURCE_KIND, &resource_kind,
      "Get the kind of a resource and the tag of prepared ids, as client libraries need them."},
-    {"DELETE", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_REMOVE,
+    {"DELETE", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_REMOVE, &resource_removed,
      "Unregister a database; its branches wait until it is registered again."},
-    {"POST", "/resource/{resource}/test", ROUTE_LEADER, SPECIAL_RESOURCE_TEST,
+    {"POST", "/resource/{resource}/test", ROUTE_LEADER, SPECIAL_RESOURCE_TEST, &resource_tested,
      "Test the connection, settings and privileges of a registered database."},
-    {"GET", "/resource/{resource}/prepared", ROUTE_LEADER, SPECIAL_RESOURCE_PREPARED,
+    {"GET", "/resource/{resource}/prepared", ROUTE_LEADER, SPECIAL_RESOURCE_PREPARED, &prepared,
      "List the prepared branches of a database, with their owners and next actions."},
-    {"GET", "/resource/{resource}/at", ROUTE_LEADER, SPECIAL_AT_VERIFY,
+    {"GET", "/resource/{resource}/at", ROUTE_LEADER, SPECIAL_AT_VERIFY, &problems,
      "Verify the tables that are enrolled for AT mode."},
-    {"GET", "/resource/{resource}/at/tables", ROUTE_LEADER, SPECIAL_AT_TABLES,
+    {"GET", "/resource/{resource}/at/tables", ROUTE_LEADER, SPECIAL_AT_TABLES, &listed_tables,
      "List the tables of a schema for enrolment, without those of assent, Seata and extensions."},
-    {"POST", "/resource/{resource}/at/enrol", ROUTE_LEADER, SPECIAL_AT_ENROL,
+    {"POST", "/resource/{resource}/at/enrol", ROUTE_LEADER, SPECIAL_AT_ENROL, &table,
      "Enrol a table for AT mode, or update its triggers."},
-    {"POST", "/resource/{resource}/at/drop", ROUTE_LEADER, SPECIAL_AT_DROP,
+    {"POST", "/resource/{resource}/at/drop", ROUTE_LEADER, SPECIAL_AT_DROP, &table,
      "Remove the AT triggers from a table."},
 
     /* who may log in */
-    {"GET", "/whoami", ROUTE_LOCAL, SPECIAL_WHOAMI, "Get the caller's identity and roles.", FOR_ANY(VIEWER)},
-    {"GET", "/identities", ROUTE_QUERY, QUERY_IDENTITIES, "List identities."},
-    {"PUT", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_PUT,
+    {"GET", "/whoami", ROUTE_LOCAL, SPECIAL_WHOAMI, &whoami, "Get the caller's identity and roles.",
+     FOR_ANY(VIEWER)},
+    {"GET", "/identities", ROUTE_QUERY, QUERY_IDENTITIES, &identities, "List identities."},
+    {"PUT", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_PUT, &identity_changed,
      "Create an identity, add a token, or replace its roles."},
-    {"POST", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_PUT,
+    {"POST", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_PUT, &identity_changed,
      "Create an identity, add a token, or replace its roles."},
-    {"GET", "/identities/{identity}", ROUTE_QUERY, QUERY_IDENTITIES, "Get an identity and its roles."},
-    {"DELETE", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_REMOVE,
+    {"GET", "/identities/{identity}", ROUTE_QUERY, QUERY_IDENTITIES, &identity,
+     "Get an identity and its roles."},
+    {"DELETE", "/identities/{identity}", ROUTE_COMMAND, COMMAND_IDENTITY_REMOVE, &identity_removed,
      "Delete an identity, or revoke one of its tokens."},
 
     /* who is called */
-    {"GET", "/participants", ROUTE_LEADER, SPECIAL_PARTICIPANTS,
+    {"GET", "/participants", ROUTE_LEADER, SPECIAL_PARTICIPANTS, &participants,
      "List participant hosts with their call statistics and circuit breakers."},
-    {"GET", "/faults", ROUTE_LEADER, SPECIAL_FAULTS,
+    {"GET", "/faults", ROUTE_LEADER, SPECIAL_FAULTS, &faults,
      "List the rules for simulated faults of a node, or the leader."},
-    {"POST", "/faults", ROUTE_LEADER, SPECIAL_FAULTS_PUT,
+    {"POST", "/faults", ROUTE_LEADER, SPECIAL_FAULTS_PUT, &faults,
      "Replace the rules for simulated faults of a node, or the leader."},
 
     /* freezes */
-    {"POST", "/freeze", ROUTE_COMMAND, COMMAND_FREEZE, "Lock (freeze) a resource for a transaction."},
-    {"GET", "/freeze/{xid}/{resource}", ROUTE_QUERY, QUERY_FREEZE,
+    {"POST", "/freeze", ROUTE_COMMAND, COMMAND_FREEZE, &freeze,
+     "Lock (freeze) a resource for a transaction."},
+    {"GET", "/freeze/{xid}/{resource}", ROUTE_QUERY, QUERY_FREEZE, &freeze,
      "Get the state of a transaction's lock on a resource."},
-    {"DELETE", "/freeze/{xid}/{resource}", ROUTE_COMMAND, COMMAND_UNFREEZE,
+    {"DELETE", "/freeze/{xid}/{resource}", ROUTE_COMMAND, COMMAND_UNFREEZE, &freeze,
      "Release a lock, or stop waiting for it."},
-    {"GET", "/freezes", ROUTE_QUERY, QUERY_FREEZE_LIST, "List locked resources."},
-    {"GET", "/freezes/{resource}", ROUTE_QUERY, QUERY_FREEZE_RESOURCE,
+    {"GET", "/freezes", ROUTE_QUERY, QUERY_FREEZE_LIST, &frozen_page, "List locked resources."},
+    {"GET", "/freezes/{resource}", ROUTE_QUERY, QUERY_FREEZE_RESOURCE, &frozen,
      "List the holders and waiters of a lock."},
-    {"POST", "/locks", ROUTE_QUERY, QUERY_LOCKS,
+    {"POST", "/locks", ROUTE_QUERY, QUERY_LOCKS, &locks,
      "Check whether rows of a Seata client's database can be locked."},
-    {"GET", "/transaction/{xid}/freezes", ROUTE_QUERY, QUERY_FREEZE_TXN,
+    {"GET", "/transaction/{xid}/freezes", ROUTE_QUERY, QUERY_FREEZE_TXN, &freezes,
      "List the locks that a transaction holds or waits for."},
 
     /* Lamport clocks */
-    {"POST", "/lamport/tick", ROUTE_COMMAND, COMMAND_LAMPORT_TICK, "Advance a Lamport clock."},
-    {"GET", "/lamport/current", ROUTE_QUERY, QUERY_LAMPORT, "Read a Lamport clock."},
-    {"POST", "/lamport/sync", ROUTE_COMMAND, COMMAND_LAMPORT_SYNC, "Merge a received Lamport timestamp."},
+    {"POST", "/lamport/tick", ROUTE_COMMAND, COMMAND_LAMPORT_TICK, &lamport, "Advance a Lamport clock."},
+    {"GET", "/lamport/current", ROUTE_QUERY, QUERY_LAMPORT, &lamport, "Read a Lamport clock."},
+    {"POST", "/lamport/sync", ROUTE_COMMAND, COMMAND_LAMPORT_SYNC, &lamport,
+     "Merge a received Lamport timestamp."},
 
     /* vector clocks */
-    {"POST", "/vector-clock/tick", ROUTE_COMMAND, COMMAND_VECTOR_TICK, "Count an event of a member."},
-    {"GET", "/vector-clock/current", ROUTE_QUERY, QUERY_VECTOR, "Read a vector clock."},
-    {"GET", "/vector-clock/compare", ROUTE_QUERY, QUERY_VECTOR_COMPARE, "Compare two vector timestamps."},
-    {"POST", "/vector-clock/compare", ROUTE_QUERY, QUERY_VECTOR_COMPARE, "Compare two vector timestamps."},
-    {"POST", "/vector-clock/sync", ROUTE_COMMAND, COMMAND_VECTOR_SYNC, "Merge a received vector timestamp."},
-    {"POST", "/vector-clock/join", ROUTE_COMMAND, COMMAND_VECTOR_JOIN, "Add a member to a clock domain."},
-    {"POST", "/vector-clock/retire", ROUTE_COMMAND, COMMAND_VECTOR_RETIRE,
+    {"POST", "/vector-clock/tick", ROUTE_COMMAND, COMMAND_VECTOR_TICK, &vector,
+     "Count an event of a member."},
+    {"GET", "/vector-clock/current", ROUTE_QUERY, QUERY_VECTOR, &vector_clock, "Read a vector clock."},
+    {"GET", "/vector-clock/compare", ROUTE_QUERY, QUERY_VECTOR_COMPARE, &vector_order,
+     "Compare two vector timestamps."},
+    {"POST", "/vector-clock/compare", ROUTE_QUERY, QUERY_VECTOR_COMPARE, &vector_order,
+     "Compare two vector timestamps."},
+    {"POST", "/vector-clock/sync", ROUTE_COMMAND, COMMAND_VECTOR_SYNC, &vector,
+     "Merge a received vector timestamp."},
+    {"POST", "/vector-clock/join", ROUTE_COMMAND, COMMAND_VECTOR_JOIN, &vector,
+     "Add a member to a clock domain."},
+    {"POST", "/vector-clock/retire", ROUTE_COMMAND, COMMAND_VECTOR_RETIRE, &vector_retired,
      "Retire a member of a clock domain."},
-    {"POST", "/vector-clock/observe", ROUTE_COMMAND, COMMAND_VECTOR_OBSERVE,
+    {"POST", "/vector-clock/observe", ROUTE_COMMAND, COMMAND_VECTOR_OBSERVE, &vector,
      "Report what a member has seen."},
 
     /* versions of objects */
-    {"POST", "/version/increment", ROUTE_COMMAND, COMMAND_VERSION_INCREMENT,
+    {"POST", "/version/increment", ROUTE_COMMAND, COMMAND_VERSION_INCREMENT, &written,
      "Write a new version of an object."},
-    {"GET", "/version/current", ROUTE_QUERY, QUERY_VERSION, "Read an object's version and siblings."},
-    {"POST", "/version/merge", ROUTE_COMMAND, COMMAND_VERSION_MERGE, "Merge a version seen elsewhere."},
-    {"POST", "/version/declare", ROUTE_COMMAND, COMMAND_VERSION_DECLARE,
+    {"GET", "/version/current", ROUTE_QUERY, QUERY_VERSION, &object,
+     "Read an object's version and siblings."},
+    {"POST", "/version/merge", ROUTE_COMMAND, COMMAND_VERSION_MERGE, &written,
+     "Merge a version seen elsewhere."},
+    {"POST", "/version/declare", ROUTE_COMMAND, COMMAND_VERSION_DECLARE, &object,
      "Declare how conflicts are resolved."},
-    {"POST", "/version/resolve", ROUTE_COMMAND, COMMAND_VERSION_RESOLVE, "Resolve a conflict with a value."},
-    {"GET", "/version/history", ROUTE_QUERY, QUERY_VERSION_HISTORY, "List an object's past versions."},
-    {"GET", "/version/compare", ROUTE_QUERY, QUERY_VERSION_COMPARE, "Compare two version vectors."},
-    {"POST", "/version/compare", ROUTE_QUERY, QUERY_VERSION_COMPARE, "Compare two version vectors."},
+    {"POST", "/version/resolve", ROUTE_COMMAND, COMMAND_VERSION_RESOLVE, &written,
+     "Resolve a conflict with a value."},
+    {"GET", "/version/history", ROUTE_QUERY, QUERY_VERSION_HISTORY, &history,
+     "List an object's past versions."},
+    {"GET", "/version/compare", ROUTE_QUERY, QUERY_VERSION_COMPARE, &version_order,
+     "Compare two version vectors."},
+    {"POST", "/version/compare", ROUTE_QUERY, QUERY_VERSION_COMPARE, &version_order,
+     "Compare two version vectors."},
 
     /* all of these by name */
-    {"GET", "/clocks/{kind}", ROUTE_QUERY, QUERY_INVENTORY,
+    {"GET", "/clocks/{kind}", ROUTE_QUERY, QUERY_INVENTORY, &inventory,
      "List Lamport clocks, vector clocks, versioned objects or sequences."},
-    {"DELETE", "/clocks/{kind}/{name}", ROUTE_COMMAND, COMMAND_INVENTORY_REMOVE,
+    {"DELETE", "/clocks/{kind}/{name}", ROUTE_COMMAND, COMMAND_INVENTORY_REMOVE, &named_removed,
      "Delete a clock, versioned object or sequence; its next use starts from the beginning."},
 
     /* timestamp events */
-    {"POST", "/timestamp/event", ROUTE_COMMAND, COMMAND_TIMESTAMP_EVENT,
+    {"POST", "/timestamp/event", ROUTE_COMMAND, COMMAND_TIMESTAMP_EVENT, &event,
      "Record an event with its timestamps."},
-    {"POST", "/timestamp/sync", ROUTE_COMMAND, COMMAND_TIMESTAMP_SYNC, "Record an event of another node."},
-    {"GET", "/timestamp/compare", ROUTE_QUERY, QUERY_TIMESTAMP_COMPARE, "Compare the order of two events."},
-    {"GET", "/timestamp/events", ROUTE_QUERY, QUERY_TIMESTAMP_EVENTS,
+    {"POST", "/timestamp/sync", ROUTE_COMMAND, COMMAND_TIMESTAMP_SYNC, &event,
+     "Record an event of another node."},
+    {"GET", "/timestamp/compare", ROUTE_QUERY, QUERY_TIMESTAMP_COMPARE, &event_order,
+     "Compare the order of two events."},
+    {"GET", "/timestamp/events", ROUTE_QUERY, QUERY_TIMESTAMP_EVENTS, &events,
      "List events by node, type, business, time."},
 
     /* timestamps, sequences, sessions */
-    {"POST", "/tso", ROUTE_LEADER, SPECIAL_TSO, "Allocate strictly increasing timestamps."},
-    {"POST", "/sequence/{name}", ROUTE_COMMAND, COMMAND_SEQUENCE_NEXT,
+    {"POST", "/tso", ROUTE_LEADER, SPECIAL_TSO, &tso, "Allocate strictly increasing timestamps."},
+    {"POST", "/sequence/{name}", ROUTE_COMMAND, COMMAND_SEQUENCE_NEXT, &numbers,
      "Allocate the next numbers of a gapless sequence."},
-    {"GET", "/sequence/{name}", ROUTE_QUERY, QUERY_SEQUENCE, "Read the last number of a sequence."},
-    {"POST", "/session", ROUTE_COMMAND, COMMAND_SESSION_OPEN, "Open a session for exactly-once commands."},
+    {"GET", "/sequence/{name}", ROUTE_QUERY, QUERY_SEQUENCE, &sequence,
+     "Read the last number of a sequence."},
+    {"POST", "/session", ROUTE_COMMAND, COMMAND_SESSION_OPEN, &session,
+     "Open a session for exactly-once commands."},
 
     /* application nodes */
-    {"POST", "/nodes", ROUTE_COMMAND, COMMAND_NODE_REGISTER, "Register an application node."},
-    {"GET", "/nodes", ROUTE_QUERY, QUERY_NODES, "List application nodes and their state."},
-    {"POST", "/nodes/{node}/heartbeat", ROUTE_COMMAND, COMMAND_NODE_HEARTBEAT,
+    {"POST", "/nodes", ROUTE_COMMAND, COMMAND_NODE_REGISTER, &app_node, "Register an application node."},
+    {"GET", "/nodes", ROUTE_QUERY, QUERY_NODES, &app_nodes, "List application nodes and their state."},
+    {"POST", "/nodes/{node}/heartbeat", ROUTE_COMMAND, COMMAND_NODE_HEARTBEAT, &heartbeat,
      "Send the heartbeat of an application node."},
-    {"DELETE", "/nodes/{node}", ROUTE_COMMAND, COMMAND_NODE_REMOVE, "Remove an application node."},
+    {"DELETE", "/nodes/{node}", ROUTE_COMMAND, COMMAND_NODE_REMOVE, &app_node_removed,
+     "Remove an application node."},
 
     /* events */
-    {"GET", "/events", ROUTE_STREAM, SPECIAL_EVENTS, "Stream transaction events.", FOR(VIEWER)},
+    {"GET", "/events", ROUTE_STREAM, SPECIAL_EVENTS, NULL, "Stream transaction events.", FOR(VIEWER)},
 
     /* the cluster */
-    {"GET", "/cluster", ROUTE_LOCAL, SPECIAL_CLUSTER, "Get this node's view of the cluster.",
+    {"GET", "/cluster", ROUTE_LOCAL, SPECIAL_CLUSTER, &cluster, "Get this node's view of the cluster.",
      FOR_ANY(VIEWER)},
-    {"GET", "/cluster/warnings", ROUTE_LOCAL, SPECIAL_WARNINGS,
+    {"GET", "/cluster/warnings", ROUTE_LOCAL, SPECIAL_WARNINGS, &warnings,
      "List the latest warnings and errors of this node's log.", FOR_ALL(OPERATOR)},
-    {"POST", "/cluster/members", ROUTE_LEADER, SPECIAL_MEMBER_ADD, "Add a node as a non-voter."},
-    {"POST", "/cluster/members/{id}/promote", ROUTE_LEADER, SPECIAL_MEMBER_PROMOTE,
+    {"POST", "/cluster/members", ROUTE_LEADER, SPECIAL_MEMBER_ADD, &membership, "Add a node as a non-voter."},
+    {"POST", "/cluster/members/{id}/promote", ROUTE_LEADER, SPECIAL_MEMBER_PROMOTE, &membership,
      "Promote a non-voter to voter."},
-    {"POST", "/cluster/members/{id}/demote", ROUTE_LEADER, SPECIAL_MEMBER_DEMOTE,
+    {"POST", "/cluster/members/{id}/demote", ROUTE_LEADER, SPECIAL_MEMBER_DEMOTE, &membership,
      "Demote a voter to non-voter."},
-    {"POST", "/cluster/members/{id}/remove", ROUTE_LEADER, SPECIAL_MEMBER_REMOVE, "Remove a node."},
-    {"POST", "/cluster/transfer", ROUTE_LEADER, SPECIAL_TRANSFER, "Transfer leadership to another node."},
-    {"POST", "/cluster/snapshot", ROUTE_LEADER, SPECIAL_SNAPSHOT, "Take a snapshot on the leader now."},
-    {"GET", "/cluster/snapshot/{index}", ROUTE_LOCAL, SPECIAL_BACKUP,
+    {"POST", "/cluster/members/{id}/remove", ROUTE_LEADER, SPECIAL_MEMBER_REMOVE, &membership,
+     "Remove a node."},
+    {"POST", "/cluster/transfer", ROUTE_LEADER, SPECIAL_TRANSFER, &membership,
+     "Transfer leadership to another node."},
+    {"POST", "/cluster/snapshot", ROUTE_LEADER, SPECIAL_SNAPSHOT, &snapshot,
+     "Take a snapshot on the leader now."},
+    {"GET", "/cluster/snapshot/{index}", ROUTE_LOCAL, SPECIAL_BACKUP, NULL,
      "Download this node's snapshot at that index as a backup file.", FOR_ALL(OPERATOR)},
 
     /* this node */
-    {"GET", "/livez", ROUTE_PLAIN, SPECIAL_LIVEZ, "Liveness probe.", .root = true, EVERYBODY},
-    {"GET", "/readyz", ROUTE_PLAIN, SPECIAL_READYZ,
+    {"GET", "/livez", ROUTE_PLAIN, SPECIAL_LIVEZ, NULL, "Liveness probe.", .root = true, EVERYBODY},
+    {"GET", "/readyz", ROUTE_PLAIN, SPECIAL_READYZ, NULL,
      "Readiness probe: a leader is known and this node has caught up.", .root = true, EVERYBODY},
-    {"GET", "/metrics", ROUTE_PLAIN, SPECIAL_METRICS, "Metrics in Prometheus text format.", .root = true,
-     FOR_ANY(VIEWER)},
-    {"GET", "/api/actuator/health", ROUTE_PLAIN, SPECIAL_HEALTH,
+    {"GET", "/metrics", ROUTE_PLAIN, SPECIAL_METRICS, NULL, "Metrics in Prometheus text format.",
+     .root = true, FOR_ANY(VIEWER)},
+    {"GET", "/api/actuator/health", ROUTE_PLAIN, SPECIAL_HEALTH, &health,
      "Health in the format of Spring Boot Actuator.", .root = true, EVERYBODY},
-    {"GET", "/api/health", ROUTE_PLAIN, SPECIAL_HEALTH, "The same as /api/actuator/health.", .root = true,
-     EVERYBODY},
-    {"GET", "/api/actuator/metrics", ROUTE_PLAIN, SPECIAL_ACTUATOR_METRICS,
-     "Metrics in Prometheus text format.", .root = true, FOR_ANY(VIEWER)},
-    {"GET", "/api/actuator/info", ROUTE_PLAIN, SPECIAL_INFO, "Name, version and uptime.", .root = true,
-     FOR_ANY(VIEWER)},
-    {"GET", "/openapi.json", ROUTE_PLAIN, SPECIAL_OPENAPI,
-     "This API as OpenAPI 3, with exact schemas for client generators.", EVERYBODY},
-    {"GET", "/api/openapi.json", ROUTE_PLAIN, SPECIAL_OPENAPI_FIRST,
-     "This API as OpenAPI 3, in the form of the first release.", .root = true, EVERYBODY},
-    {"GET", "/api/openapi-dtm.json", ROUTE_PLAIN, SPECIAL_OPENAPI_DTM, "The DTM-compatible API as OpenAPI 3.",
+    {"GET", "/api/health", ROUTE_PLAIN, SPECIAL_HEALTH, &health, "The same as /api/actuator/health.",
      .root = true, EVERYBODY},
+    {"GET", "/api/actuator/metrics", ROUTE_PLAIN, SPECIAL_ACTUATOR_METRICS, NULL,
+     "Metrics in Prometheus text format.", .root = true, FOR_ANY(VIEWER)},
+    {"GET", "/api/actuator/info", ROUTE_PLAIN, SPECIAL_INFO, &info, "Name, version and uptime.", .root = true,
+     FOR_ANY(VIEWER)},
+    {"GET", "/openapi.json", ROUTE_PLAIN, SPECIAL_OPENAPI, NULL,
+     "This API as OpenAPI 3, with exact schemas for client generators.", EVERYBODY},
+    {"GET", "/api/openapi.json", ROUTE_PLAIN, SPECIAL_OPENAPI_FIRST, NULL,
+     "This API as OpenAPI 3, in the form of the first release.", .root = true, EVERYBODY},
+    {"GET", "/api/openapi-dtm.json", ROUTE_PLAIN, SPECIAL_OPENAPI_DTM, NULL,
+     "The DTM-compatible API as OpenAPI 3.", .root = true, EVERYBODY},
 };
 const uint32_t routes_n = sizeof routes / sizeof routes[0];
-
-static const struct field no_fields[] = {{0}};
-static const struct field tso_fields[] = {{"count", FIELD_UINT, 0, ASSENT_COUNT_MAX, NULL}, {0}};
-/* Who and why, for the record; both may be empty. */
-#define WHO_AND_WHY                                                                                          \
-    {"by", FIELD_TEXT, 0, ASSENT_NAME_BYTES_MAX, NULL},                                                      \
-    {                                                                                                        \
-        "reason", FIELD_TEXT, 0, 1024, NULL                                                                  \
-    }
-static const struct field add_fields[] = {{"id", FIELD_UINT, FIELD_REQUIRED, 0, NULL},
-                                          {"address", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, 127, NULL},
-                                          WHO_AND_WHY,
-                                          {0}};
-static const struct field member_fields[] = {{"id", FIELD_UINT, FIELD_REQUIRED, 0, NULL}, WHO_AND_WHY, {0}};
-static const struct field backup_fields[] = {{"index", FIELD_UINT, FIELD_REQUIRED, 0, NULL}, {0}};
-static const struct field transfer_fields[] = {{"id", FIELD_UINT, 0, 0, NULL}, WHO_AND_WHY, {0}};
-static const struct field snapshot_fields[] = {WHO_AND_WHY, {"atLeast", FIELD_UINT, 0, 0, NULL}, {0}};
-#define RESOURCE                                                                                             \
-    {                                                                                                        \
-        "resource", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, RESOURCE_NAME_BYTES_MAX, NULL                   \
-    }
-static const struct field evidence_fields[] = {
-    {"xid", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, ASSENT_XID_BYTES_MAX, NULL}, {0}};
-static const struct field resource_fields[] = {RESOURCE, {0}};
-static const struct field resource_test_fields[] = {
-    RESOURCE, [RESOURCE_TEST_NODE] = {"node", FIELD_UINT, 0, 0, NULL}, {0}};
-static const struct field schema_fields[] = {
-    RESOURCE, {"schema", FIELD_TEXT, 0, RESOURCE_TABLE_BYTES_MAX, NULL}, {0}};
-static const struct field table_fields[] = {
-    RESOURCE,
-    {"table", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, RESOURCE_TABLE_BYTES_MAX, NULL},
-    WHO_AND_WHY,
-    {0}};
-static const struct field faults_fields[] = {[FAULTS_NODE] = {"node", FIELD_UINT, 0, 0, NULL}, {0}};
-static const struct field faults_put_fields[] = {
-    [FAULTS_NODE] = {"node", FIELD_UINT, 0, 0, NULL},
-    [FAULTS_RULES] = {"rules", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, SIMULATE_RULES_MAX, NULL},
-    {0}};
-
-const struct field *route_special_fields(uint32_t special)
-{
-    switch (special) {
-    case SPECIAL_TSO:
-        return tso_fields;
-    case SPECIAL_MEMBER_ADD:
-        return add_fields;
-    case SPECIAL_MEMBER_PROMOTE:
-    case SPECIAL_MEMBER_DEMOTE:
-    case SPECIAL_MEMBER_REMOVE:
-        return member_fields;
-    case SPECIAL_TRANSFER:
-        return transfer_fields;
-    case SPECIAL_SNAPSHOT:
-        return snapshot_fields;
-    case SPECIAL_EVIDENCE:
-        return evidence_fields;
-    case SPECIAL_RESOURCE_TEST:
-        return resource_test_fields;
-    case SPECIAL_RESOURCE_PREPARED:
-    case SPECIAL_AT_VERIFY:
-        return resource_fields;
-    case SPECIAL_AT_ENROL:
-    case SPECIAL_AT_DROP:
-        return table_fields;
-    case SPECIAL_AT_TABLES:
-        return schema_fields;
-    case SPECIAL_FAULTS:
-        return faults_fields;
-    case SPECIAL_FAULTS_PUT:
-        return faults_put_fields;
-    case SPECIAL_BACKUP:
-        return backup_fields;
-    case SPECIAL_EVENTS:
-        return stream_fields;
-    default:
-        return no_fields;
-    }
-}
-
-const struct field *route_fields(const struct route *route)
-{
-    if (route->kind == ROUTE_COMMAND)
-        return command_schema(route->type)->fields;
-    if (route->kind == ROUTE_QUERY)
-        return query_schema(route->type)->fields;
-    return route_special_fields(route->type);
-}
-
-struct need route_needs(const struct route *route)
-{
-    switch (route->kind) {
-    case ROUTE_COMMAND:
-        return command_schema(route->type)->needs;
-    case ROUTE_QUERY:
-        return query_schema(route->type)->needs;
-    case ROUTE_LEADER:
-        return leader_call_needs(route->type);
-    case ROUTE_LOCAL:
-    case ROUTE_PLAIN:
-    case ROUTE_STREAM:
-        break;
-    }
-    return route->needs;
-}
-
-bool route_has_body(const struct route *route)
-{
-    return strcmp(route->method, "POST") == 0 || strcmp(route->method, "PUT") == 0;
-}
-
-uint8_t route_serves(const struct route *route)
-{
-    if (route->kind == ROUTE_PLAIN &&
-        (route->type == SPECIAL_METRICS || route->type == SPECIAL_ACTUATOR_METRICS))
-        return SERVES_METRICS;
-    if (route->kind == ROUTE_PLAIN && route->type != SPECIAL_INFO && route->type != SPECIAL_OPENAPI &&
-        route->type != SPECIAL_OPENAPI_FIRST)
-        return 0;
-    return route_needs(route).role >= ROLE_OPERATOR ? SERVES_OPERATOR : SERVES_PUBLIC;
-}

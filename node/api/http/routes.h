@@ -33,11 +33,14 @@ enum special_local {
     SPECIAL_WARNINGS,
 };
 
+struct answer;
+
 struct route {
     const char *method;
     const char *pattern; /* below ROUTES_BASE, or absolute when `root`; {name} captures one segment */
     enum route_kind kind;
-    uint32_t type; /* command_type, query_type, special or special_local */
+    uint32_t type;                 /* a command, query, special or special_local */
+    const struct answer *response; /* answers.h; NULL: no JSON */
     const char *sentence;
     const char *when;                 /* field of the body that chooses this row among those of its path */
     const char *says[ROUTE_SAYS_MAX]; /* fields that the path sets by itself, "mode=XA" */
