@@ -13,6 +13,9 @@ add_library(assent_codec STATIC
     codec/codec.c
     codec/command.c
     codec/command_respell.c
+    codec/commands/admin.c
+    codec/commands/clocks.c
+    codec/commands/transactions.c
     codec/frame.c
     codec/parameters.c
     codec/prepared.c

@@ -54,70 +54,8 @@ void apply_polls_set(struct apply *a, bool polls);
 #define refuse(a, code, ...) (apply_explain(a, __VA_ARGS__), (code))
 void apply_explain(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* One file per family; the rows that name these functions are in statemachine.c.
- * Timers: timer.h. */
-int session_open(struct apply *a), session_close(struct apply *a);
-
-int node_register(struct apply *a), node_heartbeat(struct apply *a), node_remove(struct apply *a),
-    query_nodes(struct apply *a);
-
-int sequence_next(struct apply *a), query_sequence(struct apply *a);
-int tso_window(struct apply *a);
-int feature_level(struct apply *a);
-/* Will this command put transactions in doubt (transactions/doubt.h)?  Then no timer may fire before it. */
-bool feature_level_restores(const struct names *names, const struct command *command);
-/* Of the newest state of `txn`. */
-uint32_t feature_level_load(struct store_txn *txn);
-
-/* The clock, object or node that a call without a name means. */
-#define CLOCK_DEFAULT_NAME "default"
-struct assent_bytes read_clock_name(struct apply *a, uint32_t field);
-/* For this node's metrics: a new timestamp event; an update that is concurrent with a known one. */
-void apply_count_timestamp_event(struct apply *a), apply_count_conflict(struct apply *a);
-int lamport_tick(struct apply *a), lamport_sync(struct apply *a), query_lamport(struct apply *a);
-/* The clock named "default", which stamps timestamp events. */
-uint64_t lamport_default(struct store_txn *txn);
-void lamport_default_set(struct store_txn *txn, uint64_t value);
-int vector_tick(struct apply *a), vector_sync(struct apply *a), vector_join(struct apply *a),
-    vector_retire(struct apply *a), vector_observe(struct apply *a), query_vector(struct apply *a),
-    query_vector_compare(struct apply *a);
-int version_increment(struct apply *a), version_merge(struct apply *a), version_declare(struct apply *a),
-    version_resolve(struct apply *a), query_version(struct apply *a), query_version_compare(struct apply *a),
-    query_version_history(struct apply *a);
-int timestamp_event(struct apply *a), timestamp_sync(struct apply *a),
-    query_timestamp_compare(struct apply *a), query_timestamp_events(struct apply *a);
-
-int txn_begin(struct apply *a), txn_branch(struct apply *a), txn_commit(struct apply *a),
-    txn_finished(struct apply *a), txn_rollback(struct apply *a), branch_report(struct apply *a),
-    saga_submit(struct apply *a), txn_resume(struct apply *a), query_txn_status(struct apply *a),
-    query_txn(struct apply *a), query_txn_tree(struct apply *a), query_txn_list(struct apply *a),
-    query_txn_counts(struct apply *a), branch_reports(struct apply *a), branch_acknowledge(struct apply *a),
-    txn_act(struct apply *a), branch_change(struct apply *a), txn_resolve(struct apply *a);
-/* Of a TXN_BRANCH, without a write: FROZEN, DEADLOCK, or ASSENT_OK: apply it, and see. */
-int branch_refusal(struct apply *a);
-int message_prepare(struct apply *a), message_submit(struct apply *a), workflow_prepare(struct apply *a),
-    workflow_step(struct apply *a), workflow_end(struct apply *a);
-int topic_subscribe(struct apply *a), topic_unsubscribe(struct apply *a), topic_remove(struct apply *a),
-    query_topics(struct apply *a);
-
-int business_put(struct apply *a), business_remove(struct apply *a), business_execute(struct apply *a),
-    query_business(struct apply *a), query_statistics(struct apply *a);
-
-int resource_put(struct apply *a), resource_remove(struct apply *a), query_resources(struct apply *a);
-int query_resource_kind(struct apply *a);
-
-int inventory_remove(struct apply *a), query_inventory(struct apply *a);
-int identity_put(struct apply *a), identity_remove(struct apply *a), query_identities(struct apply *a);
-
-int freeze(struct apply *a), unfreeze(struct apply *a), query_freeze(struct apply *a),
-    query_freeze_resource(struct apply *a), query_freeze_txn(struct apply *a),
-    query_freeze_list(struct apply *a), query_locks(struct apply *a);
-
-int txn_act_many(struct apply *a), txn_correct(struct apply *a), query_audit(struct apply *a),
-    settings_put(struct apply *a), audit_command(struct apply *a), query_settings(struct apply *a);
-int call_limit_put(struct apply *a), call_limit_remove(struct apply *a), query_call_limits(struct apply *a);
-int archive_put(struct apply *a), archive_remove(struct apply *a), archive_advance(struct apply *a),
-    query_archive(struct apply *a);
-int query_namespaces(struct apply *a), query_namespace(struct apply *a);
+/* apply_admin.h, apply_clocks.h and apply_transactions.h declare the function of each row with these. */
+#define DECLARE_APPLY_FUNCTION(type, number, name, ...) int name(struct apply *a);
+#define DECLARE_QUERY_FUNCTION(type, number, name, ...) int query_##name(struct apply *a);
 
 #endif /* STATEMACHINE_APPLY_H */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/codec/chain.h"
+#include "statemachine/apply_admin.h"
 #include "statemachine/archive/lookup.h"
 #include "statemachine/archive/queue.h"
 #include "statemachine/settings.h"
@@ -206,7 +207,7 @@ void audit_act(struct apply *a, const char *act, struct assent_bytes xid, struct
 }
 
 /* Put on record what was already done to the cluster. */
-int audit_command(struct apply *a)
+int audit(struct apply *a)
 {
     const struct command *c = a->command;
     struct audit entry = {.by = arg_bytes(c, AUDIT_BY),

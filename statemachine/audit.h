@@ -15,7 +15,7 @@
 
 #include "statemachine/transactions/txn.h"
 
-#define AUDIT_REASON_BYTES_MAX 1024 /* schema.c allows no longer one */
+#define AUDIT_REASON_BYTES_MAX 1024 /* the field tables allow no longer one */
 #define AUDIT_REMOVE_ROWS      4    /* removed by one firing of the timer */
 #define AUDIT_REMOVE_ROWS_OLD  256  /* the same below LEVEL_REMOVALS_WAIT */
 #define LEVEL_AUDIT_CHAIN      4

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/codec/service_url.h"
+#include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 #include "statemachine/sm.h"
 

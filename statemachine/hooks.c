@@ -3,6 +3,7 @@
  * propose these commands; every door refuses them, and every build applies them alike. */
 #include <stdlib.h>
 
+#include "statemachine/apply_admin.h"
 #include "statemachine/hooks.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/txn.h"

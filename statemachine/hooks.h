@@ -4,7 +4,6 @@
 
 #include "statemachine/apply.h"
 
-int test_polling(struct apply *a), test_wipe(struct apply *a);
 /* Is polling on?  It is unless TEST_POLLING said otherwise. */
 bool hooks_polling_load(struct store_txn *store);
 

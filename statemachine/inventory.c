@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "statemachine/apply_clocks.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"
 

@@ -1,6 +1,7 @@
 /* The cluster's draw, and tokens that grow beyond the life of one cluster. */
 #include "statemachine/names.h"
 
+#include "common/codec/commands/admin.h"
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 

@@ -22,6 +22,7 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
+#include "statemachine/apply_admin.h"
 #include "statemachine/sm.h"
 #include "statemachine/store/row.h"
 #include "statemachine/timer.h"

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 
 #define SETTINGS_FORMAT 1

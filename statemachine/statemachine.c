@@ -12,6 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/commands/all.h"
+#include "statemachine/apply_admin.h"
+#include "statemachine/apply_clocks.h"
+#include "statemachine/apply_transactions.h"
 #include "statemachine/hooks.h"
 #include "statemachine/session.h"
 #include "statemachine/timer.h"
@@ -41,114 +45,16 @@ struct sm {
     void *on_event_data;
 };
 
-static int tick(struct apply *a)
+int tick(struct apply *a)
 {
     (void)a;
     return ASSENT_OK;
 }
 
-static const apply_fn commands[COMMAND_NR] = {
-    [COMMAND_TICK] = tick,
-    [COMMAND_SESSION_OPEN] = session_open,
-    [COMMAND_SESSION_CLOSE] = session_close,
-    [COMMAND_NODE_REGISTER] = node_register,
-    [COMMAND_NODE_HEARTBEAT] = node_heartbeat,
-    [COMMAND_NODE_REMOVE] = node_remove,
-    [COMMAND_SEQUENCE_NEXT] = sequence_next,
-    [COMMAND_TSO_WINDOW] = tso_window,
-    [COMMAND_LAMPORT_TICK] = lamport_tick,
-    [COMMAND_LAMPORT_SYNC] = lamport_sync,
-    [COMMAND_VECTOR_TICK] = vector_tick,
-    [COMMAND_VECTOR_SYNC] = vector_sync,
-    [COMMAND_VECTOR_JOIN] = vector_join,
-    [COMMAND_VECTOR_RETIRE] = vector_retire,
-    [COMMAND_VECTOR_OBSERVE] = vector_observe,
-    [COMMAND_VERSION_INCREMENT] = version_increment,
-    [COMMAND_VERSION_MERGE] = version_merge,
-    [COMMAND_VERSION_DECLARE] = version_declare,
-    [COMMAND_VERSION_RESOLVE] = version_resolve,
-    [COMMAND_TIMESTAMP_EVENT] = timestamp_event,
-    [COMMAND_TIMESTAMP_SYNC] = timestamp_sync,
-    [COMMAND_TXN_BEGIN] = txn_begin,
-    [COMMAND_TXN_BRANCH] = txn_branch,
-    [COMMAND_TXN_COMMIT] = txn_commit,
-    [COMMAND_TXN_FINISHED] = txn_finished,
-    [COMMAND_TXN_RESOLVE] = txn_resolve,
-    [COMMAND_TXN_ROLLBACK] = txn_rollback,
-    [COMMAND_BRANCH_CHANGE] = branch_change,
-    [COMMAND_BRANCH_REPORT] = branch_report,
-    [COMMAND_SAGA_SUBMIT] = saga_submit,
-    [COMMAND_TXN_RESUME] = txn_resume,
-    [COMMAND_BRANCH_REPORTS] = branch_reports,
-    [COMMAND_BRANCH_ACKNOWLEDGE] = branch_acknowledge,
-    [COMMAND_MESSAGE_PREPARE] = message_prepare,
-    [COMMAND_MESSAGE_SUBMIT] = message_submit,
-    [COMMAND_WORKFLOW_PREPARE] = workflow_prepare,
-    [COMMAND_WORKFLOW_STEP] = workflow_step,
-    [COMMAND_WORKFLOW_END] = workflow_end,
-    [COMMAND_TXN_ACT] = txn_act,
-    [COMMAND_TXN_ACT_MANY] = txn_act_many,
-    [COMMAND_TXN_CORRECT] = txn_correct,
-    [COMMAND_SETTINGS_PUT] = settings_put,
-    [COMMAND_CALL_LIMIT_PUT] = call_limit_put,
-    [COMMAND_CALL_LIMIT_REMOVE] = call_limit_remove,
-    [COMMAND_ARCHIVE_PUT] = archive_put,
-    [COMMAND_ARCHIVE_REMOVE] = archive_remove,
-    [COMMAND_ARCHIVE_ADVANCE] = archive_advance,
-    [COMMAND_AUDIT] = audit_command,
-    [COMMAND_FEATURE_LEVEL] = feature_level,
-    [COMMAND_TOPIC_SUBSCRIBE] = topic_subscribe,
-    [COMMAND_TOPIC_UNSUBSCRIBE] = topic_unsubscribe,
-    [COMMAND_TOPIC_REMOVE] = topic_remove,
-    [COMMAND_BUSINESS_PUT] = business_put,
-    [COMMAND_BUSINESS_REMOVE] = business_remove,
-    [COMMAND_BUSINESS_EXECUTE] = business_execute,
-    [COMMAND_RESOURCE_PUT] = resource_put,
-    [COMMAND_RESOURCE_REMOVE] = resource_remove,
-    [COMMAND_INVENTORY_REMOVE] = inventory_remove,
-    [COMMAND_IDENTITY_PUT] = identity_put,
-    [COMMAND_IDENTITY_REMOVE] = identity_remove,
-    [COMMAND_FREEZE] = freeze,
-    [COMMAND_UNFREEZE] = unfreeze,
-    [COMMAND_TEST_WIPE] = test_wipe,
-    [COMMAND_TEST_POLLING] = test_polling,
-};
-
-static const query_fn queries[QUERY_NR] = {
-    [QUERY_NODES] = query_nodes,
-    [QUERY_SEQUENCE] = query_sequence,
-    [QUERY_LAMPORT] = query_lamport,
-    [QUERY_VECTOR] = query_vector,
-    [QUERY_VECTOR_COMPARE] = query_vector_compare,
-    [QUERY_VERSION] = query_version,
-    [QUERY_VERSION_COMPARE] = query_version_compare,
-    [QUERY_VERSION_HISTORY] = query_version_history,
-    [QUERY_TIMESTAMP_COMPARE] = query_timestamp_compare,
-    [QUERY_TIMESTAMP_EVENTS] = query_timestamp_events,
-    [QUERY_TXN_STATUS] = query_txn_status,
-    [QUERY_TXN] = query_txn,
-    [QUERY_TXN_TREE] = query_txn_tree,
-    [QUERY_TXN_LIST] = query_txn_list,
-    [QUERY_TXN_COUNTS] = query_txn_counts,
-    [QUERY_NAMESPACES] = query_namespaces,
-    [QUERY_NAMESPACE] = query_namespace,
-    [QUERY_TOPICS] = query_topics,
-    [QUERY_BUSINESS] = query_business,
-    [QUERY_STATISTICS] = query_statistics,
-    [QUERY_FREEZE] = query_freeze,
-    [QUERY_FREEZE_RESOURCE] = query_freeze_resource,
-    [QUERY_FREEZE_TXN] = query_freeze_txn,
-    [QUERY_FREEZE_LIST] = query_freeze_list,
-    [QUERY_LOCKS] = query_locks,
-    [QUERY_AUDIT] = query_audit,
-    [QUERY_SETTINGS] = query_settings,
-    [QUERY_ARCHIVE] = query_archive,
-    [QUERY_CALL_LIMITS] = query_call_limits,
-    [QUERY_RESOURCES] = query_resources,
-    [QUERY_RESOURCE_KIND] = query_resource_kind,
-    [QUERY_INVENTORY] = query_inventory,
-    [QUERY_IDENTITIES] = query_identities,
-};
+#define APPLY_FUNCTION(type, number, name, ...) [type] = (name),
+#define QUERY_FUNCTION(type, number, name, ...) [type] = query_##name,
+static const apply_fn commands[COMMAND_NR] = {ALL_COMMANDS(APPLY_FUNCTION)};
+static const query_fn queries[QUERY_NR] = {ALL_QUERIES(QUERY_FUNCTION)};
 
 static_assert(COMMAND_NR <= 128, "sm_metrics counts 128 types");
 

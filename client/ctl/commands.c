@@ -23,8 +23,8 @@
  * and ':' JSON. */
 struct row {
     const char *group, *verb, *method, *path, *positional, *says, *columns, *fields, *example, *more;
-    enum command_type command; /* or `query`: whose schema types the fields */
-    enum query_type query;
+    uint32_t command; /* or `query`: whose schema types the fields */
+    uint32_t query;
     bool once;  /* no Idempotency-Key: a lost answer is of unknown outcome */
     bool looks; /* changes nothing, although it is no GET: nobody puts it on record */
     bool waits; /* takes waitMs=, which stands in the query string */

@@ -5,7 +5,7 @@
 #define CTL_FIELDS_H
 
 #include "client/ctl/ctl.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 
 struct fields {
     const struct field *schema; /* NULL: the command has none */

@@ -8,7 +8,7 @@
 #include "assent/client.h"
 #include "client/lib/retry.h"
 #include "client/lib/transport.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/fallible.h"
 
 /* ---- lists: a ring through the members, its head a member too ---- */

@@ -32,7 +32,7 @@ static bool put_steps(struct assent_request *r, const struct assent_step *steps,
 }
 
 /* Make a request that submits steps; NULL: memory is missing. */
-static struct assent_request *submission(enum command_type type, const struct assent_txn_options *txn,
+static struct assent_request *submission(uint32_t type, const struct assent_txn_options *txn,
                                          const struct assent_step *steps, uint32_t n, bool concurrent)
 {
     struct assent_request *r = request_new(type, false);
@@ -70,7 +70,7 @@ struct assent_request *assent_message_request(bool prepare, const struct assent_
                                               const struct assent_message_options *options,
                                               const struct assent_step *steps, uint32_t n)
 {
-    enum command_type type = prepare ? COMMAND_MESSAGE_PREPARE : COMMAND_MESSAGE_SUBMIT;
+    uint32_t type = prepare ? COMMAND_MESSAGE_PREPARE : COMMAND_MESSAGE_SUBMIT;
     struct assent_request *r = submission(type, txn, steps, n, options != NULL && options->concurrent);
     if (r != NULL && options != NULL) {
         request_text(r, MESSAGE_QUERY_URL, options->query_url);
@@ -93,8 +93,8 @@ int assent_message_submit(struct assent_client *client, const struct assent_txn_
     return calls_xid(client, assent_message_request(false, txn, options, steps, n), xid);
 }
 
-static int topic_call(struct assent_client *client, enum command_type type, const char *topic,
-                      const char *url, const char *remark)
+static int topic_call(struct assent_client *client, uint32_t type, const char *topic, const char *url,
+                      const char *remark)
 {
     struct assent_request *r = request_new(type, false);
     if (r != NULL) {

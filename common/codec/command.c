@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/codec/commands/admin.h"
+#include "common/codec/commands/transactions.h"
 #include "common/codec/text.h"
 
 /* Value of one header of a branch call; signed tokens reach several kilobytes. */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/transactions.h"
 
 /* ASCII only: no locale has a say. */
 static bool is_like(const char *word, struct assent_bytes text)

@@ -13,7 +13,7 @@
  *   before something is proposed          upgrade_check() and upgrade_level() of node/replica/upgrade.h
  *   in raftlog                            raftlog_level()
  *
- * To add a command, put `.since = 4` into its row of schema.c; to add a field at the end of a
+ * To add a command, put the level into its row (command.h); to add a field at the end of a
  * command, put SINCE(4) among its flags.  A request that needs more than the cluster's level is
  * refused at its door with UPGRADE_PENDING and never reaches the log.  Whatever else older
  * nodes would not understand or would compute differently (a larger limit, a new word, another

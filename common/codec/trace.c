@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/transactions.h"
 
 #define TRACE_BYTES 55 /* of version 00, and of what all later ones begin with */
 

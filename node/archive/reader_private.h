@@ -4,7 +4,7 @@
 #define NODE_ARCHIVE_READER_PRIVATE_H
 
 #include "common/codec/bytes.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/archive/reader.h"
 #include "node/databases/databases.h"
 #include "statemachine/lookup.h"

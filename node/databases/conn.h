@@ -15,7 +15,7 @@
 #include <uv.h>
 
 #include "assent/types.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/databases/rows.h"
 
 #define CONN_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX

@@ -15,7 +15,7 @@
 #include <strings.h>
 #include <uv.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "statemachine/statemachine.h"
 
 #define DATABASES_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/base/json.h"
 #include "node/databases/conn.h"
 

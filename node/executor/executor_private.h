@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/base/json.h"
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"

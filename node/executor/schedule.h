@@ -22,7 +22,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/executor/executor.h"
 #include "node/executor/place.h"
 #include "node/executor/window.h"

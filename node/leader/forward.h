@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/base/json.h"
 #include "node/security/access/principal.h"
 #include "raftlog/raftlog.h"

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 #include "node/databases/databases.h"
 #include "statemachine/statemachine.h"

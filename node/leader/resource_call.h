@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 
 struct at_sql;

@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/replica/events.h"
 
 #define EVENT_WATCH_BUCKETS   1024

@@ -1,4 +1,4 @@
-/* Levels of a filling state, and the table of what each command means for it. */
+/* Levels of a filling state, and the commands that each level refuses. */
 #include "node/replica/room.h"
 
 #include "node/replica/context.h"
@@ -9,54 +9,6 @@
 #define NONE_PERCENT   100
 #define OVER_PERCENT   200
 #define BACK_PERCENT   5
-
-/* What a command does to the size of the state.  Commands that are not named begin something. */
-enum effect {
-    EFFECT_BEGINS,
-    EFFECT_DECIDES, /* carries something on towards its end, and may add rows on the way */
-    EFFECT_FREES,   /* removes, or changes next to nothing */
-};
-static const uint8_t effects[COMMAND_NR] = {
-    [COMMAND_TICK] = EFFECT_FREES,
-    [COMMAND_SESSION_OPEN] = EFFECT_DECIDES, /* the C library decides within one */
-    [COMMAND_SESSION_CLOSE] = EFFECT_FREES,
-    [COMMAND_NODE_HEARTBEAT] = EFFECT_FREES,
-    [COMMAND_NODE_REMOVE] = EFFECT_FREES,
-    [COMMAND_TSO_WINDOW] = EFFECT_FREES,
-    [COMMAND_VECTOR_RETIRE] = EFFECT_FREES,
-    [COMMAND_VECTOR_OBSERVE] = EFFECT_FREES,
-    [COMMAND_TXN_COMMIT] = EFFECT_DECIDES,
-    [COMMAND_TXN_RESOLVE] = EFFECT_DECIDES,
-    [COMMAND_TXN_ROLLBACK] = EFFECT_DECIDES,
-    [COMMAND_BRANCH_REPORT] = EFFECT_FREES,
-    [COMMAND_BRANCH_REPORTS] = EFFECT_FREES,
-    [COMMAND_BRANCH_ACKNOWLEDGE] = EFFECT_DECIDES,
-    [COMMAND_TXN_RESUME] = EFFECT_DECIDES,
-    [COMMAND_MESSAGE_SUBMIT] = EFFECT_DECIDES,
-    [COMMAND_UNFREEZE] = EFFECT_FREES,
-    [COMMAND_WORKFLOW_STEP] = EFFECT_DECIDES,
-    [COMMAND_WORKFLOW_END] = EFFECT_DECIDES,
-    [COMMAND_TXN_ACT] = EFFECT_FREES,
-    [COMMAND_TXN_ACT_MANY] = EFFECT_FREES,
-    [COMMAND_TXN_CORRECT] = EFFECT_DECIDES,
-    [COMMAND_TOPIC_UNSUBSCRIBE] = EFFECT_FREES,
-    [COMMAND_TOPIC_REMOVE] = EFFECT_FREES,
-    [COMMAND_BUSINESS_REMOVE] = EFFECT_FREES,
-    [COMMAND_RESOURCE_REMOVE] = EFFECT_FREES,
-    [COMMAND_IDENTITY_REMOVE] = EFFECT_FREES,  /* a stolen token has to go at once */
-    [COMMAND_IDENTITY_PUT] = EFFECT_DECIDES,   /* also what lowers a role, and lets in who makes room */
-    [COMMAND_SETTINGS_PUT] = EFFECT_FREES,     /* a shorter retention makes room */
-    [COMMAND_CALL_LIMIT_PUT] = EFFECT_DECIDES, /* calls have to go on for room to be made */
-    [COMMAND_CALL_LIMIT_REMOVE] = EFFECT_FREES,
-    [COMMAND_INVENTORY_REMOVE] = EFFECT_FREES, /* as a clock or a sequence that goes */
-    [COMMAND_ARCHIVE_PUT] = EFFECT_FREES,      /* what is archived shrinks */
-    [COMMAND_ARCHIVE_REMOVE] = EFFECT_FREES,
-    [COMMAND_ARCHIVE_ADVANCE] = EFFECT_FREES,
-    [COMMAND_AUDIT] = EFFECT_FREES,
-    [COMMAND_FEATURE_LEVEL] = EFFECT_FREES,
-    [COMMAND_TXN_FINISHED] = EFFECT_FREES,
-    [COMMAND_BRANCH_CHANGE] = EFFECT_DECIDES,
-};
 
 static enum room_level level_of(const struct room *room)
 {
@@ -104,7 +56,8 @@ void room_look(struct node *node)
 int room_check(struct node *node, uint32_t type)
 {
     struct room *room = &node->room;
-    const enum effect effect = type < COMMAND_NR ? (enum effect)effects[type] : EFFECT_BEGINS;
+    const struct schema *schema = command_schema(type);
+    const enum command_effect effect = schema != NULL ? schema->effect : EFFECT_BEGINS;
     const bool refused = (room->level == ROOM_NONE && effect == EFFECT_BEGINS) ||
                          (room->level == ROOM_OVER && effect != EFFECT_FREES);
     room->refused += refused;

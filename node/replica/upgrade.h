@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "raftlog/raftlog.h"
 
 struct node;

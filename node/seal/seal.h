@@ -23,7 +23,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 
 #define SEAL_MARK        SEALED_MARK
 #define SEAL_KEY_BYTES   64 /* two keys of AES-256, as SIV wants it */

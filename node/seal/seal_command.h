@@ -1,6 +1,6 @@
 /* Sealing what a command holds in secret, and opening what a result shows of it: the part of the doors.
  *
- * Secret are the fields that schema.c marks so: payloads, headers' values, custom data, and data and
+ * Secret are the fields that their tables mark so: payloads, headers' values, custom data, and data and
  * results of workflows.  A payload becomes a text, custom data a JSON string; names of headers stay as
  * they are. */
 #ifndef NODE_SEAL_COMMAND_H

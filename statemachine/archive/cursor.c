@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/sm.h"

@@ -1,6 +1,7 @@
 /* Which results of queries need the archive.  Listings decide that themselves. */
 #include "statemachine/archive/lookup.h"
 
+#include "common/codec/commands/clocks.h"
 #include "statemachine/archive/cursor.h"
 #include "statemachine/sm.h"
 

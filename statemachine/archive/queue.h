@@ -10,6 +10,7 @@
 #ifndef STATEMACHINE_ARCHIVE_QUEUE_H
 #define STATEMACHINE_ARCHIVE_QUEUE_H
 
+#include "common/codec/commands/admin.h"
 #include "statemachine/archive.h"
 #include "statemachine/transactions/txn.h"
 

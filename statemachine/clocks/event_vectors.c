@@ -1,6 +1,7 @@
 /* The vectors of timestamp events: four length-prefixed runs behind the other fields of an event's row. */
 #include "statemachine/clocks/event_vectors.h"
 
+#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 
 /* Applications may use any number of node names, and every event stores every member.  Beyond this

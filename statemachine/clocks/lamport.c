@@ -1,7 +1,7 @@
 /* Named Lamport clocks (Lamport 1978): one counter each, moved by ticks and by
  * received stamps. */
 #include "common/planted.h"
-#include "statemachine/apply.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 /* The clock a call without a name means; timestamp events are stamped by it too. */

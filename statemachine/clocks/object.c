@@ -2,6 +2,7 @@
 #include "statemachine/clocks/object.h"
 
 #include "common/planted.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {

@@ -9,7 +9,7 @@
  *
  *   NODES  (0, name)  what was registered
  *          (1, name)  last beat, status, when its timer is due (0: none) */
-#include "statemachine/apply.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
 #include "statemachine/timer.h"
 

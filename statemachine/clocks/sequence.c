@@ -2,7 +2,7 @@
  *
  * Unlike a timestamp oracle the last number is in the log with every call, so a failover leaves
  * no gap; and with a session or an Idempotency-Key a retry gets the numbers it got before. */
-#include "statemachine/apply.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 static uint64_t load(struct store_txn *txn, struct assent_bytes name)

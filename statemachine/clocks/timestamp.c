@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "statemachine/apply.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/archive/lookup.h"
 #include "statemachine/archive/queue.h"
 #include "statemachine/clocks/event_vectors.h"

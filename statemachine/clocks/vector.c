@@ -5,6 +5,7 @@
  * may also tick on their own: a counter first shown by somebody else's stamp is accepted and
  * never handed out again.  Membership, epochs and retirement: domain.h. */
 #include "common/planted.h"
+#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/domain.h"
 #include "statemachine/store/row.h"

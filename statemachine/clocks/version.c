@@ -1,5 +1,6 @@
 /* Version vectors of objects: writes with their causal context, conflicts, resolution, history.
  * The model is in object.h; Parker et al. 1983, Preguica et al. 2010. */
+#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/object.h"
 #include "statemachine/store/row.h"

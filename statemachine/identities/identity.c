@@ -6,6 +6,7 @@
 
 #include "common/codec/text.h"
 #include "common/hex.h"
+#include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"
 

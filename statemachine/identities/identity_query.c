@@ -1,4 +1,5 @@
 /* Identities as people and nodes read them. */
+#include "statemachine/apply_admin.h"
 #include "statemachine/identities/identity.h"
 #include "statemachine/sm.h"
 #include "statemachine/store/row.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/codec/prepared.h"
-#include "statemachine/apply.h"
+#include "statemachine/apply_admin.h"
 #include "statemachine/archive/configure.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"

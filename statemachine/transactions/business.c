@@ -67,7 +67,7 @@ static const struct place message_places[] = {
 
 /* How a mode's transactions come into being. */
 static const struct kind {
-    enum command_type command;
+    uint32_t command;
     const struct place *places;
     int (*check)(struct apply *a);
     apply_fn apply;
@@ -221,7 +221,7 @@ static int run_inner(struct apply *a, struct assent_bytes bytes, int (*run)(stru
     return rv;
 }
 
-static void begin_inner(struct apply *a, struct codec_writer *w, enum command_type type, uint32_t n)
+static void begin_inner(struct apply *a, struct codec_writer *w, uint32_t type, uint32_t n)
 {
     struct command_session session = {.kind = SESSION_NONE, .ns = a->command->session.ns};
     command_begin(w, type, &session, n);

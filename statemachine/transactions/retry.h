@@ -3,12 +3,13 @@
  * one to its transactions.
  *
  * A new value of the policy is a position in each command that takes it (command.h), a row in
- * the schema (schema.c), and from there on only lines of this header and of retry.c.
+ * the schema (codec/commands/), and from there on only lines of this header and of retry.c.
  *
  * Private to statemachine/. */
 #ifndef STATEMACHINE_RETRY_H
 #define STATEMACHINE_RETRY_H
 
+#include "common/codec/commands/transactions.h"
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 

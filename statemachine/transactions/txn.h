@@ -33,7 +33,7 @@
 #define STATEMACHINE_TXN_H
 
 #include "common/codec/text.h"
-#include "statemachine/apply.h"
+#include "statemachine/apply_transactions.h"
 #include "statemachine/store/row.h"
 #include "statemachine/transactions/retry.h"
 

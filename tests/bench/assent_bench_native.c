@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/clocks.h"
 #include "common/codec/frame.h"
 
 /* Ids start here, so that each takes nine bytes in msgpack and can be patched in place. */

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/transactions.h"
 #include "statemachine/sm.h"
 
 #define TXNS  1000000u

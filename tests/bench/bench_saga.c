@@ -15,7 +15,8 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/admin.h"
+#include "common/codec/commands/transactions.h"
 #include "common/codec/level.h"
 #include "statemachine/statemachine.h"
 

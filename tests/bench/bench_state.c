@@ -14,7 +14,8 @@
 
 #include "assent/error.h"
 #include "bench_folder.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/admin.h"
+#include "common/codec/commands/transactions.h"
 #include "common/codec/level.h"
 #include "statemachine/statemachine.h"
 

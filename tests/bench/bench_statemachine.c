@@ -7,7 +7,8 @@
 #include <unistd.h>
 
 #include "bench_folder.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/admin.h"
+#include "common/codec/commands/clocks.h"
 #include "statemachine/statemachine.h"
 
 #define CLIENTS   64

@@ -5,7 +5,7 @@
 
 #include <uv.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/frame.h"
 
 #define STUB_SEQUENCES 8192

@@ -17,7 +17,7 @@
 #ifndef TESTS_SM_HARNESS_H
 #define TESTS_SM_HARNESS_H
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "statemachine/statemachine.h"
 
 struct sm_harness {

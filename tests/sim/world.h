@@ -11,7 +11,7 @@
 #include <uv.h>
 
 #include "common/codec/codec.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "core_cluster.h"
 #include "node/executor/executor.h"
 #include "raftlog/stamp.h"

@@ -6,7 +6,7 @@
 #ifndef NODE_DTM_COMMANDS_H
 #define NODE_DTM_COMMANDS_H
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/api/dtm/dtm_json.h"
 
 /* What the server adds where a client says nothing; seconds. */

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/api/request/request_kind.h"
 #include "node/base/json.h"
 #include "node/leader/leader_call.h"

@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/api/request/request_kind.h"
 #include "node/archive/reader.h"
 #include "node/base/json.h"

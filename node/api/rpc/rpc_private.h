@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "common/codec/frame.h"
 #include "node/api/request/request_access.h"
 #include "node/api/rpc/rpc.h"

@@ -17,7 +17,7 @@
 
 #include "assent/limits.h"
 #include "assent/types.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 
 #define CALLER_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 #define CALLER_BODY_KEPT       4100          /* bytes of an answer that are kept for the error text */

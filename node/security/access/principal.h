@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/codec/command.h"
+#include "common/codec/commands/all.h"
 #include "node/base/address.h"
 
 #define PRINCIPAL_GRANTS_MAX  16

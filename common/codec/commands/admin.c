@@ -1,0 +1,145 @@
+/* The field tables of the rows in admin.h. */
+#include "common/codec/commands/admin.h"
+
+#include "common/codec/commands/fields.h"
+
+/* A wall clock beyond this (the year 2255) would make tokens that JSON readers do not keep. */
+#define TIME_US_MAX (UINT64_C(1) << 53)
+#define ROLES       "viewer client operator admin"
+static const struct field session_open_fields[] = {
+    [SESSION_OPEN_TTL_MS] = UINT("ttlMs", 0, TIME_MS_MAX),
+    [SESSION_OPEN_BY] = NAME("by", SINCE(4)),
+    END,
+};
+static const struct field test_polling_fields[] = {
+    [TEST_POLLING_ON] = BOOL("on", 0),
+    END,
+};
+static const struct field settings_put_fields[] = {
+    [SETTINGS_PUT_BY] = NAME("by", REQ),
+    [SETTINGS_PUT_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
+    [SETTINGS_PUT_RETENTION_MS] = UINT("retentionMs", 0, TIME_MS_MAX),
+    [SETTINGS_PUT_AUDIT_RETENTION_MS] = UINT("auditRetentionMs", 0, 10 * TIME_MS_MAX),
+    [SETTINGS_PUT_PRESUME_ABORT] = BOOL("presumeAbort", SINCE(8)),
+    END,
+};
+static const struct field call_limit_put_fields[] = {
+    [CALL_LIMIT_PREFIX] = TEXT("prefix", REQ, CALL_LIMIT_PREFIX_BYTES_MAX),
+    [CALL_LIMIT_PUT_CONCURRENCY] = UINT("concurrency", 0, 1000000),
+    [CALL_LIMIT_PUT_RATE] = UINT("ratePerSecond", 0, 1000000),
+    WHO_AND_WHY(CALL_LIMIT_PUT_BY),
+    END,
+};
+static const struct field call_limit_remove_fields[] = {
+    [CALL_LIMIT_PREFIX] = TEXT("prefix", REQ, CALL_LIMIT_PREFIX_BYTES_MAX),
+    WHO_AND_WHY(CALL_LIMIT_REMOVE_BY),
+    END,
+};
+static const struct field archive_put_fields[] = {
+    [ARCHIVE_PUT_RESOURCE] = DATABASE(REQ),
+    [ARCHIVE_PUT_SCHEMA] = TEXT("schema", 0, ARCHIVE_SCHEMA_BYTES_MAX),
+    [ARCHIVE_PUT_RETENTION_DAYS] = UINT("retentionDays", 0, 36600),
+    [ARCHIVE_PUT_KEEP_MS] = UINT("keepMs", 0, 3600000),
+    WHO_AND_WHY(ARCHIVE_PUT_BY),
+    END,
+};
+static const struct field archive_remove_fields[] = {WHO_AND_WHY(ARCHIVE_REMOVE_BY), END};
+static const struct field archive_advance_fields[] = {
+    [ARCHIVE_ADVANCE_STREAM] = UINT("stream", 0, INT64_MAX),
+    [ARCHIVE_ADVANCE_FIRST] = UINT("first", 0, INT64_MAX),
+    [ARCHIVE_ADVANCE_END] = UINT("end", 0, INT64_MAX),
+    [ARCHIVE_ADVANCE_POSITION] = UINT("position", 0, INT64_MAX),
+    [ARCHIVE_ADVANCE_MISSING] = UINT("missing", 0, INT64_MAX),
+    [ARCHIVE_ADVANCE_ERROR] = TEXT("error", 0, CALL_ERROR_BYTES_MAX),
+    END,
+};
+static const struct field audit_fields[] = {
+    [AUDIT_ACT] = TEXT("act", REQ, WORD_BYTES_MAX),
+    [AUDIT_SUBJECT] = TEXT("subject", 0, AUDIT_SUBJECT_BYTES_MAX),
+    WHO_AND_WHY(AUDIT_BY),
+    END,
+};
+/* 128 bytes hold every name of a database or a user; a path may be longer. */
+static const struct field resource_put_fields[] = {
+    [RESOURCE_PUT_RESOURCE] = DATABASE(REQ),
+    [RESOURCE_PUT_KIND] = WORD("kind", REQ, "postgresql mariadb mysql application"),
+    [RESOURCE_PUT_ADDRESS] = TEXT("address", FIELD_NAME, NODE_ADDRESS_BYTES_MAX),
+    [RESOURCE_PUT_DATABASE] = NAME("database", 0),
+    [RESOURCE_PUT_USER] = NAME("user", 0), /* with the address: check_resource() */
+    [RESOURCE_PUT_PASSWORD_FILE] = TEXT("passwordFile", FIELD_NAME, 1024),
+    [RESOURCE_PUT_PASSWORD_VARIABLE] = NAME("passwordVariable", 0),
+    [RESOURCE_PUT_TLS] = WORD("tls", 0, "prefer disable require verify"),
+    [RESOURCE_PUT_POOL] = UINT("pool", 0, RESOURCE_POOL_MAX),
+    WHO_AND_WHY(RESOURCE_PUT_BY),
+    END,
+};
+static const struct field resource_remove_fields[] = {
+    [RESOURCE_REMOVE_RESOURCE] = DATABASE(REQ),
+    WHO_AND_WHY(RESOURCE_REMOVE_BY),
+    [RESOURCE_REMOVE_FORCE] = BOOL("force", SINCE(4)),
+    END,
+};
+/* The name of an identity. */
+#define IDENTITY(f)                                                                                          \
+    {                                                                                                        \
+        .name = "identity", .kind = FIELD_TEXT, .flags = FIELD_NAME | (f), .max = IDENTITY_NAME_BYTES_MAX    \
+    }
+static const struct field identity_grant_fields[] = {
+    [IDENTITY_GRANT_NAMESPACE] = TEXT("namespace", 0, NAMESPACE_BYTES_MAX),
+    [IDENTITY_GRANT_ROLE] = WORD("role", REQ, ROLES),
+    END,
+};
+static const struct field identity_put_fields[] = {
+    [IDENTITY_PUT_IDENTITY] = IDENTITY(REQ),
+    [IDENTITY_PUT_ROLE] = WORD("role", 0, ROLES),
+    [IDENTITY_PUT_GRANTS] = OBJECTS("grants", 0, SM_GRANTS_MAX, identity_grant_fields),
+    [IDENTITY_PUT_TOKEN_HASH] = TEXT("tokenHash", 0, 2 * SM_TOKEN_HASH_BYTES),
+    [IDENTITY_PUT_SUBJECT] = TEXT("subject", 0, IDENTITY_SUBJECT_BYTES_MAX),
+    WHO_AND_WHY(IDENTITY_PUT_BY),
+    END,
+};
+static const struct field identity_remove_fields[] = {
+    [IDENTITY_REMOVE_IDENTITY] = IDENTITY(REQ),
+    [IDENTITY_REMOVE_TOKEN] = TEXT("token", FIELD_NAME, WORD_BYTES_MAX),
+    WHO_AND_WHY(IDENTITY_REMOVE_BY),
+    END,
+};
+static const struct field feature_level_fields[] = {
+    [FEATURE_LEVEL_LEVEL] = UINT("level", REQ, LEVEL_NEWEST),
+    [FEATURE_LEVEL_DRAW] = UINT("draw", 0, 0),
+    [FEATURE_LEVEL_CLUSTER] = UINT("cluster", 0, 0),
+    [FEATURE_LEVEL_INCARNATION] = UINT("incarnation", 0, 0),
+    [FEATURE_LEVEL_WALL_US] = UINT("wallUs", 0, TIME_US_MAX),
+    END,
+};
+static const struct field query_audit_fields[] = {
+    [QUERY_AUDIT_XID] = XID("xid", 0),
+    [QUERY_AUDIT_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
+    [QUERY_AUDIT_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
+    [QUERY_AUDIT_ARCHIVE] = BOOL("archive", 0),
+    [QUERY_AUDIT_ARCHIVE_ONLY] = BOOL("archiveOnly", 0),
+    END,
+};
+static const struct field query_archive_fields[] = {[QUERY_ARCHIVE_KEYS] = BOOL("keys", 0), END};
+static const struct field query_resource_kind_fields[] = {[QUERY_RESOURCE_KIND_RESOURCE] = DATABASE(REQ),
+                                                          END};
+static const struct field query_resources_fields[] = {
+    [QUERY_RESOURCES_RESOURCE] = DATABASE(0),
+    [QUERY_RESOURCES_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
+    [QUERY_RESOURCES_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
+    END,
+};
+static const struct field query_identities_fields[] = {
+    [QUERY_IDENTITIES_IDENTITY] = IDENTITY(0),
+    [QUERY_IDENTITIES_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
+    [QUERY_IDENTITIES_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
+    END,
+};
+static const struct field tick_fields[] = {END};
+static const struct field session_close_fields[] = {END};
+static const struct field test_wipe_fields[] = {END};
+static const struct field query_settings_fields[] = {END};
+static const struct field query_call_limits_fields[] = {END};
+
+ADMIN_COMMANDS(DEFINE_COMMAND_SCHEMA)
+ADMIN_QUERIES(DEFINE_QUERY_SCHEMA)

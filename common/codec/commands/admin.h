@@ -1,0 +1,133 @@
+/* Commands and queries for sessions, settings, resources, identities, the archive and the audit log.
+ * command.h explains the columns. */
+#ifndef CODEC_COMMANDS_ADMIN_H
+#define CODEC_COMMANDS_ADMIN_H
+
+#include "common/codec/command.h"
+
+/* clang-format off */
+#define ADMIN_COMMANDS(X) \
+    X(COMMAND_TICK, 1, tick, INTERNAL, 1, EFFECT_FREES) /* nothing but its time: expires what is due */ \
+    /* the C library decides within one */ \
+    X(COMMAND_SESSION_OPEN, 2, session_open, FOR_ANY(CLIENT), 1, EFFECT_DECIDES) \
+    X(COMMAND_SESSION_CLOSE, 3, session_close, FOR_ANY(CLIENT), 1, EFFECT_FREES) \
+    /* of the whole cluster; a shorter retention makes room */ \
+    X(COMMAND_SETTINGS_PUT, 73, settings_put, FOR_ALL(OPERATOR), 1, EFFECT_FREES) \
+    /* test builds propose these two, no other does: hooks.c */ \
+    X(COMMAND_TEST_WIPE, 74, test_wipe, INTERNAL, 1, EFFECT_BEGINS) \
+    X(COMMAND_TEST_POLLING, 75, test_polling, INTERNAL, 1, EFFECT_BEGINS) \
+    /* what an operator did to the cluster and not to its state */ \
+    X(COMMAND_AUDIT, 76, audit, INTERNAL, 1, EFFECT_FREES) \
+    /* all members support a newer level: level.h */ \
+    X(COMMAND_FEATURE_LEVEL, 77, feature_level, INTERNAL, 2, EFFECT_FREES) \
+    /* a database whose branches the cluster finishes itself */ \
+    X(COMMAND_RESOURCE_PUT, 79, resource_put, FOR_ALL(ADMIN), 3, EFFECT_BEGINS) \
+    X(COMMAND_RESOURCE_REMOVE, 80, resource_remove, FOR_ALL(ADMIN), 3, EFFECT_FREES) \
+    /* who may log in, and what they may do then; also what lowers a role, and lets in who makes room */ \
+    X(COMMAND_IDENTITY_PUT, 82, identity_put, FOR_ALL(ADMIN), 4, EFFECT_DECIDES) \
+    /* a stolen token has to go at once */ \
+    X(COMMAND_IDENTITY_REMOVE, 83, identity_remove, FOR_ALL(ADMIN), 4, EFFECT_FREES) \
+    /* concurrency and rate of the calls to a URL prefix; calls have to go on for room to be made */ \
+    X(COMMAND_CALL_LIMIT_PUT, 87, call_limit_put, FOR_ALL(OPERATOR), 8, EFFECT_DECIDES) \
+    X(COMMAND_CALL_LIMIT_REMOVE, 88, call_limit_remove, FOR_ALL(OPERATOR), 8, EFFECT_FREES) \
+    /* statemachine/archive.h; what is archived shrinks */ \
+    X(COMMAND_ARCHIVE_PUT, 89, archive_put, FOR_ALL(ADMIN), 10, EFFECT_FREES) \
+    X(COMMAND_ARCHIVE_REMOVE, 90, archive_remove, FOR_ALL(ADMIN), 10, EFFECT_FREES) \
+    /* the leader has written a batch to the archive, or has failed to */ \
+    X(COMMAND_ARCHIVE_ADVANCE, 91, archive_advance, INTERNAL, 10, EFFECT_FREES)
+
+#define ADMIN_QUERIES(X) \
+    X(QUERY_AUDIT, 65, audit, FOR(VIEWER)) /* what operators did */ \
+    X(QUERY_SETTINGS, 69, settings, FOR_ANY(VIEWER)) \
+    X(QUERY_RESOURCES, 70, resources, FOR_ALL(OPERATOR)) /* one registered database or a page of them */ \
+    X(QUERY_IDENTITIES, 72, identities, FOR_ALL(ADMIN)) \
+    X(QUERY_CALL_LIMITS, 74, call_limits, FOR_ALL(VIEWER)) \
+    /* what an application needs to know about a resource */ \
+    X(QUERY_RESOURCE_KIND, 77, resource_kind, FOR(CLIENT)) \
+    X(QUERY_ARCHIVE, 78, archive, FOR_ALL(VIEWER))
+/* clang-format on */
+
+enum { ADMIN_COMMANDS(ROW_NUMBER) };
+enum { ADMIN_QUERIES(ROW_NUMBER) };
+
+/* ---- field positions ---- */
+
+enum { SESSION_OPEN_TTL_MS, SESSION_OPEN_BY /* whose it is */ };
+enum {
+    SETTINGS_PUT_BY,
+    SETTINGS_PUT_REASON,
+    SETTINGS_PUT_RETENTION_MS,
+    SETTINGS_PUT_AUDIT_RETENTION_MS,
+    SETTINGS_PUT_PRESUME_ABORT
+};
+#define CALL_LIMIT_PREFIX_BYTES_MAX 512
+enum { CALL_LIMIT_PREFIX, CALL_LIMIT_PUT_CONCURRENCY, CALL_LIMIT_PUT_RATE, CALL_LIMIT_PUT_BY };
+enum { CALL_LIMIT_REMOVE_BY = 1 };
+#define ARCHIVE_SCHEMA_BYTES_MAX 63
+enum {
+    ARCHIVE_PUT_RESOURCE,
+    ARCHIVE_PUT_SCHEMA,
+    ARCHIVE_PUT_RETENTION_DAYS,
+    ARCHIVE_PUT_KEEP_MS,
+    ARCHIVE_PUT_BY
+};
+enum { ARCHIVE_REMOVE_BY };
+enum {
+    ARCHIVE_ADVANCE_STREAM,
+    ARCHIVE_ADVANCE_FIRST,
+    ARCHIVE_ADVANCE_END,
+    ARCHIVE_ADVANCE_POSITION, /* the first record that the archive lacked before this batch */
+    ARCHIVE_ADVANCE_MISSING,  /* records that the archive has lost, in all */
+    ARCHIVE_ADVANCE_ERROR     /* the batch failed; the other fields are ignored */
+};
+enum { TEST_POLLING_ON };
+enum { AUDIT_ACT, AUDIT_SUBJECT, AUDIT_BY, AUDIT_REASON };
+/* With it a cluster gets what its names are made of (names.h): all four, or the level alone. */
+enum {
+    FEATURE_LEVEL_LEVEL,
+    FEATURE_LEVEL_DRAW,        /* a random number, not 0 */
+    FEATURE_LEVEL_CLUSTER,     /* what the number was drawn for: the cluster's id without its top bit, */
+    FEATURE_LEVEL_INCARNATION, /* and its incarnation */
+    FEATURE_LEVEL_WALL_US      /* the leader's wall clock, microseconds since 1970 */
+};
+#define RESOURCE_POOL_MAX 256 /* connections of one node to one database */
+enum {
+    RESOURCE_PUT_RESOURCE,
+    RESOURCE_PUT_KIND,
+    RESOURCE_PUT_ADDRESS,
+    RESOURCE_PUT_DATABASE,
+    RESOURCE_PUT_USER,
+    RESOURCE_PUT_PASSWORD_FILE,
+    RESOURCE_PUT_PASSWORD_VARIABLE,
+    RESOURCE_PUT_TLS,
+    RESOURCE_PUT_POOL,
+    RESOURCE_PUT_BY,
+    RESOURCE_PUT_REASON
+};
+enum {
+    RESOURCE_REMOVE_RESOURCE,
+    RESOURCE_REMOVE_BY,
+    RESOURCE_REMOVE_REASON,
+    RESOURCE_REMOVE_FORCE /* although something still names it */
+};
+enum { QUERY_RESOURCES_RESOURCE, QUERY_RESOURCES_AFTER, QUERY_RESOURCES_LIMIT };
+/* An identity: letters, digits, dots, _, - and @. */
+#define IDENTITY_NAME_BYTES_MAX    64
+#define IDENTITY_SUBJECT_BYTES_MAX 384 /* a distinguished name; it is part of a key */
+enum {
+    IDENTITY_PUT_IDENTITY,
+    IDENTITY_PUT_ROLE,       /* for all namespaces */
+    IDENTITY_PUT_GRANTS,     /* for one each */
+    IDENTITY_PUT_TOKEN_HASH, /* one more token */
+    IDENTITY_PUT_SUBJECT,    /* of a certificate */
+    IDENTITY_PUT_BY,
+    IDENTITY_PUT_REASON
+};
+enum { IDENTITY_GRANT_NAMESPACE, IDENTITY_GRANT_ROLE };
+enum { IDENTITY_REMOVE_IDENTITY, IDENTITY_REMOVE_TOKEN, IDENTITY_REMOVE_BY, IDENTITY_REMOVE_REASON };
+enum { QUERY_IDENTITIES_IDENTITY, QUERY_IDENTITIES_AFTER, QUERY_IDENTITIES_LIMIT };
+enum { QUERY_RESOURCE_KIND_RESOURCE };
+enum { QUERY_AUDIT_XID, QUERY_AUDIT_AFTER, QUERY_AUDIT_LIMIT, QUERY_AUDIT_ARCHIVE, QUERY_AUDIT_ARCHIVE_ONLY };
+enum { QUERY_ARCHIVE_KEYS }; /* count its sealed values */
+
+#endif /* CODEC_COMMANDS_ADMIN_H */
