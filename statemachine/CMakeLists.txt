@@ -1,32 +1,32 @@
 add_compile_options(${ASSENT_WHOLE_COMPILE})
 
 add_library(assent_statemachine STATIC
+    archive_lookup.c
+    archive_queue.c
     audit.c
-    call_limits.c
-    hooks.c
-    inventory.c
-    level.c
     names.c
     session.c
     settings.c
-    statemachine.c
     timer.c
     wall.c
+    admin/call_limits.c
+    admin/hooks.c
+    admin/level.c
     archive/configure.c
     archive/cursor.c
-    archive/lookup.c
-    archive/queue.c
     archive/records.c
     clocks/domain.c
+    clocks/event_vectors.c
+    clocks/inventory.c
     clocks/lamport.c
     clocks/object.c
     clocks/registry.c
     clocks/sequence.c
     clocks/timestamp.c
-    clocks/event_vectors.c
     clocks/tso.c
     clocks/vector.c
     clocks/version.c
+    dispatch/statemachine.c
     freeze/freeze.c
     freeze/freeze_query.c
     freeze/freeze_wait.c

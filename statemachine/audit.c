@@ -6,8 +6,8 @@
 
 #include "common/codec/chain.h"
 #include "statemachine/apply_admin.h"
-#include "statemachine/archive/lookup.h"
-#include "statemachine/archive/queue.h"
+#include "statemachine/archive_lookup.h"
+#include "statemachine/archive_queue.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
 

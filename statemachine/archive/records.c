@@ -1,5 +1,5 @@
 /* The queue's entries as the rows that the leader writes to the archive. */
-#include "statemachine/archive/queue.h"
+#include "statemachine/archive_queue.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/branch.h"
 

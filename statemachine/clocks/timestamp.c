@@ -15,8 +15,8 @@
 #include <stdio.h>
 
 #include "statemachine/apply_clocks.h"
-#include "statemachine/archive/lookup.h"
-#include "statemachine/archive/queue.h"
+#include "statemachine/archive_lookup.h"
+#include "statemachine/archive_queue.h"
 #include "statemachine/clocks/event_vectors.h"
 #include "statemachine/store/row.h"
 

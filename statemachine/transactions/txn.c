@@ -24,7 +24,7 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
-#include "statemachine/archive/queue.h"
+#include "statemachine/archive_queue.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"

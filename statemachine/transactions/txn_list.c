@@ -1,5 +1,5 @@
 /* Many transactions at a time: pages of those a filter finds, and counts. */
-#include "statemachine/archive/lookup.h"
+#include "statemachine/archive_lookup.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/transactions/branch.h"

@@ -1,6 +1,6 @@
 /* One transaction with its branches, as GET /transaction/{xid} shows it. */
 #include "common/codec/text.h"
-#include "statemachine/archive/lookup.h"
+#include "statemachine/archive_lookup.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"

@@ -4,7 +4,7 @@
  * runs, its reply is stored.  Nothing here depends on how commands are gathered into batches: replicas cut
  * them differently and must still agree on every byte. */
 #include "statemachine/statemachine.h"
-#include "statemachine/archive/lookup.h"
+#include "statemachine/archive_lookup.h"
 
 #include <assert.h>
 #include <stdarg.h>
@@ -13,10 +13,10 @@
 #include <string.h>
 
 #include "common/codec/commands/all.h"
+#include "statemachine/admin/hooks.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/apply_transactions.h"
-#include "statemachine/hooks.h"
 #include "statemachine/session.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/nest.h"

@@ -3,8 +3,8 @@
  * propose these commands; every door refuses them, and every build applies them alike. */
 #include <stdlib.h>
 
+#include "statemachine/admin/hooks.h"
 #include "statemachine/apply_admin.h"
-#include "statemachine/hooks.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/txn.h"
 

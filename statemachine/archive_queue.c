@@ -1,5 +1,5 @@
 /* The archive's rows: appending to the queue, and releasing what is settled. */
-#include "statemachine/archive/queue.h"
+#include "statemachine/archive_queue.h"
 
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"

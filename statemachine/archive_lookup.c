@@ -1,5 +1,5 @@
 /* Which results of queries need the archive.  Listings decide that themselves. */
-#include "statemachine/archive/lookup.h"
+#include "statemachine/archive_lookup.h"
 
 #include "common/codec/commands/clocks.h"
 #include "statemachine/archive/cursor.h"
