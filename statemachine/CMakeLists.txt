@@ -1,20 +1,26 @@
 add_compile_options(${ASSENT_WHOLE_COMPILE})
 
 add_library(assent_statemachine STATIC
+    apply.c
     archive_lookup.c
     archive_queue.c
     audit.c
     names.c
     session.c
     settings.c
+    sm.c
     timer.c
+    txn_status.c
     wall.c
     admin/call_limits.c
     admin/hooks.c
     admin/level.c
+    admin/resource_remove.c
+    admin/settings_command.c
     archive/configure.c
     archive/cursor.c
     archive/records.c
+    archive/release.c
     clocks/domain.c
     clocks/event_vectors.c
     clocks/inventory.c

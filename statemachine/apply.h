@@ -21,13 +21,13 @@ struct apply {
     uint64_t cluster_tag;
     uint32_t level;           /* feature level that holds: level.h */
     enum role reader;         /* of a query: the caller's role for all namespaces */
-    struct sm_lookup *lookup; /* of a query (archive/lookup.h); NULL: its caller does not read the archive */
+    struct sm_lookup *lookup; /* of a query (archive_lookup.h); NULL: its caller does not read the archive */
     struct names names;
     struct codec_writer *out; /* the data map of the result; used only when the function returns ASSENT_OK */
     bool heard;               /* somebody gets what is in `out`, now or when the command comes again */
     char detail[256];         /* of a refusal, optional: a sentence for people */
     struct session_book *sessions;     /* session.c's own */
-    struct sm *sm;                     /* statemachine.c's own */
+    struct sm *sm;                     /* sm_private.h */
     uint32_t events;                   /* told of this command */
     struct nest_queue *nest;           /* nest.c's own */
     uint32_t audits;                   /* put on record by this command */
@@ -49,6 +49,9 @@ typedef int (*query_fn)(struct apply *a);
  * planned calls wait (hooks.c).  Not for queries. */
 bool apply_polls(const struct apply *a);
 void apply_polls_set(struct apply *a, bool polls);
+
+/* For this node's metrics: a new timestamp event; an update that is concurrent with a known one. */
+void apply_count_timestamp_event(struct apply *a), apply_count_conflict(struct apply *a);
 
 /* printf into a->detail; the value is `code`.  A macro, so that an analyser sees that it is not ASSENT_OK. */
 #define refuse(a, code, ...) (apply_explain(a, __VA_ARGS__), (code))

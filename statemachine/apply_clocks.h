@@ -11,8 +11,6 @@ CLOCK_QUERIES(DECLARE_QUERY_FUNCTION)
 /* The clock, object or node that a call without a name means. */
 #define CLOCK_DEFAULT_NAME "default"
 struct assent_bytes read_clock_name(struct apply *a, uint32_t field);
-/* For this node's metrics: a new timestamp event; an update that is concurrent with a known one. */
-void apply_count_timestamp_event(struct apply *a), apply_count_conflict(struct apply *a);
 /* The clock named "default", which stamps timestamp events. */
 uint64_t lamport_default(struct store_txn *txn);
 void lamport_default_set(struct store_txn *txn, uint64_t value);

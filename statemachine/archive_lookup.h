@@ -10,8 +10,6 @@
 struct sm_lookup *lookup_request(const struct apply *a, uint32_t field);
 /* The page gets one more row. */
 void lookup_add_row(const struct apply *a, int64_t place, uint32_t number);
-/* After any query, which returned `code`. */
-void lookup_conclude(const struct apply *a, int code);
 /* Does the archive hold an unbroken run of the audit log, and nothing that a restore has undone? */
 bool lookup_has_whole_audit(struct store_txn *store);
 

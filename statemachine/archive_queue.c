@@ -1,13 +1,10 @@
-/* The archive's rows: appending to the queue, and releasing what is settled. */
+/* The archive's rows: appending to the queue, and what must stay. */
 #include "statemachine/archive_queue.h"
 
-#include "statemachine/settings.h"
+#include "statemachine/store/row.h"
 #include "statemachine/timer.h"
-#include "statemachine/transactions/shrink.h"
 
 #define STATE_FORMAT 1
-/* Entries that one firing of the timer releases. */
-#define RELEASED_ENTRIES 4
 /* The timer has one row: it is always due, and precedes all other removals. */
 #define RELEASE_DUE_US 1
 
@@ -99,6 +96,20 @@ void archive_save_state(struct store_txn *store, const struct archive_state *s)
     store_put(store, STORE_META, bytes_of(state_key), row_written(&w));
 }
 
+uint64_t archive_compute_stream(struct store_txn *store, const struct archive_state *s)
+{
+    struct store_key epoch;
+    key_init(&epoch);
+    key_u64(&epoch, (uint64_t)s->epoch_us);
+    return store_hash(key_bytes(&epoch), names_load(store).draw) >> 1 | 1;
+}
+
+bool archive_uses_resource(struct store_txn *store, struct assent_bytes resource)
+{
+    struct archive_state s;
+    return archive_load_state(store, &s) && bytes_equal(s.shown.resource, resource);
+}
+
 void archive_reset_queue(struct apply *a, int64_t epoch_us)
 {
     if (epoch_us != 0) {
@@ -143,9 +154,8 @@ bool archive_load_entry(struct store_txn *store, const struct archive_state *s, 
     return true;
 }
 
-/* The first entry of the epoch `from_us` or of a later one.  False: there is none. */
-static bool load_first_entry(struct store_txn *store, int64_t from_us, int64_t *epoch_us, uint64_t *number,
-                             struct archive_entry *e)
+bool archive_load_first_entry(struct store_txn *store, int64_t from_us, int64_t *epoch_us, uint64_t *number,
+                              struct archive_entry *e)
 {
     struct store_key from;
     struct store_cursor cursor;
@@ -160,6 +170,12 @@ static bool load_first_entry(struct store_txn *store, int64_t from_us, int64_t *
     }
     store_cursor_close(&cursor);
     return found;
+}
+
+void archive_remove_entry(struct store_txn *store, int64_t epoch_us, uint64_t number)
+{
+    struct store_key k;
+    store_del(store, STORE_AUDIT, make_key(&k, epoch_us, number));
 }
 
 static void append_entry(struct apply *a, enum archive_kind kind, struct assent_bytes id, int64_t finished_us,
@@ -186,29 +202,23 @@ void archive_queue_row(struct apply *a, enum archive_kind kind, struct assent_by
     append_entry(a, kind, id, 0, 0);
 }
 
-/* The steps of a workflow are part of its own record. */
-static bool is_last_part(const struct txn *t, uint32_t ordinal)
+static bool is_last_part(uint32_t branches, uint32_t ordinal)
 {
-    return t->mode == TXN_MODE_WORKFLOW || ordinal + ARCHIVE_ENTRY_BRANCHES >= t->branches;
+    return ordinal + ARCHIVE_ENTRY_BRANCHES >= branches;
 }
 
-void archive_queue_txn(struct apply *a, struct assent_bytes xid, const struct txn *t)
+void archive_queue_txn(struct apply *a, struct assent_bytes xid, int64_t finished_us, uint32_t branches)
 {
     for (uint32_t ordinal = 0;; ordinal += ARCHIVE_ENTRY_BRANCHES) {
-        append_entry(a, ARCHIVE_TXN, xid, t->finished_us, ordinal);
-        if (is_last_part(t, ordinal))
+        append_entry(a, ARCHIVE_TXN, xid, finished_us, ordinal);
+        if (is_last_part(branches, ordinal))
             return;
     }
 }
 
-bool archive_is_last_entry(const struct archive_entry *e, const struct txn *t)
+bool archive_is_last_entry(const struct archive_entry *e, uint32_t branches)
 {
-    return is_last_part(t, e->ordinal);
-}
-
-bool archive_load_txn(struct store_txn *store, const struct archive_entry *e, struct txn *t)
-{
-    return txn_load(store, key_bytes(&e->id), t) && txn_ended(t->status) && t->finished_us == e->finished_us;
+    return is_last_part(branches, e->ordinal);
 }
 
 /* ---- what must stay ---- */
@@ -222,7 +232,7 @@ static bool find_oldest_needed(struct store_txn *store, struct archive_entry *e)
     uint64_t number;
     if (!archive_load_state(store, &s))
         return false;
-    const bool queued = load_first_entry(store, s.epoch_us, &epoch_us, &number, e);
+    const bool queued = archive_load_first_entry(store, s.epoch_us, &epoch_us, &number, e);
     if (s.shown.backfilling || (queued && number < s.backfill_end)) {
         e->queued_us = 0;
         e->position = 0;
@@ -248,38 +258,4 @@ bool archive_needs_position(struct store_txn *store, uint64_t position)
 void archive_start_release(struct apply *a)
 {
     timer_set_removal(a, RELEASE_DUE_US, TIMER_ARCHIVE, (struct assent_bytes){NULL, 0});
-}
-
-/* False: rows of the transaction are left for the next firing. */
-static bool release_txn(struct apply *a, const struct archive_entry *e, bool archived)
-{
-    struct txn t;
-    if (!archive_load_txn(a->txn, e, &t) || !archive_is_last_entry(e, &t))
-        return true;
-    if (archived && !txn_shrink(a, key_bytes(&e->id), &t))
-        return false;
-    const int64_t due_us = t.finished_us + retention_us(a->txn);
-    if (due_us <= a->now_us) /* its timer has found it queued, and was set far ahead */
-        timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&e->id));
-    return true;
-}
-
-void archive_release_entries(struct apply *a, struct assent_bytes id)
-{
-    struct archive_state s;
-    struct archive_entry e;
-    struct store_key k;
-    int64_t epoch_us;
-    uint64_t number;
-    (void)id;
-    (void)archive_load_state(a->txn, &s);
-    for (int i = 0; i < RELEASED_ENTRIES; i++) {
-        if (!load_first_entry(a->txn, 0, &epoch_us, &number, &e) ||
-            (epoch_us == s.epoch_us && number >= s.shown.settled))
-            return;
-        if (e.kind == ARCHIVE_TXN && !release_txn(a, &e, epoch_us == s.epoch_us))
-            break;
-        store_del(a->txn, STORE_AUDIT, make_key(&k, epoch_us, number));
-    }
-    archive_start_release(a);
 }

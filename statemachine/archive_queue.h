@@ -11,8 +11,8 @@
 #define STATEMACHINE_ARCHIVE_QUEUE_H
 
 #include "common/codec/commands/admin.h"
+#include "statemachine/apply.h"
 #include "statemachine/archive.h"
-#include "statemachine/transactions/txn.h"
 
 /* First bytes of keys in STORE_AUDIT, beside those of audit.c. */
 enum { ARCHIVE_KEY_ENTRY = 16, ARCHIVE_KEY_WRITE = 17 };
@@ -36,6 +36,9 @@ bool archive_load_state(struct store_txn *store, struct archive_state *s);
 bool archive_borrow_state(struct store_txn *store, struct archive_state *s);
 /* Does not store `next`, which only queuing changes. */
 void archive_save_state(struct store_txn *store, const struct archive_state *s);
+/* The value of `stream`. */
+uint64_t archive_compute_stream(struct store_txn *store, const struct archive_state *s);
+bool archive_uses_resource(struct store_txn *store, struct assent_bytes resource);
 /* Begin an empty queue; `epoch_us` 0 removes the configuration instead. */
 void archive_reset_queue(struct apply *a, int64_t epoch_us);
 
@@ -54,13 +57,16 @@ struct archive_entry {
 /* Of the present epoch.  False: there is none. */
 bool archive_load_entry(struct store_txn *store, const struct archive_state *s, uint64_t number,
                         struct archive_entry *e);
-/* The transaction of an entry.  False: it is gone, or has moved on since. */
-bool archive_load_txn(struct store_txn *store, const struct archive_entry *e, struct txn *t);
-bool archive_is_last_entry(const struct archive_entry *e, const struct txn *t);
+/* The first entry of the epoch `from_us` or of a later one.  False: there is none. */
+bool archive_load_first_entry(struct store_txn *store, int64_t from_us, int64_t *epoch_us, uint64_t *number,
+                              struct archive_entry *e);
+void archive_remove_entry(struct store_txn *store, int64_t epoch_us, uint64_t number);
+/* `branches`, here and below, is the result of txn_count_archived_branches(). */
+bool archive_is_last_entry(const struct archive_entry *e, uint32_t branches);
 
 /* These do nothing without an archive. */
 void archive_queue_row(struct apply *a, enum archive_kind kind, struct assent_bytes id);
-void archive_queue_txn(struct apply *a, struct assent_bytes xid, const struct txn *t);
+void archive_queue_txn(struct apply *a, struct assent_bytes xid, int64_t finished_us, uint32_t branches);
 
 /* Must what was queued at this time, or by the command at this position, stay in the state? */
 bool archive_needs_time(struct store_txn *store, int64_t time_us);

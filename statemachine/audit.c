@@ -21,7 +21,7 @@
 /* An expired row that the archive lacks is checked again after so long. */
 #define ARCHIVE_WAIT_US 60000000
 
-/* Numbers are stored and never reused; archive/queue.h has more. */
+/* Numbers are stored and never reused; archive_queue.h has more. */
 enum audit_key_kind { AUDIT_KEY_ROW = 1, AUDIT_KEY_NS = 2, AUDIT_KEY_TXN = 3, AUDIT_KEY_HEAD = 4 };
 
 /* The place of a row in the order of the log. */
@@ -501,21 +501,22 @@ static void milestone(const struct apply *a, struct codec_writer *out, const cha
     happened(a, out, &r);
 }
 
-void audit_timeline(struct apply *a, struct assent_bytes xid, const struct txn *t)
+void audit_timeline(struct apply *a, struct assent_bytes xid, int64_t created_us, int64_t decided_us,
+                    int64_t finished_us)
 {
     struct at at, ats[AUDIT_TIMELINE_ROWS];
     struct row r;
     struct walk w;
     uint32_t n = 0;
     walk_open(&w, a->txn, AUDIT_KEY_TXN, xid, NULL);
-    while (n < AUDIT_TIMELINE_ROWS && walk_next(&w, &at, &r) && r.time_us >= t->created_us)
+    while (n < AUDIT_TIMELINE_ROWS && walk_next(&w, &at, &r) && r.time_us >= created_us)
         ats[n++] = at; /* older ones are of an earlier transaction with the same xid */
     store_cursor_close(&w.cursor);
     const struct {
         const char *event;
         int64_t time_us;
-    } head[] = {{"created", t->created_us}, {"decided", t->decided_us}, {"finished", t->finished_us}};
-    uint32_t heads = 1u + (t->decided_us != 0) + (t->finished_us != 0), i = 0;
+    } head[] = {{"created", created_us}, {"decided", decided_us}, {"finished", finished_us}};
+    uint32_t heads = 1u + (decided_us != 0) + (finished_us != 0), i = 0;
     codec_cstr(a->out, "timeline");
     codec_list(a->out, heads + n);
     for (uint32_t k = 0; k <= 3; k++) {

@@ -13,7 +13,10 @@
 #ifndef STATEMACHINE_AUDIT_H
 #define STATEMACHINE_AUDIT_H
 
-#include "statemachine/transactions/txn.h"
+#include "common/codec/text.h"
+#include "statemachine/apply.h"
+#include "statemachine/store/row.h"
+#include "statemachine/txn_status.h"
 
 #define AUDIT_REASON_BYTES_MAX 1024 /* the field tables allow no longer one */
 #define AUDIT_REMOVE_ROWS      4    /* removed by one firing of the timer */
@@ -37,6 +40,7 @@ void audit_act(struct apply *a, const char *act, struct assent_bytes xid, struct
 /* The time that rows are kept has changed: look which have had theirs. */
 void audit_look(struct apply *a);
 /* The pair "timeline": what happened to a transaction, the oldest first. */
-void audit_timeline(struct apply *a, struct assent_bytes xid, const struct txn *t);
+void audit_timeline(struct apply *a, struct assent_bytes xid, int64_t created_us, int64_t decided_us,
+                    int64_t finished_us);
 
 #endif /* STATEMACHINE_AUDIT_H */

@@ -18,6 +18,7 @@ struct settings {
 #define AUDIT_RETENTION_MS_MIN (24ull * 3600 * 1000)
 
 struct settings settings_load(struct store_txn *store);
+void settings_save(struct store_txn *store, const struct settings *s);
 static inline int64_t retention_us(struct store_txn *store)
 {
     return (int64_t)settings_load(store).retention_ms * 1000;

@@ -1,4 +1,4 @@
-/* What the files beside statemachine.c may ask of `struct sm`.  Private to statemachine/. */
+/* What the layers below dispatch/ may ask of `struct sm`.  Private to statemachine/. */
 #ifndef STATEMACHINE_SM_H
 #define STATEMACHINE_SM_H
 

@@ -1,17 +1,7 @@
-/* Timers: the index of (due time, kind, id) in the store, and the function of each kind. */
+/* Timers: the index of (due time, kind, id) in the store. */
 #include "statemachine/timer.h"
 
 #include <assert.h>
-
-#include "statemachine/transactions/nest.h"
-
-static const timer_fn functions[TIMER_KIND_NR] = {
-    [TIMER_SESSION] = session_expire,  [TIMER_REPLY] = reply_expire,
-    [TIMER_NODE] = node_timer,         [TIMER_TXN] = txn_timer,
-    [TIMER_RETENTION] = txn_retention, [TIMER_ACKNOWLEDGE] = acknowledge_timer,
-    [TIMER_FREEZE] = freeze_timer,     [TIMER_AUDIT] = audit_expire,
-    [TIMER_RELEASE] = release_timer,   [TIMER_ARCHIVE] = archive_release_entries,
-};
 
 /* Set in the time of a removal, so that its row is behind those of all others. */
 #define REMOVAL (UINT64_C(1) << 63)
@@ -111,7 +101,7 @@ void timers_look(struct timers *t, const struct sm *sm, struct store_txn *txn)
 }
 
 /* Take the first row at or behind `from`, which is there, and do what it is for. */
-static void fire(struct apply *a, uint64_t from)
+static void fire(struct apply *a, uint64_t from, timer_dispatch_fn run)
 {
     struct assent_bytes key, value;
     struct store_key timer = {.size = 0}, start;
@@ -127,18 +117,16 @@ static void fire(struct apply *a, uint64_t from)
     store_cursor_close(&c);
     struct assent_bytes id = key_bytes(&timer);
     found = key_take_u64(&id, &due_us) && key_take_u8(&id, &kind);
-    assert(found && kind < TIMER_KIND_NR && functions[kind] != NULL);
+    assert(found);
     store_del(a->txn, STORE_TIMERS, key_bytes(&timer));
     if (a->level >= LEVEL_REMOVALS_WAIT && due_us < REMOVAL && removes(kind)) { /* set below that level */
         put(a->txn, due_us | REMOVAL, kind, id);
         return;
     }
-    codec_writer_reset(a->out);
-    functions[kind](a, id);
-    nest_settle(a);
+    run(a, (enum timer_kind)kind, id);
 }
 
-uint32_t timers_fire(struct timers *t, struct apply *a, bool tick)
+uint32_t timers_fire(struct timers *t, struct apply *a, bool tick, timer_dispatch_fn run)
 {
     const bool wait = a->level >= LEVEL_REMOVALS_WAIT;
     const uint32_t most = !wait ? TIMERS_PER_COMMAND_OLD : tick ? TIMERS_PER_TICK : TIMERS_PER_COMMAND;
@@ -146,11 +134,11 @@ uint32_t timers_fire(struct timers *t, struct apply *a, bool tick)
     uint32_t fired = 0, removed = 0;
     timers_look(t, a->sm, a->txn);
     for (; fired < most && t->next_due_us <= a->now_us; fired++) {
-        fire(a, 0);
+        fire(a, 0, run);
         timers_look(t, a->sm, a->txn);
     }
     for (; removed < most_removals && t->next_removal_us <= a->now_us; removed++) {
-        fire(a, REMOVAL);
+        fire(a, REMOVAL, run);
         timers_look(t, a->sm, a->txn);
     }
     return fired + removed;

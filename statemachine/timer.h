@@ -9,9 +9,9 @@
  *
  *   timer_set()     any part of the state machine writes the row
  *   timer_clear()   it takes the row away, because what it waited for has happened
- *   timers_fire()   the time has come: the row goes, and its kind's function in timer.c runs
+ *   timers_fire()   the time has come: the row goes, and its kind's function runs
  *
- * A new kind is a number and a prototype here, and a row in timer.c.  Private
+ * A new kind is a number and a prototype here, and a row in dispatch/statemachine.c.  Private
  * to statemachine/. */
 #ifndef STATEMACHINE_TIMER_H
 #define STATEMACHINE_TIMER_H
@@ -82,8 +82,10 @@ struct timers {
 void timers_forget(struct timers *t);
 /* Bring both times up to date. */
 void timers_look(struct timers *t, const struct sm *sm, struct store_txn *txn);
+/* Runs the function of a kind. */
+typedef void (*timer_dispatch_fn)(struct apply *a, enum timer_kind kind, struct assent_bytes id);
 /* Fire what is due by a->now_us, as many as may fire before a command, or before a TICK; how many
  * there were. */
-uint32_t timers_fire(struct timers *t, struct apply *a, bool tick);
+uint32_t timers_fire(struct timers *t, struct apply *a, bool tick, timer_dispatch_fn run);
 
 #endif /* STATEMACHINE_TIMER_H */

@@ -1,6 +1,4 @@
 /* Enabling, changing, disabling and showing the archive. */
-#include "statemachine/archive/configure.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -13,12 +11,6 @@
 #define KEEP_MS_DEFAULT 60000u
 
 static const struct assent_bytes no_xid = {NULL, 0};
-
-bool archive_uses_resource(struct store_txn *store, struct assent_bytes resource)
-{
-    struct archive_state s;
-    return archive_load_state(store, &s) && bytes_equal(s.shown.resource, resource);
-}
 
 /* Writes the pairs of an archive; `enabled` false shows one that was just disabled, or none. */
 static int write_status(struct apply *a, const struct sm_archive *archive, bool enabled)

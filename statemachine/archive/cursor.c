@@ -8,6 +8,7 @@
 #include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/sm.h"
+#include "statemachine/transactions/txn.h"
 
 /* One report scans so many rows for the backfill, unless the backlog is that long already. */
 #define BACKFILL_ROWS 1000u
@@ -15,10 +16,7 @@
 static void complete_state(struct store_txn *store, struct archive_state *s)
 {
     struct archive_entry e;
-    struct store_key epoch;
-    key_init(&epoch);
-    key_u64(&epoch, (uint64_t)s->epoch_us);
-    s->shown.stream = store_hash(key_bytes(&epoch), names_load(store).draw) >> 1 | 1;
+    s->shown.stream = archive_compute_stream(store, s);
     s->shown.owner = resources_tag(store);
     s->shown.oldest_us = archive_load_entry(store, s, s->shown.written, &e) ? e.queued_us : 0;
 }
@@ -115,7 +113,7 @@ static void backfill_row(struct apply *a, const struct archive_state *s, struct 
         const struct assent_bytes xid = txn_find_head(key);
         if (xid.size > 0 && txn_load(a->txn, xid, &t) && txn_ended(t.status) && !t.shrunk &&
             t.finished_us <= s->epoch_us)
-            archive_queue_txn(a, xid, &t);
+            archive_queue_txn(a, xid, t.finished_us, txn_count_archived_branches(&t));
         return;
     }
     const struct assent_bytes id = s->backfill == ARCHIVE_AUDIT

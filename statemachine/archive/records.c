@@ -1,5 +1,6 @@
 /* The queue's entries as the rows that the leader writes to the archive. */
-#include "statemachine/archive_queue.h"
+#include "statemachine/archive/release.h"
+#include "statemachine/lookup.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/branch.h"
 
@@ -42,7 +43,7 @@ static void emit_txn(struct batch *b, const struct archive_entry *e, struct sm_r
         txn_write_branch(&b->a, xid, &t, i);
         emit_record(b, record);
     }
-    if (!archive_is_last_entry(e, &t))
+    if (!archive_is_last_entry(e, txn_count_archived_branches(&t)))
         return;
     record->kind = SM_RECORD_TRANSACTION;
     record->ordinal = 0;
@@ -81,4 +82,19 @@ uint64_t sm_archive_read(struct sm *sm, size_t bytes_max, sm_record_cb cb, void 
     }
     codec_writer_close(&out);
     return number;
+}
+
+bool sm_holds_txn(struct sm *sm, struct assent_bytes ns, struct assent_bytes xid, int64_t place_us)
+{
+    struct store_key stored;
+    struct txn t;
+    if (xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX || memchr(xid.base, 0, xid.size) != NULL)
+        return false;
+    key_init(&stored);
+    if (ns.size > 0) {
+        key_tail(&stored, ns);
+        key_u8(&stored, NAMESPACE_MARK);
+    }
+    key_tail(&stored, xid);
+    return txn_load(sm_read(sm), key_bytes(&stored), &t) && t.created_us == place_us && !t.shrunk;
 }

@@ -7,7 +7,6 @@
 #include "statemachine/archive_lookup.h"
 
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,32 +17,11 @@
 #include "statemachine/apply_clocks.h"
 #include "statemachine/apply_transactions.h"
 #include "statemachine/session.h"
+#include "statemachine/sm_private.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/nest.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
-
-struct sm {
-    struct store *store;
-    struct session_book *sessions;
-    struct store_place place;
-    uint64_t digest;
-    uint64_t cluster_tag;
-    uint32_t level; /* feature level */
-    struct names names;
-    struct timers timers;
-    struct wall wall;
-    bool polls; /* hooks.h */
-    struct codec_arena arena;
-    struct codec_writer results; /* of one sm_apply(), one after the other */
-    struct codec_writer scratch; /* what timers write */
-    struct codec_arena query_arena;
-    struct codec_writer answer;
-    struct sm_metrics metrics;
-    struct nest_queue nest;
-    void (*on_event)(void *data, const struct sm_event *event);
-    void *on_event_data;
-};
 
 int tick(struct apply *a)
 {
@@ -56,41 +34,23 @@ int tick(struct apply *a)
 static const apply_fn commands[COMMAND_NR] = {ALL_COMMANDS(APPLY_FUNCTION)};
 static const query_fn queries[QUERY_NR] = {ALL_QUERIES(QUERY_FUNCTION)};
 
+static const timer_fn timer_functions[TIMER_KIND_NR] = {
+    [TIMER_SESSION] = session_expire,  [TIMER_REPLY] = reply_expire,
+    [TIMER_NODE] = node_timer,         [TIMER_TXN] = txn_timer,
+    [TIMER_RETENTION] = txn_retention, [TIMER_ACKNOWLEDGE] = acknowledge_timer,
+    [TIMER_FREEZE] = freeze_timer,     [TIMER_AUDIT] = audit_expire,
+    [TIMER_RELEASE] = release_timer,   [TIMER_ARCHIVE] = archive_release_entries,
+};
+
+static void run_timer(struct apply *a, enum timer_kind kind, struct assent_bytes id)
+{
+    assert(kind < TIMER_KIND_NR && timer_functions[kind] != NULL);
+    codec_writer_reset(a->out);
+    timer_functions[kind](a, id);
+    nest_settle(a);
+}
+
 static_assert(COMMAND_NR <= 128, "sm_metrics counts 128 types");
-
-void apply_explain(struct apply *a, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(a->detail, sizeof a->detail, format, args);
-    va_end(args);
-}
-
-void apply_event(struct apply *a, struct sm_event *event)
-{
-    event->position = a->token;
-    event->number = a->events++;
-    event->time_us = a->wall_us;
-    event->elapsed_us = a->now_us;
-    if (a->sm->on_event != NULL)
-        a->sm->on_event(a->sm->on_event_data, event);
-}
-
-bool apply_polls(const struct apply *a)
-{
-    return a->sm->polls;
-}
-
-void apply_polls_set(struct apply *a, bool polls)
-{
-    a->sm->polls = polls;
-    timers_forget(&a->sm->timers); /* the next one is another, or none */
-}
-
-bool sm_polls(const struct sm *sm)
-{
-    return sm->polls;
-}
 
 void sm_on_event(struct sm *sm, void (*callback)(void *data, const struct sm_event *event), void *data)
 {
@@ -136,8 +96,11 @@ int sm_open(struct sm **out, const struct sm_config *config, char *err, size_t e
 {
     bool clean;
     struct sm *sm = calloc(1, sizeof *sm);
+    struct nest_queue *nest = calloc(1, sizeof *nest);
     *out = NULL;
-    if (sm == NULL) {
+    if (sm == NULL || nest == NULL) {
+        free(nest);
+        free(sm);
         snprintf(err, err_size, "out of memory");
         return ASSENT_NOMEM;
     }
@@ -145,9 +108,11 @@ int sm_open(struct sm **out, const struct sm_config *config, char *err, size_t e
         store_open(&sm->store, config->dir, config->map_bytes != 0 ? config->map_bytes : MAP_BYTES_DEFAULT,
                    &clean, err, err_size);
     if (code != ASSENT_OK) {
+        free(nest);
         free(sm);
         return code;
     }
+    sm->nest = nest;
     sm->cluster_tag = config->cluster_tag;
     sm->sessions = session_book_open();
     codec_arena_init(&sm->arena);
@@ -218,35 +183,9 @@ void sm_close(struct sm *sm, bool clean)
     codec_writer_close(&sm->results);
     codec_writer_close(&sm->scratch);
     codec_writer_close(&sm->answer);
-    nest_queue_close(&sm->nest);
+    nest_queue_close(sm->nest);
+    free(sm->nest);
     free(sm);
-}
-
-bool sm_named(const struct sm *sm, uint64_t cluster_id, uint64_t incarnation)
-{
-    const struct names *n = &sm->names;
-    return n->draw != 0 && n->cluster == (cluster_id & INT64_MAX) && n->incarnation == incarnation;
-}
-
-uint32_t sm_level(const struct sm *sm)
-{
-    return sm->level;
-}
-
-uint64_t sm_applied_index(const struct sm *sm)
-{
-    return sm->place.index;
-}
-
-uint64_t sm_event_end(const struct sm *sm)
-{
-    uint64_t position = assent_position(sm->place.index + 1, 0) - 1;
-    return names_token(&sm->names, position, sm->place.time_us);
-}
-
-int64_t sm_time_us(const struct sm *sm)
-{
-    return sm->place.time_us;
 }
 
 static const struct assent_bytes outages_rest = {(const uint8_t *)"outages_rest", 12};
@@ -255,60 +194,6 @@ bool sm_counts_outages(const struct sm *sm)
 {
     struct assent_bytes row;
     return !store_get(sm_read(sm), STORE_META, outages_rest, &row);
-}
-
-int64_t sm_wall_us(const struct sm *sm)
-{
-    return wall_of(&sm->wall, sm->place.time_us);
-}
-
-uint64_t sm_digest(const struct sm *sm)
-{
-    return sm->digest;
-}
-
-int64_t sm_next_due_us(const struct sm *sm)
-{
-    const struct timers *t = &sm->timers;
-    return t->next_due_us < t->next_removal_us ? t->next_due_us : t->next_removal_us;
-}
-
-struct store *sm_store(const struct sm *sm)
-{
-    return sm->store;
-}
-
-struct store_txn *sm_read(const struct sm *sm)
-{
-    return store_newest(sm->store);
-}
-
-uint64_t sm_tso_bound(const struct sm *sm)
-{
-    struct assent_bytes row, key = {(const uint8_t *)"tso_bound", sizeof "tso_bound" - 1};
-    uint64_t bound;
-    if (!store_get(sm_read(sm), STORE_META, key, &row))
-        return 0;
-    bool whole = key_take_u64(&row, &bound);
-    assert(whole);
-    return bound;
-}
-
-void sm_metrics(const struct sm *sm, struct sm_metrics *out)
-{
-    *out = sm->metrics;
-    out->store_bytes = store_bytes(sm->store);
-}
-
-int sm_file(const struct sm *sm)
-{
-    return store_file(sm->store);
-}
-
-struct sm_space sm_space(const struct sm *sm)
-{
-    struct store_space space = store_space(sm_read(sm));
-    return (struct sm_space){space.used, space.limit};
 }
 
 /* ---- applying */
@@ -374,16 +259,6 @@ static int execute_once(struct sm *sm, struct apply *a)
     return code;
 }
 
-void apply_count_timestamp_event(struct apply *a)
-{
-    a->sm->metrics.timestamp_events++;
-}
-
-void apply_count_conflict(struct apply *a)
-{
-    a->sm->metrics.clock_conflicts++;
-}
-
 static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c)
 {
     struct command command;
@@ -413,12 +288,12 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.sessions = sm->sessions;
     a.sm = sm;
     a.events = 0;
-    a.nest = &sm->nest;
+    a.nest = sm->nest;
     a.audits = 0;
     a.catalogue = false;
     sm->place.time_us = time_us;
     if (!feature_level_restores(&sm->names, &command))
-        sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK);
+        sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';
     a.command = &command;
     a.out = &sm->results;
@@ -469,24 +344,6 @@ void sm_apply(struct sm *sm, struct sm_command *cmds, uint32_t n, uint64_t index
 
 /* ---- queries */
 
-static struct apply query_apply(struct sm *sm, const struct command *command)
-{
-    return (struct apply){.txn = sm_read(sm),
-                          .command = command,
-                          .now_us = sm->place.time_us,
-                          .wall_us = sm_wall_us(sm),
-                          .wall = &sm->wall,
-                          .cluster_tag = sm->cluster_tag,
-                          .level = sm->level,
-                          .out = &sm->answer,
-                          .heard = true};
-}
-
-void sm_begin_query(struct sm *sm, struct apply *a)
-{
-    *a = query_apply(sm, NULL);
-}
-
 struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes bytes)
 {
     struct command command;
@@ -496,13 +353,30 @@ struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes bytes)
         command_decode(&sm->query_arena, bytes, false, false, &command, why, sizeof why) != ASSENT_OK ||
         command.session.kind != SESSION_NONE) /* its answer would have to be stored */
         return none;
-    struct apply a = query_apply(sm, &command);
+    struct apply a;
+    sm_begin_query(sm, &a);
+    a.command = &command;
     const int code = branch_refusal(&a);
     if (code == ASSENT_OK)
         return none;
     codec_writer_reset(&sm->answer);
     result_refusal(&sm->answer, code, a.detail);
     return codec_written(&sm->answer);
+}
+
+/* After any query, which returned `code`. */
+static void lookup_conclude(const struct apply *a, int code)
+{
+    static_assert((int)QUERY_TXN_ARCHIVE == (int)QUERY_TXN_STATUS_ARCHIVE,
+                  "both queries have the same fields");
+    const uint32_t type = a->command->type;
+    if (code == ASSENT_TXN_NOT_FOUND &&
+        (type == QUERY_TXN || type == QUERY_TXN_STATUS || type == QUERY_TXN_TREE))
+        (void)lookup_request(a, QUERY_TXN_ARCHIVE);
+    else if (type == QUERY_ARCHIVE && arg_bool(a->command, QUERY_ARCHIVE_KEYS, false))
+        (void)lookup_request(a, QUERY_ARCHIVE_KEYS);
+    else if (type == QUERY_TIMESTAMP_COMPARE && code == ASSENT_NOT_FOUND && a->lookup != NULL)
+        a->lookup->needed = true;
 }
 
 struct assent_bytes sm_query(struct sm *sm, struct assent_bytes query)
@@ -528,7 +402,9 @@ struct assent_bytes sm_query_with_lookup(struct sm *sm, struct assent_bytes quer
         result_refusal(&sm->answer, code, why);
         return codec_written(&sm->answer);
     }
-    struct apply a = query_apply(sm, &command);
+    struct apply a;
+    sm_begin_query(sm, &a);
+    a.command = &command;
     a.reader = role;
     a.lookup = lookup;
     codec_list(&sm->answer, 3);

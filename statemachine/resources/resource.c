@@ -1,4 +1,4 @@
-/* Registered databases: put, remove, ask; and what the leader reads of them. */
+/* Registered databases: put, ask; and what the leader reads of them. */
 #include "statemachine/resources/resource.h"
 
 #include <stddef.h>
@@ -7,10 +7,9 @@
 
 #include "common/codec/prepared.h"
 #include "statemachine/apply_admin.h"
-#include "statemachine/archive/configure.h"
+#include "statemachine/archive_queue.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"
-#include "statemachine/transactions/database.h"
 
 enum { RESOURCE_FORMAT = 1 };
 /* The leader looks into every one of them every few seconds. */
@@ -115,6 +114,12 @@ bool resource_load(struct store_txn *txn, struct assent_bytes name, struct sm_re
         return false;
     *out = resource_decode(row, &changed_us);
     return true;
+}
+
+void resource_delete(struct store_txn *txn, struct assent_bytes name)
+{
+    struct store_key k = resource_key(name);
+    store_del(txn, STORE_RESOURCES, key_bytes(&k));
 }
 
 /* ---- the tag ---- */
@@ -259,7 +264,7 @@ static int check_no_connection(struct apply *a)
 
 /* ---- commands ---- */
 
-static int not_found(struct apply *a, struct assent_bytes name)
+int resource_refuse_unknown(struct apply *a, struct assent_bytes name)
 {
     return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)name.size, (const char *)name.base);
 }
@@ -313,26 +318,6 @@ int resource_put(struct apply *a)
     return ASSENT_OK;
 }
 
-int resource_remove(struct apply *a)
-{
-    struct assent_bytes name = arg_bytes(a->command, RESOURCE_REMOVE_RESOURCE);
-    struct store_key k = resource_key(name);
-    struct sm_resource there;
-    char who[200];
-    if (!resource_load(a->txn, name, &there))
-        return not_found(a, name);
-    if (archive_uses_resource(a->txn, name))
-        return refuse(a, ASSENT_CONFLICT, "the archive uses it; disable the archive first");
-    if (a->level >= 4 && !arg_bool(a->command, RESOURCE_REMOVE_FORCE, false) &&
-        database_used(a->txn, name, who, sizeof(who)))
-        return refuse(a, ASSENT_CONFLICT, "%s uses it; `force` removes it all the same", who);
-    store_del(a->txn, STORE_RESOURCES, key_bytes(&k));
-    audit_act(a, "resource_remove", (struct assent_bytes){NULL, 0}, name, RESOURCE_REMOVE_BY);
-    codec_map(a->out, 1);
-    codec_pair_text(a->out, "resource", name);
-    return ASSENT_OK;
-}
-
 /* ---- questions ---- */
 
 static void write_resource(const struct apply *a, struct codec_writer *out, struct assent_bytes row)
@@ -358,7 +343,7 @@ static int query_resource(struct apply *a, struct assent_bytes name)
     struct assent_bytes row;
     struct store_key k = resource_key(name);
     if (!store_get(a->txn, STORE_RESOURCES, key_bytes(&k), &row))
-        return not_found(a, name);
+        return resource_refuse_unknown(a, name);
     write_resource(a, a->out, row);
     return ASSENT_OK;
 }
@@ -427,7 +412,7 @@ int query_resource_kind(struct apply *a)
     const struct assent_bytes name = arg_bytes(a->command, QUERY_RESOURCE_KIND_RESOURCE);
     struct sm_resource r;
     if (!resource_load(a->txn, name, &r))
-        return not_found(a, name);
+        return resource_refuse_unknown(a, name);
     codec_map(a->out, 3);
     codec_pair_text(a->out, "resource", r.name);
     codec_pair_text(a->out, "kind", r.kind);

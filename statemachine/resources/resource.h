@@ -10,11 +10,13 @@
 #ifndef STATEMACHINE_RESOURCE_H
 #define STATEMACHINE_RESOURCE_H
 
-#include "statemachine/statemachine.h"
-#include "statemachine/store/store.h"
+#include "statemachine/apply.h"
 
 /* `out` borrows from the store, until the next write or the end of `txn`.  False: there is none. */
 bool resource_load(struct store_txn *txn, struct assent_bytes name, struct sm_resource *out);
+void resource_delete(struct store_txn *txn, struct assent_bytes name);
+/* The refusal NOT_FOUND. */
+int resource_refuse_unknown(struct apply *a, struct assent_bytes name);
 /* 0 before the first resource. */
 uint64_t resources_tag(struct store_txn *txn);
 

@@ -59,21 +59,10 @@ static const uint16_t txn_next[TXN_STATUS_NR] = {
 };
 static_assert(TXN_STATUS_NR <= 16, "txn_next holds one bit per status");
 
-static const char *const status_names[TXN_STATUS_NR] = {
-    [TXN_ACTIVE] = "ACTIVE",       [TXN_PREPARING] = "PREPARING",       [TXN_COMMITTING] = "COMMITTING",
-    [TXN_COMMITTED] = "COMMITTED", [TXN_ROLLING_BACK] = "ROLLING_BACK", [TXN_ROLLED_BACK] = "ROLLED_BACK",
-    [TXN_SUSPENDED] = "SUSPENDED", [TXN_RUNNING] = "RUNNING",           [TXN_STOPPED] = "STOPPED",
-};
 static const char *const mode_names[TXN_MODE_NR] = {
     [TXN_MODE_TCC] = "TCC", [TXN_MODE_XA] = "XA",           [TXN_MODE_SAGA] = "SAGA",
     [TXN_MODE_AT] = "AT",   [TXN_MODE_MESSAGE] = "MESSAGE", [TXN_MODE_WORKFLOW] = "WORKFLOW",
 };
-
-const char *txn_status_name(enum txn_status status)
-{
-    assert(status > 0 && status < TXN_STATUS_NR);
-    return status_names[status];
-}
 
 const char *txn_outcome_name(enum txn_outcome outcome)
 {
@@ -91,7 +80,7 @@ const char *txn_mode_name(enum txn_mode mode)
 enum txn_status txn_status_by_name(struct assent_bytes name)
 {
     for (unsigned i = 1; i < TXN_STATUS_NR; i++)
-        if (bytes_equal(name, bytes_of(status_names[i])))
+        if (bytes_equal(name, bytes_of(txn_status_name((enum txn_status)i))))
             return (enum txn_status)i;
     return (enum txn_status)0;
 }
@@ -147,7 +136,7 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         txn_index_move(a->txn, xid, t, t->stored, t->status);
     txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
     if (txn_ended(t->status) && (t->stored != t->status || t->stored_outcome != t->outcome))
-        archive_queue_txn(a, xid, t);
+        archive_queue_txn(a, xid, t->finished_us, txn_count_archived_branches(t));
     t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status);
     if (t->stored != t->status)

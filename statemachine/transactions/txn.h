@@ -36,21 +36,9 @@
 #include "statemachine/apply_transactions.h"
 #include "statemachine/store/row.h"
 #include "statemachine/transactions/retry.h"
+#include "statemachine/txn_status.h"
 
 /* Numbers are stored and never reused. */
-enum txn_status {
-    TXN_ACTIVE = 1,
-    TXN_PREPARING = 2, /* nested, and voted for commit: waits for the one around it */
-    TXN_COMMITTING = 3,
-    TXN_COMMITTED = 4,
-    TXN_ROLLING_BACK = 5,
-    TXN_ROLLED_BACK = 6,
-    TXN_SUSPENDED = 7, /* waits for an operator */
-    TXN_RUNNING = 8,   /* a saga, or the tries, on the way forward: it may still turn back */
-    TXN_STOPPED = 9,   /* given up by an operator: nothing more is called, nothing was taken back */
-    TXN_STATUS_NR
-};
-
 enum txn_mode {
     TXN_MODE_TCC = 1,
     TXN_MODE_XA = 2,
@@ -72,7 +60,6 @@ enum txn_outcome {
 };
 
 const char *txn_outcome_name(enum txn_outcome outcome); /* "" for TXN_OUTCOME_NONE */
-const char *txn_status_name(enum txn_status status);
 const char *txn_mode_name(enum txn_mode mode);
 
 /* Is it one with branches that are confirmed or cancelled?  All these modes work alike; a
@@ -244,6 +231,12 @@ int txn_calls_change(struct apply *a, struct assent_bytes xid, struct txn *t, ui
 static inline bool txn_in_order(const struct txn *t)
 {
     return t->order == TXN_FORWARD || t->order == TXN_REVERSE || t->order == TXN_REGISTERED;
+}
+
+/* The branches that get rows of their own in the archive.  The steps of a workflow are part of its record. */
+static inline uint32_t txn_count_archived_branches(const struct txn *t)
+{
+    return t->mode == TXN_MODE_WORKFLOW ? 0 : t->branches;
 }
 
 /* The status a suspended or stopped transaction was in; that of any other. */

@@ -186,7 +186,7 @@ void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn 
     }
     codec_pair_cstr(a->out, "suspendedFrom",
                     t->suspended_from != 0 ? txn_status_name(t->suspended_from) : "");
-    audit_timeline(a, xid, t);
+    audit_timeline(a, xid, t->created_us, t->decided_us, t->finished_us);
     codec_cstr(a->out, "branches");
     codec_list(a->out, shown);
     for (uint32_t i = 0; i < shown; i++)

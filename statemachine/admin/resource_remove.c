@@ -1,0 +1,25 @@
+/* Unregistering a database that neither the archive nor a transaction uses. */
+#include "statemachine/apply_admin.h"
+#include "statemachine/archive_queue.h"
+#include "statemachine/audit.h"
+#include "statemachine/resources/resource.h"
+#include "statemachine/transactions/database.h"
+
+int resource_remove(struct apply *a)
+{
+    struct assent_bytes name = arg_bytes(a->command, RESOURCE_REMOVE_RESOURCE);
+    struct sm_resource there;
+    char who[200];
+    if (!resource_load(a->txn, name, &there))
+        return resource_refuse_unknown(a, name);
+    if (archive_uses_resource(a->txn, name))
+        return refuse(a, ASSENT_CONFLICT, "the archive uses it; disable the archive first");
+    if (a->level >= 4 && !arg_bool(a->command, RESOURCE_REMOVE_FORCE, false) &&
+        database_used(a->txn, name, who, sizeof(who)))
+        return refuse(a, ASSENT_CONFLICT, "%s uses it; `force` removes it all the same", who);
+    resource_delete(a->txn, name);
+    audit_act(a, "resource_remove", (struct assent_bytes){NULL, 0}, name, RESOURCE_REMOVE_BY);
+    codec_map(a->out, 1);
+    codec_pair_text(a->out, "resource", name);
+    return ASSENT_OK;
+}

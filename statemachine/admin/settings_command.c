@@ -1,0 +1,56 @@
+/* Showing and changing the settings of the whole cluster. */
+#include <stdio.h>
+
+#include "statemachine/apply_admin.h"
+#include "statemachine/audit.h"
+#include "statemachine/settings.h"
+
+static int answer(struct apply *a, const struct settings *s)
+{
+    codec_map(a->out, a->level >= LEVEL_IN_DOUBT ? 3 : 2);
+    codec_pair_uint(a->out, "retentionMs", s->retention_ms);
+    codec_pair_uint(a->out, "auditRetentionMs", s->audit_retention_ms);
+    if (a->level >= LEVEL_IN_DOUBT)
+        codec_pair_bool(a->out, "presumeAbort", !names_lost(a->txn));
+    return ASSENT_OK;
+}
+
+int query_settings(struct apply *a)
+{
+    struct settings s = settings_load(a->txn);
+    return answer(a, &s);
+}
+
+/* Set what is given, leave the rest.  A transaction that has ended already goes when its end
+ * said, or later if the new time is longer; the record follows a new time at once. */
+int settings_put(struct apply *a)
+{
+    const struct command *c = a->command;
+    struct settings s = settings_load(a->txn);
+    struct assent_bytes why = arg_bytes(c, SETTINGS_PUT_REASON);
+    s.retention_ms = arg_uint(c, SETTINGS_PUT_RETENTION_MS, s.retention_ms);
+    s.audit_retention_ms = arg_uint(c, SETTINGS_PUT_AUDIT_RETENTION_MS, s.audit_retention_ms);
+    if (why.size == 0)
+        return refuse(a, ASSENT_INVALID, "reason: say why");
+    if (s.retention_ms < RETENTION_MS_MIN)
+        return refuse(a, ASSENT_INVALID, "retentionMs: at least a minute");
+    if (s.audit_retention_ms < AUDIT_RETENTION_MS_MIN)
+        return refuse(a, ASSENT_INVALID, "auditRetentionMs: at least a day");
+    settings_save(a->txn, &s);
+    const char *presume = "";
+    if (arg_present(c, SETTINGS_PUT_PRESUME_ABORT)) {
+        const bool on = arg_bool(c, SETTINGS_PUT_PRESUME_ABORT, false);
+        names_set_lost(a->txn, !on);
+        presume = on ? ", presumeAbort true" : ", presumeAbort false";
+    }
+    char text[AUDIT_REASON_BYTES_MAX + 128];
+    why = text_cut(why, AUDIT_REASON_BYTES_MAX - 100);
+    snprintf(text, sizeof(text), "retentionMs %llu, auditRetentionMs %llu%s: %.*s",
+             (unsigned long long)s.retention_ms, (unsigned long long)s.audit_retention_ms, presume,
+             (int)why.size, (const char *)why.base);
+    struct audit entry = {
+        .by = arg_bytes(c, SETTINGS_PUT_BY), .act = bytes_of("settings"), .reason = bytes_of(text)};
+    audit_put(a, &entry);
+    audit_look(a);
+    return answer(a, &s);
+}

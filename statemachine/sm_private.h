@@ -1,0 +1,29 @@
+/* The members of `struct sm`.  Only dispatch/, sm.c and apply.c use them. */
+#ifndef STATEMACHINE_SM_PRIVATE_H
+#define STATEMACHINE_SM_PRIVATE_H
+
+#include "statemachine/timer.h"
+
+struct sm {
+    struct store *store;
+    struct session_book *sessions;
+    struct store_place place;
+    uint64_t digest;
+    uint64_t cluster_tag;
+    uint32_t level; /* feature level */
+    struct names names;
+    struct timers timers;
+    struct wall wall;
+    bool polls; /* hooks.h */
+    struct codec_arena arena;
+    struct codec_writer results; /* of one sm_apply(), one after the other */
+    struct codec_writer scratch; /* what timers write */
+    struct codec_arena query_arena;
+    struct codec_writer answer;
+    struct sm_metrics metrics;
+    struct nest_queue *nest;
+    void (*on_event)(void *data, const struct sm_event *event);
+    void *on_event_data;
+};
+
+#endif /* STATEMACHINE_SM_PRIVATE_H */
