@@ -20,3 +20,7 @@ add_dependencies(test_purity impure)
 target_compile_definitions(test_purity PRIVATE
     STATEMACHINE_ARCHIVE="$<TARGET_FILE:assent_statemachine>" CODEC_ARCHIVE="$<TARGET_FILE:assent_codec>"
     PURE_ARCHIVE="$<TARGET_FILE:assent_pure>" IMPURE_ARCHIVE="$<TARGET_FILE:impure>")
+
+add_test(NAME stored_strings COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/stored_strings.py)
+add_test(NAME stored_strings_sees COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/test_stored_strings.py)
+set_tests_properties(stored_strings stored_strings_sees PROPERTIES LABELS unit TIMEOUT 120)
