@@ -1,5 +1,5 @@
 /* The operator's limits on concurrency and rate for URL prefixes, as the scheduler applies them.  The state
- * machine stores them (statemachine/call_limits.c). */
+ * machine stores them (statemachine/admin/call_limits.c). */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -1,4 +1,4 @@
-/* Schemas of OpenAPI from the tables of fields (schema.c) and answers (answers.c). */
+/* Schemas of OpenAPI from the tables of fields (codec/commands/) and answers (routes.c). */
 #include "node/api/http/openapi_schema.h"
 
 #include <assert.h>
