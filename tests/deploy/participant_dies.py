@@ -58,7 +58,7 @@ def main(sources: str, build: str) -> int:
     with Cluster(build, 3) as cluster:
         bank, at = cluster.start_bank("alice=1000")
         watch = prometheus(cluster, sources)
-        until(lambda: scrapes_all(watch, 3), "Prometheus reads three nodes", tolerate=OSError)
+        until(lambda: scrapes_all(watch, 3), "Prometheus reads three nodes", tolerate=(OSError, LookupError))
         assert ALERT not in alerts(watch), alerts(watch)
         bank.terminate()
         bank.wait()
@@ -68,7 +68,7 @@ def main(sources: str, build: str) -> int:
         alert = until(lambda: alerts(watch).get(ALERT), f"{ALERT} fires", tolerate=OSError)
         print("fires:", alert["annotations"]["summary"], alert["annotations"]["description"])
         cluster.start_bank("alice=1000", at)
-        until(lambda: cluster.call("GET", "/transaction/t")["status"] == "COMMITTED", "the transaction ends", tolerate=OSError)
+        until(lambda: cluster.call("GET", "/transaction/t")["status"] == "COMMITTED", "the transaction ends")
         until(lambda: ALERT not in alerts(watch), f"{ALERT} goes", tolerate=OSError)
         print("gone, and the transaction is COMMITTED")
     return 0
