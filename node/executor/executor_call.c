@@ -19,6 +19,8 @@
 #include "node/seal/seal_command.h"
 
 #define DTM_TIMEOUT_MS 3000u /* DTM's own default */
+/* The loop reads a larger response only if the I/O thread has found a word in it. */
+#define READ_ALWAYS_BYTES (64u * 1024)
 
 static int64_t monotonic_us(void)
 {
@@ -128,6 +130,7 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
  *                                          native                     DTM
  *   425, the word ONGOING                  ONGOING, as is 202         ONGOING
  *   409, the word FAILURE                  FAILURE                    FAILURE
+ *   a body that cannot be read             ERROR
  *   success                                other 2xx                  200
  *   anything else, no answer               ERROR                      ERROR
  *
@@ -138,12 +141,16 @@ static enum sm_outcome word_of(const struct call *c)
 {
     bool ongoing = caller_answer_has(c->http, CALLER_WORD_ONGOING),
          failure = caller_answer_has(c->http, CALLER_WORD_FAILURE);
-    if (c->style != SM_STYLE_DTM)
-        return ongoing || failure ? answer_word(caller_answer(c->http)) : SM_OUTCOME_SUCCESS;
-    return ongoing ? SM_OUTCOME_ONGOING : failure ? SM_OUTCOME_FAILURE : SM_OUTCOME_SUCCESS;
+    if (c->style == SM_STYLE_DTM)
+        return ongoing ? SM_OUTCOME_ONGOING : failure ? SM_OUTCOME_FAILURE : SM_OUTCOME_SUCCESS;
+    const uint64_t size = caller_answer_size(c->http);
+    if (size > READ_ALWAYS_BYTES && !ongoing && !failure)
+        return SM_OUTCOME_SUCCESS;
+    const struct assent_bytes body = caller_answer(c->http);
+    return body.size < size ? SM_OUTCOME_ERROR : answer_word(body);
 }
 
-static enum sm_outcome classify(const struct call *c, int status)
+static enum sm_outcome classify(const struct call *c, int status, bool *unreadable)
 {
     const struct caller_call *http = c->http;
     bool dtm = c->style == SM_STYLE_DTM;
@@ -155,7 +162,10 @@ static enum sm_outcome classify(const struct call *c, int status)
             return SM_OUTCOME_ONGOING;
         if (status == 409 || word == SM_OUTCOME_FAILURE)
             return SM_OUTCOME_FAILURE;
+        *unreadable = word == SM_OUTCOME_ERROR;
     }
+    if (*unreadable)
+        return SM_OUTCOME_ERROR;
     if (dtm ? status != 200 : status < 200 || status > 299)
         return SM_OUTCOME_ERROR;
     return c->jsonrpc ? answer_jsonrpc(caller_answer(http)) : SM_OUTCOME_SUCCESS;
@@ -289,9 +299,11 @@ static void take_response(struct call *c, int status, const char *error)
     host_judge(ex, c, host_answer(http, status));
     uint64_t after_s = caller_retry_after_s(http);
     c->retry_after_ms = after_s < RETRY_AFTER_MS_MAX / 1000 ? (uint32_t)after_s * 1000 : RETRY_AFTER_MS_MAX;
+    bool unreadable = false;
     const bool by_grpc = c->grpc && status != 0;
     const bool decided = c->style != SM_STYLE_DTM && (c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL);
-    enum sm_outcome outcome = by_grpc ? grpc_outcome(http, status, decided, text) : classify(c, status);
+    enum sm_outcome outcome =
+        by_grpc ? grpc_outcome(http, status, decided, text) : classify(c, status, &unreadable);
     if (outcome != SM_OUTCOME_SUCCESS && by_grpc) {
         error = text;
     } else if (outcome == SM_OUTCOME_SUCCESS) {
@@ -299,7 +311,12 @@ static void take_response(struct call *c, int status, const char *error)
         if (c->keeps_result)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
-        caller_answer_text(http, status, text, sizeof(text));
+        const char *cause = !unreadable ? ""
+                            : caller_answer_size(http) > CALLER_BODY_MAX
+                                ? "the response is too large to find its outcome: "
+                                : "the response is not one complete JSON object, so its outcome is unknown: ";
+        const size_t size = (size_t)snprintf(text, sizeof(text), "%s", cause);
+        caller_answer_text(http, status, text + size, sizeof(text) - size);
         error = text;
     }
     c->http = NULL;

@@ -175,6 +175,22 @@ def an_acknowledgement_brings_the_result(w):
     assert 'result of charge (JSON)\n  {"paymentId":' in w.ctl("txn", "show", "async")
 
 
+def an_unreadable_response_is_not_a_success(w):
+    refusal = '{"message":"余额不足%s","result":"FAILURE"}'
+    rows = {"gbk": ((refusal % "").encode("gbk"), None), "utf-16": ((refusal % "").encode("utf-16"), None),
+            "long": ((refusal % ("x" * 3 * LIMIT)).encode("utf-8-sig"), None),
+            "cut": ((refusal % "").encode()[:-6], "not one complete JSON object"),
+            "endless": (b'{"result":"FAILURE","trace":"' + b"x" * (1 << 20) + b'"}', "too large to find its outcome")}
+    for xid, (body, error) in rows.items():
+        Participant.script["/" + xid] = 200, body
+        w.saga(xid, w.step("debit", "/" + xid), w.step("ship", "/ok"), retryBaseMs=600000)
+        if error:
+            assert error in until(lambda: w.api("GET", "/transaction/" + xid)["lastError"], "the call fails"), xid
+            w.api("POST", "/transaction/rollback", {"xid": xid})
+        w.wait(xid, "ROLLED_BACK")
+        assert (xid, "ship", "action") not in Participant.calls, xid
+
+
 def json_rpc_has_results_and_errors(w):
     for path, member in ("/rpc", {"result": PAYMENT}), ("/rpc-no", {"error": {"code": -32901, "message": "库存不足"}}):
         Participant.script[path] = 200, json.dumps({"jsonrpc": "2.0", "id": "1", **member}, ensure_ascii=False).encode()
@@ -242,7 +258,8 @@ def results_are_encrypted_and_survive_a_new_key(w):
 
 TESTS = [a_saga_passes_a_result_on, every_kind_of_response_has_a_form,
          a_compensation_gets_a_late_response_and_is_told_of_a_lost_one, tcc_passes_results_whoever_tries,
-         an_acknowledgement_brings_the_result, json_rpc_has_results_and_errors, a_stack_trace_stays_text,
+         an_acknowledgement_brings_the_result, an_unreadable_response_is_not_a_success,
+         json_rpc_has_results_and_errors, a_stack_trace_stays_text,
          dtm_callers_get_the_reason_as_dtm_gives_it, results_are_encrypted_and_survive_a_new_key]
 
 

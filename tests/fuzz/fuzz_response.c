@@ -1,11 +1,12 @@
 /* Fuzzer of the headers and encoded bodies of participants' responses.
  *
  * Input: a byte that says how large the pieces are, header lines, an empty line and the body.  The response
- * must end in the same way as when the body comes at once. */
+ * must end in the same way as when the body comes at once.  The readers of outcomes get all the input. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/executor/format/answer.h"
 #include "node/executor/transport/caller_response.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -27,7 +28,7 @@ static size_t read_head(struct caller_response *r, const uint8_t *data, size_t s
 
 static void read_in_pieces(struct caller_response *r, const uint8_t *data, size_t size, size_t piece)
 {
-    *r = (struct caller_response){.keep_max = 4096};
+    *r = (struct caller_response){.keep_max = 4096, .grpc = memmem(data, size, "grpc-", 5) != NULL};
     for (size_t at = read_head(r, data, size); at < size && !response_is_closed(r); at += piece) {
         const size_t n = size - at < piece ? size - at : piece;
         char *copy = malloc(n); /* so that a byte too many is seen */
@@ -55,6 +56,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(memcmp(whole.has, pieces.has, sizeof(whole.has)) == 0);
         assert(whole.kept == 0 || memcmp(whole.body, pieces.body, whole.kept) == 0);
     }
+    const struct assent_bytes body = {data, size}; /* any bytes */
+    struct assent_bytes result = answer_find_jsonrpc_result(body);
+    assert(result.size == 0 || (result.base > data && result.base + result.size < data + size));
+    (void)answer_word(body);
+    (void)answer_jsonrpc(body);
     response_reset(&whole);
     response_reset(&pieces);
     return 0;

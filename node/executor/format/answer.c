@@ -1,83 +1,94 @@
 /* What the body of a participant's answer says.
  *
- * Only a few members matter.  Whatever else the answer holds must not keep it from being read: numbers beyond
- * 64 bits become floating-point ones, and strings may contain \u0000. */
+ * Only a few members matter.  Whatever else the answer holds must not keep it from being read (members.h). */
 #include "node/executor/format/answer.h"
 
-#include <jansson.h>
+#include <assert.h>
 #include <nettle/base64.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/codec/text.h"
+#include "node/executor/format/members.h"
 
-#define LOAD_FLAGS   (JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL)
 #define CODE_FAILURE (-32901)
 #define CODE_ONGOING (-32902)
 
-static enum sm_outcome word_outcome(const char *text, size_t size)
+static enum sm_outcome value_outcome(struct assent_bytes value)
 {
-    if (size == 7 && memcmp(text, "FAILURE", 7) == 0)
-        return SM_OUTCOME_FAILURE;
-    if (size == 7 && memcmp(text, "ONGOING", 7) == 0)
-        return SM_OUTCOME_ONGOING;
-    return SM_OUTCOME_SUCCESS;
+    return members_match_string(value, "FAILURE")   ? SM_OUTCOME_FAILURE
+           : members_match_string(value, "ONGOING") ? SM_OUTCOME_ONGOING
+                                                    : SM_OUTCOME_SUCCESS;
 }
 
-static enum sm_outcome value_outcome(const json_t *value)
+static bool contains(struct assent_bytes body, const char *text)
 {
-    return json_is_string(value) ? word_outcome(json_string_value(value), json_string_length(value))
-                                 : SM_OUTCOME_SUCCESS;
+    return memmem(body.base, body.size, text, strlen(text)) != NULL;
+}
+
+static enum sm_outcome read_word(struct assent_bytes body)
+{
+    struct assent_bytes dtm_result, result;
+    if (body.size == 0)
+        return SM_OUTCOME_SUCCESS;
+    if (bytes_equal(body, bytes_of("FAILURE")))
+        return SM_OUTCOME_FAILURE;
+    if (bytes_equal(body, bytes_of("ONGOING")))
+        return SM_OUTCOME_ONGOING;
+    if (members_find(body, "dtm_result", &dtm_result) && members_find(body, "result", &result))
+        return value_outcome(value_outcome(dtm_result) != SM_OUTCOME_SUCCESS ? dtm_result : result);
+    if (members_are_truncated(body))
+        return SM_OUTCOME_ERROR;
+    /* A refusal may be inside: after a warning, in single quotes, or encoded twice. */
+    if (contains(body, "{") && (contains(body, "FAILURE") || contains(body, "ONGOING")))
+        return body.base[0] == '[' && text_is_json(body) ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
+    return value_outcome(body);
 }
 
 enum sm_outcome answer_word(struct assent_bytes answer)
 {
-    answer = bytes_trimmed(answer);
-    enum sm_outcome outcome = word_outcome((const char *)answer.base, answer.size);
-    if (outcome != SM_OUTCOME_SUCCESS || answer.size == 0 || answer.size > ANSWER_WORD_BODY_MAX)
-        return outcome;
-    json_t *root = json_loadb((const char *)answer.base, answer.size, LOAD_FLAGS, NULL);
-    outcome = value_outcome(root);
-    if (outcome == SM_OUTCOME_SUCCESS)
-        outcome = value_outcome(json_object_get(root, "dtm_result"));
-    if (outcome == SM_OUTCOME_SUCCESS)
-        outcome = value_outcome(json_object_get(root, "result"));
-    json_decref(root);
+    if (answer.size == 0 || memchr(answer.base, 0, answer.size) == NULL)
+        return read_word(members_trim(answer));
+    /* Without its zero bytes, ASCII text in UTF-16 or UTF-32 is ASCII again. */
+    uint8_t *narrow = malloc(answer.size);
+    assert(narrow != NULL);
+    size_t size = 0;
+    for (size_t i = 0; i < answer.size; i++)
+        if (answer.base[i] != 0)
+            narrow[size++] = answer.base[i];
+    const enum sm_outcome outcome = read_word(members_trim((struct assent_bytes){narrow, size}));
+    free(narrow);
     return outcome;
 }
 
 enum sm_outcome answer_jsonrpc(struct assent_bytes answer)
 {
-    json_t *root =
-        answer.size > 0 ? json_loadb((const char *)answer.base, answer.size, LOAD_FLAGS, NULL) : NULL;
-    enum sm_outcome outcome = SM_OUTCOME_ERROR;
-    if (json_is_object(root)) {
-        const json_t *error = json_object_get(root, "error");
-        double code = json_number_value(json_object_get(error, "code"));
-        if (error == NULL || json_is_null(error))
-            outcome = SM_OUTCOME_SUCCESS;
-        else if (code == CODE_FAILURE)
-            outcome = SM_OUTCOME_FAILURE;
-        else if (code == CODE_ONGOING)
-            outcome = SM_OUTCOME_ONGOING;
-    }
-    json_decref(root);
-    return outcome;
+    struct assent_bytes error, result, code;
+    char digits[32] = "", *end;
+    answer = members_trim(answer);
+    if (!members_find(answer, "error", &error) || !members_find(answer, "result", &result))
+        return SM_OUTCOME_ERROR;
+    if (error.size == 0 || bytes_equal(error, bytes_of("null")))
+        return SM_OUTCOME_SUCCESS;
+    if (!members_find(error, "code", &code) || code.size == 0 || code.size >= sizeof digits)
+        return SM_OUTCOME_ERROR;
+    memcpy(digits, code.base, code.size);
+    const double number = strtod(digits, &end);
+    if (end != digits + code.size)
+        return SM_OUTCOME_ERROR;
+    return number == CODE_FAILURE   ? SM_OUTCOME_FAILURE
+           : number == CODE_ONGOING ? SM_OUTCOME_ONGOING
+                                    : SM_OUTCOME_ERROR;
 }
 
 /* ---- results ---- */
 
 struct assent_bytes answer_find_jsonrpc_result(struct assent_bytes answer)
 {
-    struct assent_bytes key, value, result = {NULL, 0};
-    answer = bytes_trimmed(answer);
-    struct json_cursor cursor = {(const char *)answer.base, (const char *)answer.base + answer.size};
-    json_enter(&cursor);
-    while (json_next(&cursor, true, &key, &value))
-        if (bytes_equal(key, bytes_of("\"result\"")))
-            result = value;
-    return result;
+    struct assent_bytes result;
+    return members_find(members_trim(answer), "result", &result) ? result : (struct assent_bytes){NULL, 0};
 }
 
 static void put_base64(struct assent_bytes body, struct text *out)

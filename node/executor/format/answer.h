@@ -5,10 +5,9 @@
 #include "node/base/json.h"
 #include "statemachine/statemachine.h"
 
-#define ANSWER_WORD_BODY_MAX (64u * 1024) /* bytes of an answer beyond which it is data, whatever it holds */
-
 /* FAILURE or ONGOING when that word is the whole answer, with or without quotes, or the value of the member
- * `dtm_result` or `result` of the object that it is.  Else SUCCESS: the words may stand in data as well. */
+ * `dtm_result` or `result` of the object that it is.  Else SUCCESS: the words may stand in data as well.
+ * ERROR if that cannot be decided: the object is truncated, or a word stands in what is nearly an object. */
 enum sm_outcome answer_word(struct assent_bytes answer);
 
 /* What a successful HTTP answer of a JSON-RPC branch says: no error is SUCCESS, error -32901 FAILURE, -32902

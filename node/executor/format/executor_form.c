@@ -14,12 +14,9 @@
 #include "common/codec/bytes.h"
 #include "common/codec/trace.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/format/answer.h"
 #include "node/executor/format/executor_result.h"
 #include "node/executor/format/jsonrpc.h"
 #include "node/seal/seal.h"
-
-static_assert(RESULT_BYTES_MAX == ANSWER_WORD_BODY_MAX, "keepResult does not change what a response means");
 
 /* ---- names on the wire ---- */
 
@@ -328,7 +325,7 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
         .headers = f->headers,
         .timeout_ms = options->timeout_ms,
         .redirects = dtm ? CALLER_REDIRECTS_ANY : CALLER_REDIRECTS_SAME,
-        .keep_max = dtm ? 0 : ANSWER_WORD_BODY_MAX,
+        .keep_max = dtm ? 0 : CALLER_BODY_MAX,
         .grpc = grpc_url(work->url),
     };
     if (work->result != NULL || work->n_sources > 0) {
@@ -342,7 +339,7 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
     int rv = style_form(f, work, why);
     if (rv != ASSENT_OK)
         return rv;
-    if (work->keep_result && !f->jsonrpc)
+    if (work->keep_result && f->request.keep_max == 0)
         f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
     put_own(f, work);
     put_signature(f, options, work);

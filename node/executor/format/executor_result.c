@@ -28,7 +28,7 @@ enum sm_result_kind call_read_result(const struct caller_call *http, bool grpc, 
                                      struct text *out)
 {
     struct assent_bytes body = caller_answer(http);
-    if (body.size < caller_answer_size(http))
+    if (body.size < caller_answer_size(http) || (!grpc && !jsonrpc && body.size > RESULT_BYTES_MAX))
         return SM_RESULT_TOO_LARGE;
     if (grpc && body.size >= GRPC_FRAME_BYTES)
         body = grpc_message_of(body);

@@ -88,6 +88,8 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
         return;
     if (header_is(name, "Content-Encoding"))
         r->coding = decoder_add_codings(r->coding, value);
+    else if (header_is(name, "grpc-encoding"))
+        r->grpc_coding = decoder_add_codings(r->grpc_coding, value);
     else if (header_is(name, "Retry-After"))
         r->retry_after_s = read_retry_after(value);
     else if (header_is(name, "Location") && r->location == NULL)
@@ -96,23 +98,23 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
 
 /* ---- the body ---- */
 
-/* Look for the words in the bytes that have come, and where they meet those before. */
+/* Look for the words, also across pieces.  Zero bytes are skipped, for the sake of UTF-16 and UTF-32. */
 static void find_words(struct caller_response *r, const char *data, size_t size)
 {
-    size_t front = size < CALLER_WORD_BYTES_MAX - 1 ? size : CALLER_WORD_BYTES_MAX - 1;
-    memcpy(r->seam + r->seam_size, data, front);
-    r->seam_size += (uint32_t)front;
-    for (int i = 0; i < CALLER_WORD_NR; i++)
-        r->has[i] = r->has[i] || memmem(r->seam, r->seam_size, words[i], CALLER_WORD_BYTES_MAX) != NULL ||
-                    memmem(data, size, words[i], CALLER_WORD_BYTES_MAX) != NULL;
-    if (size > front) { /* the seam's end is not the end of what has come */
-        memcpy(r->seam, data + size - front, front);
-        r->seam_size = (uint32_t)front;
-    } else if (r->seam_size > CALLER_WORD_BYTES_MAX - 1) {
-        uint32_t drop = r->seam_size - (CALLER_WORD_BYTES_MAX - 1);
-        memmove(r->seam, r->seam + drop, CALLER_WORD_BYTES_MAX - 1);
-        r->seam_size = CALLER_WORD_BYTES_MAX - 1;
+    const uint64_t mask = (UINT64_C(1) << 8 * CALLER_WORD_BYTES_MAX) - 1;
+    uint64_t wanted[CALLER_WORD_NR] = {0}, recent = r->recent;
+    for (int w = 0; w < CALLER_WORD_NR; w++)
+        for (int i = 0; i < CALLER_WORD_BYTES_MAX; i++)
+            wanted[w] = wanted[w] << 8 | (uint8_t)words[w][i];
+    for (size_t i = 0; i < size; i++) {
+        if (data[i] == 0)
+            continue;
+        recent = (recent << 8 | (uint8_t)data[i]) & mask;
+        for (int w = 0; w < CALLER_WORD_NR; w++)
+            if (recent == wanted[w])
+                r->has[w] = true;
     }
+    r->recent = recent;
 }
 
 static bool keep_bytes(struct caller_response *r, const char *data, size_t size)
@@ -172,12 +174,57 @@ bool response_is_closed(const struct caller_response *r)
     return r->failure[0] != 0 || is_cut_off(r);
 }
 
+/* Stops as soon as the message is too large to be kept. */
+static bool add_decompressed(void *response, const char *data, size_t size)
+{
+    struct caller_response *r = response;
+    r->size += size;
+    return r->size <= r->keep_max && keep_bytes(r, data, size);
+}
+
+static void decompress_message(struct caller_response *r, size_t size)
+{
+    static const char frame[GRPC_FRAME_BYTES];
+    char *compressed = r->body;
+    struct decoder *decoder = decoder_new(r->grpc_coding);
+    r->body = NULL;
+    r->size = r->kept = r->capacity = 0;
+    if (decoder == NULL || !add_decompressed(r, frame, sizeof(frame)))
+        fail(r, "out of memory");
+    else if (decoder_write(decoder, compressed + GRPC_FRAME_BYTES, size, add_decompressed, r) &&
+             decoder_is_complete(decoder))
+        grpc_frame_write((uint8_t *)r->body, (uint32_t)(r->size - GRPC_FRAME_BYTES));
+    else if (r->size <= r->keep_max)
+        fail(r, "the compressed gRPC reply is corrupt");
+    decoder_free(decoder);
+    free(compressed);
+}
+
+/* Servers compress without being asked, if they are configured to. */
+static void check_grpc_reply(struct caller_response *r)
+{
+    struct assent_bytes message;
+    const enum grpc_frame frame =
+        grpc_frame_read((struct assent_bytes){(const uint8_t *)r->body, r->kept}, &message);
+    if ((frame != GRPC_FRAME_WHOLE && frame != GRPC_FRAME_COMPRESSED) ||
+        GRPC_FRAME_BYTES + message.size != r->kept)
+        fail(r, "the gRPC reply is not exactly one message");
+    else if (frame == GRPC_FRAME_COMPRESSED &&
+             (r->grpc_coding == DECODER_IDENTITY || r->grpc_coding == DECODER_UNKNOWN))
+        fail(r, "the gRPC reply is compressed, and its grpc-encoding is missing or unsupported");
+    else if (frame == GRPC_FRAME_COMPRESSED)
+        decompress_message(r, message.size);
+}
+
 void response_end(struct caller_response *r)
 {
     if (!r->head_ended || r->status < 200)
         fail(r, "the response ended within its head");
     else if (r->decoder != NULL && !is_cut_off(r) && !decoder_is_complete(r->decoder))
         fail(r, "the compressed response is truncated");
+    else if (r->grpc && r->has_grpc_status && r->grpc_status == GRPC_OK && r->size > 0 &&
+             r->size <= r->keep_max && r->failure[0] == 0)
+        check_grpc_reply(r);
     decoder_free(r->decoder);
     r->decoder = NULL;
 }

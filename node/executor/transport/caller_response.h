@@ -25,8 +25,8 @@ struct caller_response {
     char *body;       /* its beginning: `keep_max` bytes, but at least CALLER_BODY_KEPT */
     size_t kept, capacity;
     bool has[CALLER_WORD_NR];
-    uint32_t seam_size; /* the last bytes of the body, to find words across pieces */
-    char seam[2 * CALLER_WORD_BYTES_MAX];
+    uint64_t recent;                 /* the last bytes of the body, to find words across pieces */
+    enum decoder_coding grpc_coding; /* of a compressed message */
     enum decoder_coding coding;
     struct decoder *decoder; /* NULL until the first encoded byte */
 };
@@ -42,7 +42,8 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
 /* A piece of the body as it travels.  False: it takes no more, because it has CALLER_BODY_MAX bytes or
  * because of `failure`. */
 bool response_add_body(struct caller_response *r, const void *data, size_t size);
-/* Nothing more will come.  Sets `failure` if the head or the encoded body is incomplete. */
+/* Nothing more will come.  Sets `failure` if the head or the encoded body is incomplete.  A gRPC reply
+ * that is kept becomes one uncompressed message, or a `failure`. */
 void response_end(struct caller_response *r);
 /* Does it take no more? */
 bool response_is_closed(const struct caller_response *r);

@@ -7,11 +7,14 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <zlib.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/codec/text.h"
+#include "node/base/grpc_wire.h"
 #include "node/executor/format/answer.h"
+#include "node/executor/transport/caller_response.h"
 
 static void a_word_counts_where_it_is_the_answer(void **state)
 {
@@ -31,7 +34,27 @@ static void a_word_counts_where_it_is_the_answer(void **state)
         {"[\"FAILURE\"]", SM_OUTCOME_SUCCESS},
         {"no FAILURE", SM_OUTCOME_SUCCESS},
         {"failure", SM_OUTCOME_SUCCESS},
-        {"{\"result\":\"FAILURE\"", SM_OUTCOME_SUCCESS},
+        /* readable, although no strict parser accepts it */
+        {"\xef\xbb\xbf{\"result\":\"FAILURE\"}", SM_OUTCOME_FAILURE},
+        {"\xef\xbb\xbfONGOING", SM_OUTCOME_ONGOING},
+        {"{\"message\":\"\xd3\xe0\xb6\xee\",\"dtm_result\":\"FAILURE\"}", SM_OUTCOME_FAILURE},
+        {"{\"message\":\"\xfc\n\\ud83d\",\"n\":NaN,\"m\":1e999,\"result\":\"FAILURE\"}", SM_OUTCOME_FAILURE},
+        {"{\"res\\u0075lt\" : \"\\u0046AILURE\"}", SM_OUTCOME_FAILURE},
+        {"{\"result\":\"ok\",\"note\":\"\xfc FAILURE\"}", SM_OUTCOME_SUCCESS},
+        {"[{\"result\":\"FAILURE\"}]", SM_OUTCOME_SUCCESS},
+        /* unreadable, but with no sign of a refusal */
+        {"{'ok': True}", SM_OUTCOME_SUCCESS},
+        {"{\"ok\":1}\n{\"ok\":2}\ndone", SM_OUTCOME_SUCCESS},
+        {"{\"message\":\"\x95\\\"}", SM_OUTCOME_SUCCESS}, /* the second byte of a character is a backslash */
+        /* undecidable */
+        {"{\"result\":\"FAILURE\"", SM_OUTCOME_ERROR},
+        {"{\"message\":\"no funds\",\"result\":\"FAI", SM_OUTCOME_ERROR},
+        {"{\"message\":\"\x95\\\",\"result\":\"FAILURE\"}", SM_OUTCOME_ERROR},
+        {"{\"result\":\"FAILURE\",\"result\":\"ok\"}", SM_OUTCOME_ERROR},
+        {"{'result': 'FAILURE'}", SM_OUTCOME_ERROR},
+        {"Warning: deprecated\n{\"result\":\"FAILURE\"}", SM_OUTCOME_ERROR},
+        {"{\"ok\":1}{\"result\":\"ONGOING\"}", SM_OUTCOME_ERROR},
+        {"\"{\\\"result\\\":\\\"FAILURE\\\"}\"", SM_OUTCOME_ERROR},
         {"", SM_OUTCOME_SUCCESS},
     };
     (void)state;
@@ -54,6 +77,9 @@ static void json_rpc_answers_have_four_meanings(void **state)
         {"{\"error\":\"x\"}", SM_OUTCOME_ERROR},
         {"{\"result\":[9223372036854775808,-9223372036854775809,\"\\u0000\"]}", SM_OUTCOME_SUCCESS},
         {"{\"error\":{\"code\":-32901,\"data\":18446744073709551616}}", SM_OUTCOME_FAILURE},
+        {"\xef\xbb\xbf{\"result\":\"\xfc\"}", SM_OUTCOME_SUCCESS},
+        {"{\"error\":{\"message\":\"\xfc\\ud83d\",\"code\":-32901}}", SM_OUTCOME_FAILURE},
+        {"{\"error\":{\"code\":-32901},\"error\":null}", SM_OUTCOME_ERROR},
         {"[]", SM_OUTCOME_ERROR},
         {"{\"result\":", SM_OUTCOME_ERROR},
         {"", SM_OUTCOME_ERROR},
@@ -94,6 +120,85 @@ static void a_json_rpc_result_is_taken_as_it_was_written(void **state)
     assert_true(
         bytes_equal(answer_find_jsonrpc_result(bytes_of(answer)), bytes_of("[18446744073709551616,\"}\"]")));
     assert_int_equal(answer_find_jsonrpc_result(bytes_of("{\"id\":1}")).size, 0);
+    assert_true(
+        bytes_equal(answer_find_jsonrpc_result(bytes_of("\xef\xbb\xbf{\"res\\u0075lt\":7}")), bytes_of("7")));
+}
+
+static void a_refusal_is_found_in_utf16_and_utf32(void **state)
+{
+    static const char text[] = "{\"result\":\"FAILURE\"}";
+    (void)state;
+    for (size_t width = 2; width <= 4; width += 2) {
+        for (size_t low = 0; low < width; low += width - 1) { /* position of the low byte */
+            uint8_t body[4 * sizeof text] = {0};
+            struct caller_response r = {0};
+            body[low] = 0xff;
+            body[low == 0 ? 1 : low - 1] = 0xfe;
+            for (size_t i = 0; text[i] != 0; i++)
+                body[(i + 1) * width + low] = (uint8_t)text[i];
+            assert_int_equal(answer_word((struct assent_bytes){body, width * sizeof text}),
+                             SM_OUTCOME_FAILURE);
+            assert_true(response_add_body(&r, body, width * sizeof text));
+            assert_true(r.has[CALLER_WORD_FAILURE]);
+            response_reset(&r);
+        }
+    }
+}
+
+static void a_grpc_reply_is_one_plain_message_or_an_error(void **state)
+{
+    enum { KEEP = 1000 };
+    static const struct {
+        const char *encoding;
+        uint8_t flag;
+        uint32_t size;
+        int cut, claimed; /* bytes that the message lacks; that its frame adds */
+        const char *failure;
+    } rows[] = {
+        {"deflate", 1, 100, 0, 0, ""},
+        {"deflate", 0, 100, 0, 0, ""},
+        {"deflate", 1, 0, 0, 0, ""},
+        {"deflate", 1, KEEP - GRPC_FRAME_BYTES, 0, 0, ""},
+        {"deflate", 1, 50 * KEEP, 0, 0, ""},
+        {"deflate", 1, 100, 1, 0, "the compressed gRPC reply is corrupt"},
+        {"snappy", 1, 100, 0, 0,
+         "the gRPC reply is compressed, and its grpc-encoding is missing or unsupported"},
+        {"", 1, 100, 0, 0, "the gRPC reply is compressed, and its grpc-encoding is missing or unsupported"},
+        {"", 0, 100, 0, 1, "the gRPC reply is not exactly one message"},
+        {"", 0, 100, 0, -1, "the gRPC reply is not exactly one message"},
+        {"", 2, 100, 0, 0, "the gRPC reply is not exactly one message"},
+    };
+    static uint8_t message[50 * KEEP];
+    (void)state;
+    memset(message, 'm', sizeof message);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct caller_response r = {.keep_max = KEEP, .grpc = true};
+        uint8_t body[KEEP];
+        uLongf size = rows[i].flag == 1 ? KEEP - GRPC_FRAME_BYTES : rows[i].size;
+        if (rows[i].flag == 1)
+            assert_int_equal(compress(body + GRPC_FRAME_BYTES, &size, message, rows[i].size), Z_OK);
+        else
+            memcpy(body + GRPC_FRAME_BYTES, message, size);
+        size -= (uLongf)rows[i].cut;
+        grpc_frame_write(body, (uint32_t)((int)size + rows[i].claimed));
+        body[0] = rows[i].flag;
+        response_begin(&r, 200);
+        response_add_header(&r, bytes_of("grpc-encoding"), bytes_of(rows[i].encoding));
+        r.head_ended = true;
+        assert_true(response_add_body(&r, body, GRPC_FRAME_BYTES + size));
+        response_add_header(&r, bytes_of("grpc-status"), bytes_of("0"));
+        response_end(&r);
+        assert_string_equal(r.failure, rows[i].failure);
+        if (rows[i].size > KEEP) {
+            assert_true(r.size > KEEP); /* so it counts as too large */
+        } else if (r.failure[0] == 0) {
+            struct assent_bytes got;
+            assert_int_equal(grpc_frame_read((struct assent_bytes){(const uint8_t *)r.body, r.kept}, &got),
+                             GRPC_FRAME_WHOLE);
+            assert_true(bytes_equal(got, (struct assent_bytes){message, rows[i].size}));
+        }
+        response_reset(&r);
+    }
 }
 
 /* Bodies made of troublesome pieces. */
@@ -132,6 +237,8 @@ int main(void)
         cmocka_unit_test(json_rpc_answers_have_four_meanings),
         cmocka_unit_test(an_error_text_is_cut_between_characters),
         cmocka_unit_test(a_json_rpc_result_is_taken_as_it_was_written),
+        cmocka_unit_test(a_refusal_is_found_in_utf16_and_utf32),
+        cmocka_unit_test(a_grpc_reply_is_one_plain_message_or_an_error),
         cmocka_unit_test(any_body_becomes_valid_text_and_valid_json),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
