@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "client/ctl/ctl.h"
+#include "common/codec/text.h"
 #include "common/curl_pem.h"
 
 #define REPLY_BYTES_MAX (64u << 20) /* a page of 1000 rows with payloads of 64 KiB */
@@ -57,9 +58,15 @@ static void say(struct answer *a, enum exit_code code, const char *error, const 
 /* What an HTTP answer means. */
 static void judge(long status, const char *text, size_t size, struct answer *a)
 {
-    json_t *body = size > 0 ? json_loadb(text, size, JSON_ALLOW_NUL, NULL) : NULL;
+    json_error_t parsed = {0};
+    json_t *body = size > 0 ? json_loadb(text, size, JSON_ALLOW_NUL, &parsed) : NULL;
     struct piece whole = piece_of(text, size);
-    if (status >= 200 && status < 300 && piece_is(whole, '{')) {
+    /* Values of users may be JSON that jansson refuses: a huge number, or half a surrogate pair. */
+    const bool readable = body != NULL || json_error_code(&parsed) == json_error_numeric_overflow ||
+                          text_is_json((struct assent_bytes){(const uint8_t *)text, size});
+    if (status >= 200 && status < 300 && piece_is(whole, '{') && !readable) {
+        say(a, EXIT_UNKNOWN, "PROTOCOL", "the response is not valid JSON");
+    } else if (status >= 200 && status < 300 && piece_is(whole, '{')) {
         a->data = json_incref(json_object_get(body, "data"));
         a->shown = piece_member(whole, "data");
         if (a->shown.size == 0)

@@ -133,6 +133,12 @@ static bool read_record(const struct ctl *ctl, struct verify *v, struct answer *
         api_call(ctl, "GET", path, NULL, false, a);
         if (a->code != EXIT_DONE)
             return false;
+        if (!json_is_array(json_object_get(a->data, "acts"))) {
+            a->code = EXIT_REFUSED;
+            (void)snprintf(a->error, sizeof a->error, "PROTOCOL");
+            (void)snprintf(a->message, sizeof a->message, "a page of the audit log cannot be read");
+            return false;
+        }
         const json_t *row, *next = json_object_get(a->data, "next");
         size_t i;
         json_array_foreach(json_object_get(a->data, "acts"), i, row) verify_row(v, row);

@@ -102,6 +102,23 @@ static void json_of_others_is_not_changed(void **state)
     node_stop(&n);
 }
 
+static void an_unreadable_response_is_not_a_success(void **state)
+{
+    (void)state;
+    struct node n;
+    const struct reply cut = {200, "{\"success\":true,\"data\":{\"first\":17"},
+                       odd = {200, "{\"success\":true,\"data\":{\"acts\":[{\"reason\":\"\\ud83d\"}]}}"};
+    node_start(&n, cut, cut);
+    assert_int_equal(run(T("--endpoints"), n.address, T("tso"), T("get"), T("--json")), 4);
+    shows("the response is not valid JSON");
+    node_stop(&n);
+    node_start(&n, odd, odd);
+    assert_int_equal(run(T("--endpoints"), n.address, T("audit")), 0);
+    assert_int_equal(run(T("--endpoints"), n.address, T("audit"), T("verify"), T("--json")), 1);
+    shows("a page of the audit log cannot be read");
+    node_stop(&n);
+}
+
 /* ESC, the one-character CSI of C1, and an override of the direction of writing. */
 static void texts_of_others_do_not_steer_the_terminal(void **state)
 {
@@ -195,6 +212,7 @@ int main(void)
         cmocka_unit_test(a_list_is_a_table),
         cmocka_unit_test(what_operators_look_at),
         cmocka_unit_test(json_of_others_is_not_changed),
+        cmocka_unit_test(an_unreadable_response_is_not_a_success),
         cmocka_unit_test(texts_of_others_do_not_steer_the_terminal),
         cmocka_unit_test(wide_characters_take_two_columns),
         cmocka_unit_test(a_table_fits_a_narrow_terminal),
