@@ -406,16 +406,22 @@ int query_resources(struct apply *a)
     return ASSENT_OK;
 }
 
-/* What a client needs to name and finish its branches; address and login are for operators. */
+/* What a client needs to name and finish its branches; address and password are for operators.
+ * PostgreSQL ties a prepared branch to its role and database, so clients compare both with theirs. */
 int query_resource_kind(struct apply *a)
 {
     const struct assent_bytes name = arg_bytes(a->command, QUERY_RESOURCE_KIND_RESOURCE);
     struct sm_resource r;
     if (!resource_load(a->txn, name, &r))
         return resource_refuse_unknown(a, name);
-    codec_map(a->out, 3);
+    const bool postgresql = bytes_equal(r.kind, bytes_of("postgresql"));
+    codec_map(a->out, postgresql ? 5 : 3);
     codec_pair_text(a->out, "resource", r.name);
     codec_pair_text(a->out, "kind", r.kind);
+    if (postgresql) {
+        codec_pair_text(a->out, "user", r.user);
+        codec_pair_text(a->out, "database", r.database);
+    }
     write_tag(a);
     return ASSENT_OK;
 }

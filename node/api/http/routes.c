@@ -209,7 +209,7 @@ SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", "postgresql mariadb m
       TEXT("address"), TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
       WORD("tls", "prefer disable require verify"), UINT("pool"), UINT("revision"), TIME("changedUs"));
 SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", "postgresql mariadb mysql application"),
-      TEXT("tag"));
+      MAYBE(TEXT, "user"), MAYBE(TEXT, "database"), TEXT("tag"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
 SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
       MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));

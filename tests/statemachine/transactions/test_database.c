@@ -455,6 +455,9 @@ static void an_application_resource_has_no_connection(void **state)
     ask(h, QUERY_RESOURCE_KIND, "{'resource':'mail'}");
     assert_string_equal(sm_text(h, "kind"), "application");
     assert_string_equal(sm_text(h, "tag"), "000000000102");
+    ask(h, QUERY_RESOURCE_KIND, "{'resource':'a'}");
+    assert_string_equal(sm_text(h, "user"), "assent");
+    assert_string_equal(sm_text(h, "database"), "d");
     assert_int_equal(sm_ask(h, QUERY_RESOURCE_KIND, "{'resource':'none'}"), ASSENT_NOT_FOUND);
     refuses(h,
             {COMMAND_RESOURCE_PUT, PUT("mail", "application", "1"), ASSENT_INVALID, "no connection fields"},
