@@ -80,7 +80,28 @@ struct MHD_Response *http_backup_response(struct exchange *ex)
 struct feed {
     struct exchange *exchange; /* in use while MHD asks */
     struct stream *stream;
+    uv_poll_t hangup; /* MHD does not watch a suspended connection */
+    bool half_closed;
 };
+
+/* A client that has closed only its own direction may still read.  A write tells it from one that is gone,
+ * which resets the connection; the write after that fails and frees the stream. */
+static void on_hangup(uv_poll_t *poll, int status, int events)
+{
+    struct feed *f = poll->data;
+    (void)events;
+    if (status == 0 && !f->half_closed)
+        uv_poll_start(poll, UV_PRIORITIZED, on_hangup); /* in effect only errors */
+    else
+        uv_poll_stop(poll);
+    f->half_closed = true;
+    stream_send_heartbeat(f->stream);
+}
+
+static void on_feed_closed(uv_handle_t *handle)
+{
+    free(handle->data);
+}
 
 static ssize_t feed_read(void *cls, uint64_t at, char *out, size_t room)
 {
@@ -106,7 +127,7 @@ static void feed_free(void *cls)
 {
     struct feed *f = cls;
     stream_close(f->stream);
-    free(f);
+    uv_close((uv_handle_t *)&f->hangup, on_feed_closed);
 }
 
 struct MHD_Response *http_feed_response(struct exchange *ex)
@@ -114,7 +135,13 @@ struct MHD_Response *http_feed_response(struct exchange *ex)
     struct feed *f = malloc(sizeof *f);
     if (f == NULL)
         abort();
-    *f = (struct feed){ex, ex->request.response.stream};
+    *f = (struct feed){.exchange = ex, .stream = ex->request.response.stream};
+    if (uv_poll_init(ex->http->node->loop, &f->hangup, ex->connection->fd) != 0) {
+        free(f);
+        return NULL; /* the exchange closes the stream */
+    }
+    f->hangup.data = f;
+    uv_poll_start(&f->hangup, UV_DISCONNECT, on_hangup);
     ex->request.response.stream = NULL;
     stream_attach(f->stream, feed_ready, f);
     struct MHD_Response *response =

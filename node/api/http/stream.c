@@ -447,6 +447,15 @@ static void refill(struct stream *s)
     wake(s);
 }
 
+void stream_send_heartbeat(struct stream *s)
+{
+    if (s->ended || !has_room(&s->out))
+        return;
+    text_cstr(&s->out, ": alive\n\n");
+    s->rendered_ms = uv_now(s->streams->node->loop);
+    refill(s);
+}
+
 void streams_turn(struct streams *ss)
 {
     if (!ss->news)
@@ -465,9 +474,7 @@ static void on_timer(uv_timer_t *timer)
             ask_proof(s);
         if (!s->waiting || now_ms - s->rendered_ms < ss->node->config->event_heartbeat_ms)
             continue;
-        text_cstr(&s->out, ": alive\n\n");
-        s->rendered_ms = now_ms;
-        refill(s);
+        stream_send_heartbeat(s);
     }
 }
 

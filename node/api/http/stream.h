@@ -61,6 +61,8 @@ void stream_attach(struct stream *s, void (*ready)(void *data), void *data);
 /* Move up to `room` bytes to `out`: how many; 0: nothing now, `ready` follows; -1: the stream
  * has ended. */
 ssize_t stream_take(struct stream *s, char *out, size_t room);
+/* Send a comment now, unless the stream has ended or its buffer is full. */
+void stream_send_heartbeat(struct stream *s);
 /* At any time; NULL is no stream. */
 void stream_close(struct stream *s);
 
