@@ -47,6 +47,9 @@ const char *local_not_ready(struct node *node)
         return most_are_connected(node)
                    ? "no leader is known"
                    : "no leader is known: this node reaches too few others to choose one";
+    struct raftlog_peer leader; /* its heartbeats come on another connection than our requests take */
+    if (s.role != RAFTLOG_LEADER && raftlog_peer(node->log, s.leader, &leader) && !leader.connected)
+        return "this node cannot connect to the leader";
     if (s.installing)
         return "a snapshot is being installed";
     if (!s.current)
