@@ -97,7 +97,7 @@ static void begin_http2(struct link *l)
     struct origin *o = l->origin;
     curl_socket_t fd = CURL_SOCKET_BAD;
     if (!o->grpc)
-        o->protocol = l->chose_http2 ? PROTOCOL_HTTP2 : PROTOCOL_HTTP1;
+        o->protocol = l->chose_http2 && !o->requires_http1 ? PROTOCOL_HTTP2 : PROTOCOL_HTTP1;
     curl_easy_getinfo(l->easy, CURLINFO_ACTIVESOCKET, &fd);
     if (o->protocol == PROTOCOL_HTTP1)
         link_retire(l);

@@ -29,6 +29,7 @@ struct http2 {
     uint64_t reads;
     bool unread; /* reading has stopped before the connection was drained */
     bool broken;
+    int32_t last_id; /* of the streams that the server accepts, by its GOAWAY; 0: none, or no GOAWAY */
     /* It was idle, and nothing has arrived since.  If it ends now, the server was already closing it. */
     bool quiet;
     char error[128]; /* what nghttp2 has objected to */
@@ -110,13 +111,38 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     return 0;
 }
 
+/* RFC 9113, 7.  IIS says so where it asks for a client certificate after the handshake. */
+static bool fall_back_to_http1(struct link *l, uint32_t code)
+{
+    struct origin *o = l->origin;
+    if (code != NGHTTP2_HTTP_1_1_REQUIRED || o->grpc)
+        return false;
+    link_retire(l);
+    if (!o->requires_http1)
+        origin_retire_links(o, UINT64_MAX);
+    o->requires_http1 = true;
+    o->protocol = PROTOCOL_HTTP1;
+    return true;
+}
+
+/* A server that limits the requests of a connection refuses most of a burst, again and again. */
+static void repeat_stream(struct link *l, struct caller_transfer *t, int32_t id, const char *error)
+{
+    if (l->http2->last_id > 0 && id > l->http2->last_id)
+        transfer_move(t);
+    else
+        transfer_retry(t, error);
+}
+
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *data)
 {
     struct link *l = data;
     struct caller_transfer *t = find_transfer(session, frame->hd.stream_id);
     const uint8_t type = frame->hd.type;
     if (type == NGHTTP2_GOAWAY) {
+        l->http2->last_id = frame->goaway.last_stream_id;
         link_retire(l);
+        (void)fall_back_to_http1(l, frame->goaway.error_code);
     } else if (type == NGHTTP2_SETTINGS && !(frame->hd.flags & NGHTTP2_FLAG_ACK)) {
         const uint32_t n =
             nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
@@ -133,14 +159,16 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t code, void *data)
 {
     struct caller_transfer *t = find_transfer(session, id);
+    struct link *l = data;
     char error[80];
-    (void)data;
     if (t == NULL)
         return 0;
     t->stream.id = 0;
     snprintf(error, sizeof(error), "the HTTP/2 stream was reset: %s", nghttp2_http2_strerror(code));
-    if (code == NGHTTP2_REFUSED_STREAM && t->response.status == 0) /* not processed: RFC 9113, 8.7 */
-        transfer_retry(t, error);
+    const bool unprocessed =
+        code == NGHTTP2_REFUSED_STREAM || fall_back_to_http1(l, code); /* RFC 9113, 8.7 */
+    if (unprocessed && t->response.status == 0)
+        repeat_stream(l, t, id, error);
     else
         transfer_fail(t, true, error);
     return 0;
@@ -167,7 +195,7 @@ static void fail_connection(struct link *l, const char *why)
     link_retire(l);
     for (struct caller_transfer *t; (t = TAILQ_FIRST(&l->transfers)) != NULL;)
         if (!t->stream.sent || (quiet && t->retries == 0))
-            transfer_retry(t, error);
+            repeat_stream(l, t, t->stream.id, error);
         else
             transfer_fail(t, true, error);
 }

@@ -39,6 +39,7 @@ struct caller_transfer {
     atomic_bool dropped;
     struct request_copy *copy;
     uint64_t start_ms;
+    uint64_t linked_ms; /* when it last got a link; 0: never */
     uint32_t redirects, retries;
     bool anonymous; /* a redirect has led to another origin */
     struct router *router;
@@ -77,6 +78,7 @@ struct link {
     bool connecting;
     bool retired; /* it takes no more transfers, and is closed after the last one */
     uint64_t expires_ms;
+    uint64_t heard_ms; /* when it was connected, or a response last ended */
     CURL *easy;
     CURLSH *share;
     size_t fd; /* of HTTP/1.1, when a response last ended */
@@ -96,7 +98,8 @@ struct origin {
     TAILQ_ENTRY(origin) changed;
     bool is_changed;
     bool tls, grpc, anonymous, lean;
-    bool unusual; /* lean.c has not understood one of its responses */
+    bool unusual;        /* lean.c has not understood one of its responses */
+    bool requires_http1; /* it offers HTTP/2, but has sent HTTP_1_1_REQUIRED */
     enum { PROTOCOL_UNKNOWN, PROTOCOL_HTTP1, PROTOCOL_HTTP2 } protocol;
     struct transfer_queue waiting;
     struct link_queue available; /* the most recently used first */
@@ -168,17 +171,21 @@ void router_add(struct router *r, struct caller_transfer *t);
 void router_cancel_dropped(struct router *r);
 void router_run(struct router *r);
 
-/* The three ends of a transfer on a link; each takes it off the link. */
+/* The ends of a transfer on a link; each takes it off the link. */
 /* The response has ended, or `t->response` accepts no more of it. */
 void transfer_complete(struct caller_transfer *t);
 /* `unreachable`: see caller_unreachable(). */
 void transfer_fail(struct caller_transfer *t, bool unreachable, const char *error);
 /* The server has not processed it: use another connection, or fail with `error` after a few attempts. */
 void transfer_retry(struct caller_transfer *t, const char *error);
+/* Likewise, but it counts as no attempt, because the connection has served other transfers instead. */
+void transfer_move(struct caller_transfer *t);
 
 /* Call it after changing `capacity` or `retired`, or when the link has frames to write. */
 void link_update(struct link *link);
 void link_retire(struct link *link);
+/* Retire the origin's available links on which nothing has arrived after `since_ms`. */
+void origin_retire_links(struct origin *origin, uint64_t since_ms);
 /* The connection is established, TLS included. */
 void link_connected(struct link *link);
 /* A link without a transfer has ended without a connection. */

@@ -163,7 +163,8 @@ static void end_connecting(struct link *l)
 
 void link_connected(struct link *l)
 {
-    l->expires_ms = uv_now(&l->router->loop) + connection_ms(l->router);
+    l->heard_ms = uv_now(&l->router->loop);
+    l->expires_ms = l->heard_ms + connection_ms(l->router);
     end_connecting(l);
     link_update(l);
 }
@@ -174,6 +175,15 @@ void link_retire(struct link *l)
     l->router->n_links -= !l->retired;
     l->retired = true;
     link_update(l);
+}
+
+void origin_retire_links(struct origin *o, uint64_t since_ms)
+{
+    for (struct link *l = TAILQ_FIRST(&o->available), *next; l != NULL; l = next) {
+        next = TAILQ_NEXT(l, available);
+        if (l->heard_ms <= since_ms)
+            link_retire(l);
+    }
 }
 
 static void close_link(struct link *l)
@@ -284,7 +294,7 @@ static void queue_transfer(struct caller_transfer *t)
         return;
     }
     t->origin = o;
-    if (t->retries + t->redirects > 0) /* it has waited before */
+    if (t->linked_ms > 0) /* it has waited before */
         TAILQ_INSERT_HEAD(&o->waiting, t, queue);
     else
         TAILQ_INSERT_TAIL(&o->waiting, t, queue);
@@ -293,14 +303,18 @@ static void queue_transfer(struct caller_transfer *t)
     mark_origin(t->router, o);
 }
 
-void transfer_retry(struct caller_transfer *t, const char *error)
+void transfer_move(struct caller_transfer *t)
 {
-    if (t->retries++ == RETRIES_MAX) {
-        transfer_fail(t, true, error);
-        return;
-    }
     detach_transfer(t);
     queue_transfer(t);
+}
+
+void transfer_retry(struct caller_transfer *t, const char *error)
+{
+    if (t->retries++ == RETRIES_MAX)
+        transfer_fail(t, true, error);
+    else
+        transfer_move(t);
 }
 
 static void follow_redirect(struct caller_transfer *t)
@@ -333,6 +347,7 @@ void transfer_complete(struct caller_transfer *t)
     const struct caller_response *response = &t->response;
     const int status = response->status;
     const bool any = t->copy->request.redirects == CALLER_REDIRECTS_ANY;
+    t->link->heard_ms = uv_now(&t->router->loop);
     detach_transfer(t);
     response_end(&t->response);
     if (response->failure[0] == 0 && response->location != NULL &&
@@ -450,6 +465,7 @@ static void start_transfer(struct link *l, struct caller_transfer *t)
 {
     detach_transfer(t);
     t->link = l;
+    t->linked_ms = uv_now(&l->router->loop);
     TAILQ_INSERT_TAIL(&l->transfers, t, queue);
     l->load++;
     link_update(l);

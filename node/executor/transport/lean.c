@@ -111,8 +111,7 @@ static void end_connection(struct link *l, struct caller_transfer *t, bool faile
     link_retire(l);
     if (!c->answer.begun && c->reused && t->retries == 0) {
         /* The server was closing it while we wrote, and the idle ones are older still. */
-        while (!TAILQ_EMPTY(&l->origin->available))
-            link_retire(TAILQ_FIRST(&l->origin->available));
+        origin_retire_links(l->origin, UINT64_MAX);
         transfer_retry(t, "");
     } else if (failed) {
         transfer_fail(t, true, l->error);
