@@ -193,6 +193,8 @@ static void fail_connection(struct link *l, const char *why)
     h->broken = true;
     uv_poll_stop(&h->poll);
     link_retire(l);
+    if (quiet && l->load > 0) /* the other idle connections may be as dead */
+        origin_retire_links(l->origin, TAILQ_FIRST(&l->transfers)->linked_ms);
     for (struct caller_transfer *t; (t = TAILQ_FIRST(&l->transfers)) != NULL;)
         if (!t->stream.sent || (quiet && t->retries == 0))
             repeat_stream(l, t, t->stream.id, error);

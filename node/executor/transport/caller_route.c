@@ -368,8 +368,11 @@ static void on_deadline(uv_timer_t *timer)
     else
         snprintf(error, sizeof(error), "Operation timed out after %llu milliseconds with %llu bytes received",
                  spent_ms, size);
-    if (l != NULL && l->kind == LINK_HTTP2 && http2_is_silent(l, t)) /* the peer may be gone */
+    /* A load balancer may have dropped its flows.  The next attempt must not take another dead one. */
+    if (l != NULL && (l->kind == LINK_HTTP2 ? http2_is_silent(l, t) : t->response.head_size == 0)) {
         link_retire(l);
+        origin_retire_links(l->origin, t->linked_ms);
+    }
     transfer_fail(t, true, error);
 }
 
