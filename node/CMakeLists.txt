@@ -94,6 +94,7 @@ add_library(assent_executor STATIC
     executor/transport/caller_answer.c
     executor/transport/caller_curl.c
     executor/transport/caller_http2.c
+    executor/transport/caller_names.c
     executor/transport/caller_response.c
     executor/transport/caller_route.c
     executor/transport/caller_trust.c
@@ -101,6 +102,7 @@ add_library(assent_executor STATIC
     executor/transport/lean.c
     executor/transport/lean_answer.c
     executor/transport/lean_request.c
+    executor/transport/lookup.c
     executor/transport/networks.c
     executor/transport/redirect.c
     executor/transport/url.c)

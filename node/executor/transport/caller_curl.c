@@ -2,12 +2,11 @@
  *
  * The happy path: libcurl asks to watch a socket (on_socket) and to be woken (on_timeout) -> uv tells about
  * both (the sockets are an epoll set of their own, which costs less than a uv_poll_t each) ->
- * curl_multi_socket_action -> a finished message.  A bad name or a refused connection is a message with
+ * curl_multi_socket_action -> a finished message.  A refused connection is a message with
  * another result.
  *
- * Name look-ups run in libcurl's threads.  By default libcurl waits for such a thread when its call ends
- * first, which with a resolver that does not answer would hold all other calls for seconds;
- * CURLOPT_QUICK_EXIT lets the thread go, and it frees what it has when the resolver gives up.
+ * The addresses of a host come from caller_names.c.  libcurl resolves only the proxy's name, in a thread;
+ * CURLOPT_QUICK_EXIT keeps it from waiting for that thread when the call ends first.
  *
  * Each connection begins in on_open(), with the address that was found: there the rules of networks.h hold,
  * whatever name or redirect led to it.
@@ -142,6 +141,8 @@ static void end_request(struct link *l, CURLcode result)
         l->refused && (result == CURLE_COULDNT_CONNECT || result == CURLE_SSL_CACERT_BADFILE);
     const bool unreachable = !refused && !is_of_request(result);
     const char *error = refused ? l->refusal : l->error[0] != 0 ? l->error : curl_easy_strerror(result);
+    if (l->connecting && unreachable && !l->proxied)
+        names_expire(o);
     if (l->connecting && l->proxied)
         o->proxy->failures++;
     if (l->connecting && (l->kind == LINK_HTTP1 || l->kind == LINK_LEAN) && o->tls)
@@ -275,11 +276,7 @@ void sockets_stop(struct router *r)
 static curl_socket_t on_open(void *data, curlsocktype purpose, struct curl_sockaddr *address)
 {
     struct link *l = data;
-    (void)purpose; /* there is only CURLSOCKTYPE_IPCXN */
-    if (l->kind == LINK_LOOKUP) {
-        networks_add_address(&l->origin->proxy->found, &address->addr);
-        return CURL_SOCKET_BAD;
-    }
+    (void)purpose;              /* there is only CURLSOCKTYPE_IPCXN */
     l->refused = !l->proxied && /* the operator has chosen the proxy; the route holds the target's verdict */
                  !networks_permit(l->router->networks, &address->addr, l->refusal, sizeof(l->refusal));
     if (l->refused)
@@ -351,7 +348,7 @@ static void set_tls_options(struct link *l)
 /* The environment's proxy variables never count.  False: out of memory. */
 static bool set_proxy_options(struct link *l)
 {
-    const struct origin_proxy *proxy = l->kind != LINK_LOOKUP ? l->origin->proxy : NULL;
+    const struct origin_proxy *proxy = l->origin->proxy;
     l->proxied = proxy != NULL && proxy->route.way != NETWORKS_DIRECT;
     curl_easy_setopt(l->easy, CURLOPT_NOPROXY, "");
     if (curl_easy_setopt(l->easy, CURLOPT_PROXY, l->proxied ? networks_proxy(l->router->networks) : "") !=
@@ -369,9 +366,20 @@ static bool set_proxy_options(struct link *l)
     char ip[INET6_ADDRSTRLEN] = "", rule[INET6_ADDRSTRLEN + 8];
     uv_ip_name(&address->any, ip, sizeof(ip));
     snprintf(rule, sizeof(rule), address->any.sa_family == AF_INET6 ? "::[%s]:" : "::%s:", ip);
-    l->connect_to = curl_slist_append(NULL, rule);
-    curl_easy_setopt(l->easy, CURLOPT_CONNECT_TO, l->connect_to);
-    return l->connect_to != NULL;
+    l->addresses = curl_slist_append(NULL, rule);
+    curl_easy_setopt(l->easy, CURLOPT_CONNECT_TO, l->addresses);
+    return l->addresses != NULL;
+}
+
+/* The link gets a name cache of its own, which holds only these.  False: out of memory. */
+static bool set_addresses(struct link *l)
+{
+    if (l->proxied || l->origin->name == NULL || l->origin->name->addresses.n == 0)
+        return true;
+    l->addresses = names_list_addresses(l->origin);
+    curl_easy_setopt(l->easy, CURLOPT_RESOLVE, l->addresses);
+    return l->addresses != NULL &&
+           curl_share_setopt(l->share, CURLSHOPT_SHARE, CURL_LOCK_DATA_DNS) == CURLSHE_OK;
 }
 
 /* ---- HTTP/1.1 ---- */
@@ -451,7 +459,7 @@ void http1_detach(struct link *l)
 
 const char *link_open_handles(struct link *l)
 {
-    const bool tls = l->origin->tls && l->kind != LINK_LOOKUP;
+    const bool tls = l->origin->tls;
     const char *backend = tls ? curl_version_info(CURLVERSION_NOW)->ssl_version : NULL;
     if (tls && (backend == NULL || strncmp(backend, "OpenSSL/", 8) != 0))
         return "TLS calls need a libcurl that is built with OpenSSL";
@@ -459,7 +467,7 @@ const char *link_open_handles(struct link *l)
     l->share = curl_share_init();
     if (l->easy == NULL || l->share == NULL ||
         curl_share_setopt(l->share, CURLSHOPT_SHARE, CURL_LOCK_DATA_CONNECT) != CURLSHE_OK ||
-        !set_proxy_options(l))
+        !set_proxy_options(l) || !set_addresses(l))
         return "out of memory";
     curl_easy_setopt(l->easy, CURLOPT_SHARE, l->share);
     curl_easy_setopt(l->easy, CURLOPT_PRIVATE, (char *)l);
@@ -494,8 +502,8 @@ void link_close_handles(struct link *l)
         curl_multi_remove_handle(l->router->curl.multi, l->easy);
     curl_easy_cleanup(l->easy);
     curl_share_cleanup(l->share);
-    curl_slist_free_all(l->connect_to);
+    curl_slist_free_all(l->addresses);
     l->easy = NULL;
     l->share = NULL;
-    l->connect_to = NULL;
+    l->addresses = NULL;
 }

@@ -2,6 +2,7 @@
  *
  *   caller.c        the queues between the owner's loop and the thread
  *   caller_route.c  calls wait at their origin for a connection; deadlines, redirects, the proxy
+ *   caller_names.c  the addresses of an origin, and when they are looked up again
  *   caller_curl.c   libcurl opens every connection and speaks HTTP/1.1
  *   lean.c          a faster HTTP/1.1 on such a connection, for common calls
  *   caller_http2.c  nghttp2 speaks HTTP/2 on such a connection, for gRPC and for https hosts that offer it
@@ -19,6 +20,7 @@
 #include "node/executor/transport/caller_response.h"
 #include "node/executor/transport/caller_trust.h"
 #include "node/executor/transport/lean_request.h"
+#include "node/executor/transport/lookup.h"
 #include "node/executor/transport/networks.h"
 
 #define ORIGIN_BUCKETS    1024
@@ -57,12 +59,7 @@ struct caller_transfer {
 };
 TAILQ_HEAD(transfer_queue, caller_transfer);
 
-enum link_kind {
-    LINK_HTTP1,
-    LINK_LEAN,
-    LINK_HTTP2,
-    LINK_LOOKUP /* connects nowhere; it collects the addresses of a name that is called through the proxy */
-};
+enum link_kind { LINK_HTTP1, LINK_LEAN, LINK_HTTP2 };
 
 /* One connection.  libcurl searches a connection cache linearly for each request, so every link has a cache
  * of its own (`share`), and the origin keeps the list of those that are available. */
@@ -81,8 +78,8 @@ struct link {
     uint64_t heard_ms; /* when it was connected, or a response last ended */
     CURL *easy;
     CURLSH *share;
-    size_t fd; /* of HTTP/1.1, when a response last ended */
-    struct curl_slist *connect_to;
+    size_t fd;                    /* of HTTP/1.1, when a response last ended */
+    struct curl_slist *addresses; /* for libcurl: of the origin, or of the tunnel to it */
     struct http2 *http2;
     struct lean *lean;
     bool chose_http2; /* the server, by ALPN */
@@ -110,17 +107,23 @@ struct origin {
     char *authority;            /* for HTTP/2 */
     char *authorization;        /* from the URL's user and password; NULL: none */
     struct origin_proxy *proxy; /* NULL: it is called directly */
+    struct origin_name *name;   /* NULL: it needs no lookup */
     size_t url_size;
     char url[]; /* up to the path */
 };
 TAILQ_HEAD(origin_queue, origin);
 
+/* What the resolver has said about an origin's host. */
+struct origin_name {
+    struct router *router;
+    struct networks_addresses addresses; /* the last good answer */
+    struct lookup *lookup;               /* in progress since `started_ms`; NULL: none */
+    uint64_t started_ms, expires_ms, impatient_until_ms;
+};
+
 /* How an origin is reached when there is a proxy. */
 struct origin_proxy {
     struct networks_route route;
-    struct networks_addresses found; /* by the lookup in progress */
-    bool looking_up;
-    uint64_t expires_ms;
     uint32_t failures; /* of connections; selects the address */
 };
 
@@ -171,6 +174,10 @@ void router_add(struct router *r, struct caller_transfer *t);
 void router_cancel_dropped(struct router *r);
 void router_run(struct router *r);
 
+/* Have router_run() serve its waiting transfers. */
+void origin_mark(struct router *r, struct origin *origin);
+void origin_fail_waiting(struct origin *origin, bool unreachable, const char *error);
+
 /* The ends of a transfer on a link; each takes it off the link. */
 /* The response has ended, or `t->response` accepts no more of it. */
 void transfer_complete(struct caller_transfer *t);
@@ -190,6 +197,18 @@ void origin_retire_links(struct origin *origin, uint64_t since_ms);
 void link_connected(struct link *link);
 /* A link without a transfer has ended without a connection. */
 void link_failed(struct link *link, bool unreachable, const char *error);
+
+/* ---- caller_names.c ---- */
+
+/* Give the origin a `name` if it needs one.  False: out of memory. */
+bool names_open(struct router *r, struct origin *origin);
+void names_close(struct origin *origin);
+/* May connections be opened now?  Starts a lookup if one is due, and may fail the waiting transfers. */
+bool names_check(struct origin *origin);
+/* Its addresses do not work: look them up before the next connection. */
+void names_expire(struct origin *origin);
+/* For CURLOPT_RESOLVE, of an origin that has addresses.  NULL: out of memory. */
+struct curl_slist *names_list_addresses(const struct origin *origin);
 
 /* ---- caller_curl.c ---- */
 

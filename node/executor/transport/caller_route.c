@@ -17,7 +17,7 @@
 #include "node/executor/transport/redirect.h"
 #include "node/executor/transport/url.h"
 
-/* Connections being established to one origin.  It bounds resolver threads, the handshakes that compete for
+/* Connections being established to one origin.  It bounds the handshakes that compete for
  * the connect timeout, and the burst that the server must accept. */
 #define CONNECTING_MAX 128u
 /* New TLS connections to one origin per loop iteration.  When the thread is short of CPU, it thus finishes
@@ -27,7 +27,7 @@
 #define REDIRECTS_SAME_MAX 5u
 #define REDIRECTS_ANY_MAX  10u
 #define SWEEP_MS           1000u
-#define ORIGIN_KEPT_MS     (10u * 60 * 1000) /* after its last call, to remember its protocol */
+#define ORIGIN_KEPT_MS     (10u * 60 * 1000) /* after its last call, to remember its protocol and addresses */
 
 static uint64_t connection_ms(const struct router *r)
 {
@@ -42,6 +42,7 @@ static void free_origin(struct origin *o)
     free(o->authority);
     free(o->authorization);
     free(o->proxy);
+    names_close(o);
     free(o);
 }
 
@@ -110,7 +111,8 @@ static struct origin *find_origin(struct router *r, const struct caller_transfer
     o->lean = lean;
     const char *error = parse_origin(o);
     if (error != NULL ||
-        (networks_has_proxy_for(r->networks, o->host) && (o->proxy = calloc(1, sizeof(*o->proxy))) == NULL)) {
+        (networks_has_proxy_for(r->networks, o->host) && (o->proxy = calloc(1, sizeof(*o->proxy))) == NULL) ||
+        !names_open(r, o)) {
         *why = error != NULL ? error : *why;
         free_origin(o);
         return NULL;
@@ -123,7 +125,7 @@ static struct origin *find_origin(struct router *r, const struct caller_transfer
     return o;
 }
 
-static void mark_origin(struct router *r, struct origin *o)
+void origin_mark(struct router *r, struct origin *o)
 {
     if (o->is_changed || o->n_waiting == 0)
         return;
@@ -152,7 +154,7 @@ void link_update(struct link *l)
         l->is_changed = true;
         TAILQ_INSERT_TAIL(&r->changed_links, l, changed);
     }
-    mark_origin(r, l->origin);
+    origin_mark(r, l->origin);
 }
 
 static void end_connecting(struct link *l)
@@ -300,7 +302,7 @@ static void queue_transfer(struct caller_transfer *t)
         TAILQ_INSERT_TAIL(&o->waiting, t, queue);
     o->n_waiting++;
     o->used_ms = uv_now(&t->router->loop);
-    mark_origin(t->router, o);
+    origin_mark(t->router, o);
 }
 
 void transfer_move(struct caller_transfer *t)
@@ -363,7 +365,9 @@ static void on_deadline(uv_timer_t *timer)
     struct link *l = t->link;
     const unsigned long long spent_ms = uv_now(timer->loop) - t->start_ms, size = t->response.size;
     char error[RESPONSE_FAILURE_BYTES];
-    if (l == NULL || l->connecting)
+    if (l == NULL && t->origin->name != NULL && t->origin->name->lookup != NULL && t->origin->n_links == 0)
+        snprintf(error, sizeof(error), "Resolving timed out after %llu milliseconds", spent_ms);
+    else if (l == NULL || l->connecting)
         snprintf(error, sizeof(error), "Connection timed out after %llu milliseconds", spent_ms);
     else
         snprintf(error, sizeof(error), "Operation timed out after %llu milliseconds with %llu bytes received",
@@ -372,6 +376,7 @@ static void on_deadline(uv_timer_t *timer)
     if (l != NULL && (l->kind == LINK_HTTP2 ? http2_is_silent(l, t) : t->response.head_size == 0)) {
         link_retire(l);
         origin_retire_links(l->origin, t->linked_ms);
+        names_expire(l->origin);
     }
     transfer_fail(t, true, error);
 }
@@ -414,54 +419,18 @@ void router_cancel_dropped(struct router *r)
 
 /* ---- from the queue to a link ---- */
 
-static void fail_waiting(struct origin *o, bool unreachable, const char *error)
+void origin_fail_waiting(struct origin *o, bool unreachable, const char *error)
 {
     while (o->n_waiting > 0)
         transfer_fail(TAILQ_FIRST(&o->waiting), unreachable, error);
-}
-
-/* A name that no longer resolves keeps its route, as open connections keep their address. */
-static void end_lookup(struct link *l, const char *error)
-{
-    struct origin *o = l->origin;
-    struct origin_proxy *proxy = o->proxy;
-    struct networks_route route;
-    networks_find_route(l->router->networks, o->host, &proxy->found, &route);
-    proxy->looking_up = false;
-    proxy->expires_ms =
-        uv_now(&l->router->loop) + (route.way != NETWORKS_UNRESOLVED ? connection_ms(l->router) : 0);
-    if (route.way != NETWORKS_UNRESOLVED)
-        proxy->route = route;
-    else if (proxy->route.way == NETWORKS_UNRESOLVED)
-        fail_waiting(o, true, error);
 }
 
 void link_failed(struct link *l, bool unreachable, const char *error)
 {
     struct origin *o = l->origin;
     link_retire(l);
-    if (l->kind == LINK_LOOKUP) {
-        end_lookup(l, error);
-        return;
-    }
     for (uint32_t i = 0; i < l->capacity && o->n_waiting > 0; i++) /* those it was opened for */
         transfer_fail(TAILQ_FIRST(&o->waiting), unreachable, error);
-}
-
-/* May connections to a proxied origin be opened now?  An expired route serves while it is looked up again. */
-static bool check_route(struct router *r, struct origin *o)
-{
-    struct origin_proxy *proxy = o->proxy;
-    const char *why;
-    if (!proxy->looking_up && uv_now(&r->loop) >= proxy->expires_ms) {
-        proxy->found = (struct networks_addresses){0};
-        proxy->looking_up = open_link(r, o, LINK_LOOKUP, &why) != NULL;
-        if (!proxy->looking_up)
-            fail_waiting(o, false, why);
-    }
-    if (proxy->route.way == NETWORKS_REFUSED)
-        fail_waiting(o, false, proxy->route.why);
-    return proxy->route.way != NETWORKS_UNRESOLVED;
 }
 
 static void start_transfer(struct link *l, struct caller_transfer *t)
@@ -480,7 +449,7 @@ static void start_transfer(struct link *l, struct caller_transfer *t)
 
 static bool needs_link(const struct origin *o)
 {
-    const uint32_t connecting = o->n_connecting - (o->proxy != NULL && o->proxy->looking_up);
+    const uint32_t connecting = o->n_connecting;
     if (o->protocol == PROTOCOL_UNKNOWN)
         return connecting == 0;
     if (o->lean && o->protocol == PROTOCOL_HTTP1)
@@ -493,7 +462,7 @@ static bool needs_link(const struct origin *o)
 static bool serve_origin(struct router *r, struct origin *o)
 {
     uint32_t opened = 0;
-    if (o->n_waiting == 0 || (o->proxy != NULL && !check_route(r, o)))
+    if (o->n_waiting == 0 || (o->proxy != NULL && !names_check(o)))
         return true;
     while (o->n_waiting > 0) {
         struct caller_transfer *t = TAILQ_FIRST(&o->waiting);
@@ -506,7 +475,7 @@ static bool serve_origin(struct router *r, struct origin *o)
                 start_transfer(l, t);
             continue;
         }
-        if (!needs_link(o))
+        if (!needs_link(o) || !names_check(o) || o->n_waiting == 0)
             return true;
         if (o->tls && opened == HANDSHAKES_MAX)
             return false;
@@ -555,8 +524,12 @@ static void forget_origins(struct router *r, uint64_t now_ms)
     for (size_t i = 0; i < ORIGIN_BUCKETS; i++) {
         for (struct origin *o = LIST_FIRST(&r->origins[i]), *next; o != NULL; o = next) {
             next = LIST_NEXT(o, bucket);
-            const uint64_t kept_ms =
-                o->unusual || (o->tls && o->protocol != PROTOCOL_UNKNOWN) ? ORIGIN_KEPT_MS : 0;
+            const bool resolving = o->name != NULL && o->name->lookup != NULL;
+            const bool known = o->unusual || (o->tls && o->protocol != PROTOCOL_UNKNOWN) ||
+                               (o->name != NULL && o->name->addresses.n > 0);
+            const uint64_t kept_ms = known || resolving ? ORIGIN_KEPT_MS : 0;
+            if (resolving) /* its transfers may have waited long enough */
+                origin_mark(r, o);
             if (o->n_links > 0 || o->n_waiting > 0 || o->is_changed || now_ms < o->used_ms + kept_ms)
                 continue;
             LIST_REMOVE(o, bucket);
