@@ -23,7 +23,15 @@ static struct {
     pthread_cond_t changed;
     int asked, waiting; /* look-ups of silent names: so far, and without an answer yet */
     bool answers;
-} resolver = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0, 0, false};
+    const char *pod; /* the address of pod.test, or "silent", "failing" or "missing" */
+} resolver = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0, 0, false, NULL};
+
+static void resolver_set_pod(const char *pod)
+{
+    pthread_mutex_lock(&resolver.lock);
+    resolver.pod = pod;
+    pthread_mutex_unlock(&resolver.lock);
+}
 
 /* Takes the place of the C library's: a name below silent.test waits until resolver_release(), and
  * bank.test is 127.0.0.1. */
@@ -31,6 +39,14 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 {
     static const char silent[] = ".silent.test";
     int (*next)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+    if (name != NULL && strcmp(name, "pod.test") == 0) {
+        pthread_mutex_lock(&resolver.lock);
+        name = resolver.pod;
+        pthread_mutex_unlock(&resolver.lock);
+        if (strcmp(name, "failing") == 0 || strcmp(name, "missing") == 0)
+            return name[0] == 'f' ? EAI_AGAIN : EAI_NONAME;
+        name = strcmp(name, "silent") == 0 ? "pod.silent.test" : name;
+    }
     size_t size = name != NULL ? strlen(name) : 0;
     if (size < sizeof(silent) || strcmp(name + size - sizeof(silent) + 1, silent) != 0) {
         void *symbol = dlsym(RTLD_NEXT, "getaddrinfo");
@@ -142,6 +158,7 @@ static void a_silent_resolver_does_not_hold_the_loop(void **state)
     until(w, o.calls == 1);
     assert_int_equal(o.status, 0);
     assert_true(o.unreachable);
+    assert_non_null(strstr(o.error, "Resolving timed out"));
     assert_int_equal(resolver_waiting(), 1);
     start(&dropped, &o, "http://dropped.silent.test/", 60000);
     until(w, resolver_asked() == 2);
@@ -203,12 +220,53 @@ static void rules_hold_for_the_address_of_a_name(void **state)
     }
 }
 
+/* On a new connection: the participant closes each one. */
+static struct outcome call_pod(struct world *w, const char *pod)
+{
+    struct caller_call call;
+    struct outcome o = {0};
+    char url[60];
+    w->p.say.headers = "Connection: close\r\n";
+    snprintf(url, sizeof(url), "http://pod.test:%u/say", w->p.port);
+    resolver_set_pod(pod);
+    start(&call, &o, url, 60000);
+    until(w, o.calls == 1);
+    return o;
+}
+
+static void a_name_is_resolved_again_after_a_refusal(void **state)
+{
+    struct world *w = *state;
+    open_caller(w, (struct caller_config){0});
+    assert_string_equal(call_pod(w, "failing").error, "Could not resolve host: pod.test");
+    assert_non_null(strstr(call_pod(w, "127.0.0.2").error, "Failed to connect to pod.test"));
+    assert_int_equal(call_pod(w, "127.0.0.1").status, 200);
+}
+
+static void the_last_answer_serves_until_the_name_is_missing(void **state)
+{
+    struct world *w = *state;
+    const int asked = resolver_asked();
+    open_caller(w, (struct caller_config){.connection_s = 1});
+    assert_int_equal(call_pod(w, "127.0.0.1").status, 200);
+    for (int i = 0; i < 100000 && resolver_asked() == asked; i++) /* until the answer has expired */
+        assert_int_equal(call_pod(w, "silent").status, 200);
+    assert_int_equal(resolver_waiting(), 1);
+    resolver_set_pod("failing");
+    resolver_release();
+    struct outcome o = call_pod(w, "failing");
+    assert_int_equal(o.status, 200);
+    for (int i = 0; i < 100000 && o.status == 200; i++)
+        o = call_pod(w, "missing");
+    assert_string_equal(o.error, "Could not resolve host: pod.test");
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, world_setup, teardown)
     static const struct CMUnitTest tests[] = {
-        T(a_silent_resolver_does_not_hold_the_loop),
-        T(an_old_connection_is_not_used_again),
+        T(a_silent_resolver_does_not_hold_the_loop), T(an_old_connection_is_not_used_again),
+        T(a_name_is_resolved_again_after_a_refusal), T(the_last_answer_serves_until_the_name_is_missing),
         T(rules_hold_for_the_address_of_a_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

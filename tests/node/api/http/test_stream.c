@@ -262,7 +262,7 @@ static void beyond_the_limit_streams_are_refused_and_a_closed_one_makes_room(voi
     reply_expect(http_call(&h, 0, "GET", EVENTS, NULL, NULL), 503, "BUSY");
     for (int i = 0; i < 3; i++)
         client_close(&c[i]);
-    harness_until(&h, h.node[0].streams->open == 0); /* noticed at the next heartbeat */
+    harness_until(&h, h.node[0].streams->open == 0);
     follow(&c[0], 0, EVENTS, NULL);
     expect(&c[0], "retry: ");
     client_close(&c[0]);
