@@ -54,7 +54,7 @@ function(assent_guard_part suffix option module debian source)
     endif()
 endfunction()
 
-assent_guard_library(assent-guard "Participants' guard of assent: the logic" guard.c scope.c)
+assent_guard_library(assent-guard "Participants' guard of assent: the logic" guard.c run.c scope.c)
 assent_guard_part(pq POSTGRESQL libpq libpq-dev postgresql.c)
 assent_guard_part(mariadb MARIADB libmariadb libmariadb-dev mariadb.c)
 assent_guard_part(redis REDIS hiredis libhiredis-dev redis.c)

@@ -344,7 +344,15 @@ static bool row_ok(const struct assent_guard_row *row, struct assent_guard_resul
 {
     if (row->state >= ASSENT_GUARD_TRIED && row->state <= ASSENT_GUARD_TOMBSTONE)
         return true;
-    snprintf(result->detail, sizeof result->detail, "guard row with unknown state %d", (int)row->state);
+    static const char *const works[] = {"try or action", "confirm", "cancel or compensation"};
+    const int state = (int)row->state;
+    if (state <= -ASSENT_GUARD_TRIED && state >= -ASSENT_GUARD_CANCELLED)
+        snprintf(result->detail, sizeof result->detail,
+                 "the local transaction was committed or rolled back before the work of the %s had finished; "
+                 "repair the data, then the guard row with state %d",
+                 works[-state - 1], state);
+    else
+        snprintf(result->detail, sizeof result->detail, "guard row with unknown state %d", state);
     return false;
 }
 
@@ -382,29 +390,35 @@ static int branch_check(const struct assent_guard_call *call, struct assent_guar
     return call->token > (uint64_t)INT64_MAX ? ASSENT_TOO_LARGE : ASSENT_OK;
 }
 
-int assent_guard_branch(const struct assent_guard_store *store, void *db,
-                        const struct assent_guard_call *call, struct assent_guard_result *result)
+int assent_guard_rows_enter(struct scope_rows *rows, struct assent_guard_result *result)
 {
+    const struct assent_guard_call *call = rows->call;
     enum assent_guard_class class = assent_guard_class_of(call->op);
     int rc = branch_check(call, result);
     if (rc != ASSENT_OK)
         return rc;
-    if (class == ASSENT_GUARD_CLASS_NR || !store->open(db)) {
+    if (class == ASSENT_GUARD_CLASS_NR || !rows->store->open(rows->db)) {
         snprintf(result->detail, sizeof result->detail, "%s",
                  class == ASSENT_GUARD_CLASS_NR ? "the guard row does not know this operation"
                                                 : "no transaction is open");
         return ASSENT_INVALID;
     }
-    struct scope_rows rows = {.store = store, .db = db, .call = call};
-    rc = assent_guard_rows_lock(&rows, class, result);
+    rc = assent_guard_rows_lock(rows, class, result);
     if (rc != ASSENT_OK)
         return rc;
-    if (rows.row.found)
-        return branch_move(&rows, class, result);
+    if (rows->row.found)
+        return branch_move(rows, class, result);
     result->verdict = class == ASSENT_GUARD_CLASS_TRY       ? ASSENT_GUARD_RUN
                       : class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_NO_TRY
                                                             : ASSENT_GUARD_EMPTY;
     return ASSENT_OK;
+}
+
+int assent_guard_branch(const struct assent_guard_store *store, void *db,
+                        const struct assent_guard_call *call, struct assent_guard_result *result)
+{
+    struct scope_rows rows = {.store = store, .db = db, .call = call};
+    return assent_guard_rows_enter(&rows, result);
 }
 
 /* ---- outcome and prepared ---- */

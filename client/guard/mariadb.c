@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/guard_sql.h"
 
 /* One connection; `wait_s` other than 0 limits the lock waits of the statements that may
  * meet one. */
@@ -207,18 +208,15 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
     char sql[2048], limit[64], t[2][LITERAL_BYTES];
     const bool returns = mariadb_connection(m->conn);
     long calls = 0;
-    snprintf(sql, sizeof sql,
-             "%sinsert into %s (xid, branch, state, token) values (%s, %s, %d, %" PRIu64 ") "
-             "on duplicate key update calls = calls + 1%s",
+    snprintf(sql, sizeof sql, "%s" GUARD_SQL_MYSQL_PUT("%s", "%s", "%s", "%d", "%" PRIu64) "%s",
              wait_limit(m, limit), branch_table(call), literal(t[0], call->gid), literal(t[1], call->branch),
-             (int)state, call->token, returns ? " returning state, token, calls" : "");
+             (int)state, call->token, returns ? GUARD_SQL_RETURNING : "");
     if (!returns) {
         int rc = run(m->conn, sql, NULL, result);
         if (rc != ASSENT_OK)
             return rc;
-        snprintf(sql, sizeof sql,
-                 "select state, token, calls from %s where xid = %s and branch = %s for update",
-                 branch_table(call), t[0], t[1]);
+        snprintf(sql, sizeof sql, GUARD_SQL_LOCK(GUARD_SQL_PUT_COLUMNS, "%s", "%s", "%s"), branch_table(call),
+                 t[0], t[1]);
     }
     int rc = row_run(m->conn, sql, row, &calls, result);
     row->found = calls != 1;
@@ -230,8 +228,8 @@ static int mariadb_lock(void *db, const struct assent_guard_call *call, struct a
 {
     const struct guard_mariadb *m = db;
     char sql[1024], t[2][LITERAL_BYTES];
-    snprintf(sql, sizeof sql, "select state, token from %s where xid = %s and branch = %s for update",
-             branch_table(call), literal(t[0], call->gid), literal(t[1], call->branch));
+    snprintf(sql, sizeof sql, GUARD_SQL_LOCK("state, token", "%s", "%s", "%s"), branch_table(call),
+             literal(t[0], call->gid), literal(t[1], call->branch));
     return row_run(m->conn, sql, row, NULL, result);
 }
 
@@ -240,10 +238,8 @@ static int mariadb_set(void *db, const struct assent_guard_call *call, enum asse
 {
     const struct guard_mariadb *m = db;
     char sql[1024], t[2][LITERAL_BYTES];
-    snprintf(sql, sizeof sql,
-             "update %s set state = %d, token = %" PRIu64 ", update_time = now(6) "
-             "where xid = %s and branch = %s",
-             branch_table(call), (int)state, token, literal(t[0], call->gid), literal(t[1], call->branch));
+    snprintf(sql, sizeof sql, GUARD_SQL_MYSQL_SET("%s", "%d", "%" PRIu64, "%s", "%s"), branch_table(call),
+             (int)state, token, literal(t[0], call->gid), literal(t[1], call->branch));
     return run(m->conn, sql, NULL, result);
 }
 
@@ -341,14 +337,12 @@ static int schema_create(MYSQL *conn, const char *table, struct assent_guard_res
 static int create_table(MYSQL *conn, const char *table, const char *columns,
                         struct assent_guard_result *result)
 {
-    static const char *const collations[] = {"utf8mb4_nopad_bin", "utf8mb4_0900_bin"};
+    static const char *const collations[] = {GUARD_SQL_MARIADB_COLLATION, GUARD_SQL_MYSQL_COLLATION};
     char sql[1024];
     int rc = ASSENT_OK;
     for (size_t i = 0; i < sizeof collations / sizeof collations[0]; i++) {
         memset(result, 0, sizeof *result);
-        snprintf(sql, sizeof sql,
-                 "create table if not exists %s (%s) engine=InnoDB default charset=utf8mb4 collate=%s", table,
-                 columns, collations[i]);
+        snprintf(sql, sizeof sql, GUARD_SQL_MYSQL_CREATE("%s", "%s", "%s"), table, columns, collations[i]);
         rc = run(conn, sql, NULL, result);
         if (result->native != ER_UNKNOWN_COLLATION)
             break;
@@ -381,12 +375,7 @@ int assent_guard_mariadb_create(struct st_mysql *conn, const char *barrier, cons
                           "key (create_time), key (update_time), unique key (gid, branch_id, op, barrier_id)",
                           result);
     if (rc == ASSENT_OK)
-        rc = create_table(conn, branch,
-                          "xid varchar(128) not null, branch varchar(128) not null, "
-                          "state smallint not null, token bigint not null, calls int not null default 1, "
-                          "create_time datetime(6) not null default now(6), "
-                          "update_time datetime(6) not null default now(6), primary key (xid, branch)",
-                          result);
+        rc = create_table(conn, branch, GUARD_SQL_MYSQL_COLUMNS, result);
     return rc;
 }
 
@@ -417,6 +406,22 @@ int assent_guard_mariadb_branch(struct st_mysql *conn, const struct assent_guard
     struct guard_mariadb m = {.conn = conn};
     my_bool was = set_reconnect(conn, 0);
     int rc = assent_guard_branch(&store, &m, call, result);
+    (void)set_reconnect(conn, was);
+    return rc;
+}
+
+static int execute_statement(void *db, const char *sql, struct assent_guard_result *result)
+{
+    const struct guard_mariadb *m = db;
+    return run(m->conn, sql, NULL, result);
+}
+
+int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_call *call,
+                             assent_guard_work_cb work, void *data, struct assent_guard_result *result)
+{
+    struct guard_mariadb m = {.conn = conn};
+    my_bool was = set_reconnect(conn, 0);
+    int rc = assent_guard_run(&store, execute_statement, &m, call, work, data, result);
     (void)set_reconnect(conn, was);
     return rc;
 }

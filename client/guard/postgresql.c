@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/guard_sql.h"
 
 /* SQLSTATEs by longest prefix first; lost connections come before these. */
 static const struct {
@@ -133,10 +134,7 @@ static int pq_put(void *db, const struct assent_guard_call *call, enum assent_gu
     PGresult *answer = NULL;
     snprintf(state_text, sizeof state_text, "%d", (int)state);
     snprintf(token, sizeof token, "%" PRIu64, call->token);
-    snprintf(sql, sizeof sql,
-             "insert into %s as b (xid, branch, state, token) values ($1, $2, $3, $4) "
-             "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls",
-             branch_table(call));
+    snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_PUT("%s"), branch_table(call));
     int rc = run(db, sql, 4, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
@@ -153,8 +151,7 @@ static int pq_lock(void *db, const struct assent_guard_call *call, struct assent
     char sql[512];
     const char *values[] = {call->gid, call->branch};
     PGresult *answer = NULL;
-    snprintf(sql, sizeof sql, "select state, token from %s where xid = $1 and branch = $2 for update",
-             branch_table(call));
+    snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_LOCK("%s"), branch_table(call));
     int rc = run(db, sql, 2, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
@@ -172,9 +169,7 @@ static int pq_set(void *db, const struct assent_guard_call *call, enum assent_gu
     const char *values[] = {call->gid, call->branch, state_text, token};
     snprintf(state_text, sizeof state_text, "%d", (int)state);
     snprintf(token, sizeof token, "%" PRIu64, new_token);
-    snprintf(sql, sizeof sql,
-             "update %s set state = $3, token = $4, update_time = now() where xid = $1 and branch = $2",
-             branch_table(call));
+    snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_SET("%s"), branch_table(call));
     return run(db, sql, 4, values, NULL, result);
 }
 
@@ -258,12 +253,7 @@ static int tables_create(PGconn *conn, const char *barrier, const char *branch,
              barrier);
     if (rc == ASSENT_OK)
         rc = run(conn, sql, 0, NULL, NULL, result);
-    snprintf(sql, sizeof sql,
-             "create table if not exists %s (xid varchar(128), branch varchar(128), state smallint not null, "
-             "token bigint not null, calls integer not null default 1, "
-             "create_time timestamp with time zone not null default now(), "
-             "update_time timestamp with time zone not null default now(), primary key (xid, branch))",
-             branch);
+    snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_CREATE("%s"), branch);
     return rc == ASSENT_OK ? run(conn, sql, 0, NULL, NULL, result) : rc;
 }
 
@@ -297,6 +287,17 @@ int assent_guard_pq_branch(struct pg_conn *conn, const struct assent_guard_call 
                            struct assent_guard_result *result)
 {
     return assent_guard_branch(&store, conn, call, result);
+}
+
+static int execute_statement(void *db, const char *sql, struct assent_guard_result *result)
+{
+    return run(db, sql, 0, NULL, NULL, result);
+}
+
+int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
+                        void *data, struct assent_guard_result *result)
+{
+    return assent_guard_run(&store, execute_statement, conn, call, work, data, result);
 }
 
 int assent_guard_pq_outcome(struct pg_conn *conn, const struct assent_guard_call *call, uint32_t wait_ms,

@@ -77,6 +77,9 @@ struct scope_rows {
 __attribute__((visibility("hidden"))) int assent_guard_rows_lock(struct scope_rows *rows,
                                                                  enum assent_guard_class class,
                                                                  struct assent_guard_result *result);
+/* What assent_guard_branch() does, for callers that need the rows afterwards. */
+__attribute__((visibility("hidden"))) int assent_guard_rows_enter(struct scope_rows *rows,
+                                                                  struct assent_guard_result *result);
 /* Store what differs from `row`. */
 __attribute__((visibility("hidden"))) int assent_guard_rows_set(const struct scope_rows *rows,
                                                                 enum assent_guard_state state, uint64_t token,

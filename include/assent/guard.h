@@ -12,6 +12,9 @@
  *              for good.  It keeps transactions apart that have the same xid: in other
  *              namespaces or clusters, or at another time (docs/reference/branch-identity.md).
  *
+ * New services should use assent_guard_*_run(), which manages the local transaction and notices
+ * business code that ends it.  The other functions work in a transaction of yours, as shown below.
+ *
  * The library assent-guard holds this logic and needs libc only.  assent-guard-pq, -mariadb and
  * -redis are built where the client library of the database was found.  None of them needs
  * libassent.  A connection belongs to the caller and is used by one thread.
@@ -45,7 +48,9 @@
  *   ASSENT_FOREIGN          The database refuses this user.
  *   ASSENT_IO               The database reports a fault that this version does not know, or
  *                           one of its files failed.
- *   ASSENT_NO_SPACE, NOMEM, TIMEOUT, MALFORMED, EXISTS, UNSUPPORTED, CORRUPT
+ *   ASSENT_CORRUPT          The work of this branch ended its transaction early, so part of it
+ *                           may be committed (docs/how-to/guard.md); or stored data is damaged.
+ *   ASSENT_NO_SPACE, NOMEM, TIMEOUT, MALFORMED, EXISTS, UNSUPPORTED
  *                           These mean what their sentences in assent/error.h say.
  */
 #ifndef ASSENT_GUARD_H
@@ -117,14 +122,15 @@ enum assent_guard_verdict {
     ASSENT_GUARD_STALE,     /* the token is older than one seen: skip, refuse (guard row) */
     ASSENT_GUARD_NO_TRY,    /* confirm without a try: skip, refuse (guard row) */
     ASSENT_GUARD_CONFLICT,  /* confirm after cancel, or cancel after confirm: skip, refuse, alarm somebody */
-    ASSENT_GUARD_REFUSED,   /* the effect itself refused: balance too low (Redis) */
+    ASSENT_GUARD_REFUSED,   /* the effect itself refused: balance too low */
 };
 enum assent_guard_outcome {
     ASSENT_GUARD_UNDECIDED = 1, /* a running or prepared transaction holds the row: ask again */
     ASSENT_GUARD_COMMITTED,
     ASSENT_GUARD_ABORTED, /* it did not commit and never will: a tombstone is in its place */
 };
-/* State of a guard row.  The numbers are stored. */
+/* State of a guard row.  The numbers are stored; -1 to -3 mean that the work which leads to
+ * state 1 to 3 has not finished. */
 enum assent_guard_state {
     ASSENT_GUARD_TRIED = 1,
     ASSENT_GUARD_CONFIRMED = 2,
@@ -156,6 +162,11 @@ const char *assent_guard_verdict_name(enum assent_guard_verdict verdict);
  *   400, 500, 503  an error: the coordinator calls again */
 int assent_guard_http(int rc, const struct assent_guard_result *result);
 
+/* The business code of a call.  It uses the guard's connection, and must not commit or roll back.
+ * It returns ASSENT_OK, or an error, which it may describe in `result`.  To refuse the call, it
+ * sets `result->verdict` to ASSENT_GUARD_REFUSED and returns ASSENT_OK. */
+typedef int (*assent_guard_work_cb)(void *data, struct assent_guard_result *result);
+
 /* ---- PostgreSQL (assent-guard-pq) ---- */
 
 /* Create the table of the barrier and the table of guard rows where they are absent.  Call it
@@ -172,6 +183,12 @@ int assent_guard_pq_enter(struct pg_conn *conn, struct assent_guard_call *call,
  * to it: try, action, prepare; confirm, commit; and cancel, compensate, rollback. */
 int assent_guard_pq_branch(struct pg_conn *conn, const struct assent_guard_call *call,
                            struct assent_guard_result *result);
+/* Guard row: begin a transaction, run `work` if the verdict is RUN, and commit.  Call it without an
+ * open transaction.  If `work` fails or refuses, its changes are rolled back; a refused try or action
+ * leaves a tombstone.  If `work` commits, or rolls back and still reports success, this and all later
+ * calls of the branch return ASSENT_CORRUPT until an operator has repaired it. */
+int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
+                        void *data, struct assent_guard_result *result);
 /* Ask whether the first phase of (gid, branch) committed and was not cancelled since; a
  * cancelled one is ABORTED.  Call it without an open transaction.  If there is no row, a
  * tombstone is written first, so that the answer stays true.  The function waits at most
@@ -191,13 +208,15 @@ int assent_guard_pq_error(struct pg_conn *conn, const struct pg_result *answer,
 /* ---- MariaDB 10.5 and later, InnoDB (assent-guard-mariadb) ---- */
 
 /* These functions do what those for PostgreSQL do.  `wait_ms` is rounded up to seconds.  With
- * autocommit off a transaction is always open, so outcome and prepared need autocommit on. */
+ * autocommit off a transaction is always open, so run, outcome and prepared need autocommit on. */
 int assent_guard_mariadb_create(struct st_mysql *conn, const char *barrier, const char *branch,
                                 struct assent_guard_result *result);
 int assent_guard_mariadb_enter(struct st_mysql *conn, struct assent_guard_call *call,
                                struct assent_guard_result *result);
 int assent_guard_mariadb_branch(struct st_mysql *conn, const struct assent_guard_call *call,
                                 struct assent_guard_result *result);
+int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_call *call,
+                             assent_guard_work_cb work, void *data, struct assent_guard_result *result);
 int assent_guard_mariadb_outcome(struct st_mysql *conn, const struct assent_guard_call *call,
                                  uint32_t wait_ms, struct assent_guard_result *result);
 int assent_guard_mariadb_prepared(struct st_mysql *conn, const struct assent_guard_call *call,
@@ -309,6 +328,11 @@ int assent_guard_outcome(const struct assent_guard_store *store, void *db,
 int assent_guard_prepared(const struct assent_guard_store *store, void *db,
                           const struct assent_guard_call *call, uint32_t wait_ms,
                           struct assent_guard_result *result);
+/* `execute` runs START TRANSACTION, SAVEPOINT, RELEASE SAVEPOINT and ROLLBACK TO SAVEPOINT. */
+typedef int (*assent_guard_execute_cb)(void *db, const char *sql, struct assent_guard_result *result);
+int assent_guard_run(const struct assent_guard_store *store, assent_guard_execute_cb execute, void *db,
+                     const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
+                     struct assent_guard_result *result);
 /* Whether `table` is a name that may be put into a statement.  See ASSENT_GUARD_TABLE_MAX. */
 bool assent_guard_table_ok(const char *table);
 /* The operation that `op` undoes, for example "try" for "cancel".  NULL if it undoes none. */

@@ -69,6 +69,84 @@ static enum assent_guard_outcome prepared(void *conn, const char *gid)
     return result.outcome;
 }
 
+/* Work as a script: + adds 1 to the balance, b begins, c commits, r rolls back, ! fails, ? refuses. */
+static int run_script(void *data, struct assent_guard_result *result)
+{
+    for (const char *step = *(const char **)data; *step != '\0'; step++) {
+        if (*step == '!')
+            return ASSENT_BUSY;
+        if (*step == '?')
+            result->verdict = ASSENT_GUARD_REFUSED;
+        else
+            sql->exec(a, *step == '+'   ? "update account set balance = balance + 1"
+                         : *step == 'b' ? "begin"
+                         : *step == 'c' ? "commit"
+                                        : "rollback");
+    }
+    return ASSENT_OK;
+}
+
+static int run_call(const char *gid, const char *incarnation, const char *op, const char *script)
+{
+    struct assent_guard_call call = call_of(gid, op, 0);
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_call_identify(&call, incarnation), ASSENT_OK);
+    const int rc = sql->run(a, &call, run_script, (void *)&script, &result);
+    if (rc == ASSENT_CORRUPT)
+        assert_non_null(strstr(result.detail, "had finished"));
+    return assent_guard_http(rc, &result);
+}
+
+static void work_that_ends_its_transaction_never_counts_as_done(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *op, *script;
+        int first, repeated; /* HTTP statuses; the repetition has correct work */
+        long effect;
+    } rows[] = {
+        {"try", "+", 200, 200, 1},      {"try", "+!", 503, 200, 1},     {"try", "+?", 409, 409, 0},
+        {"try", "+r!", 503, 200, 1},    {"try", "+c+", 500, 500, 2},    {"try", "+cb+!", 500, 500, 1},
+        {"try", "+c?", 500, 500, 1},    {"try", "+cb+rb", 500, 500, 1}, {"try", "+r+", 500, 500, 1},
+        {"try", "+rb+", 500, 500, 0},   {"confirm", "+", 200, 200, 1},  {"confirm", "+c!", 500, 500, 1},
+        {"confirm", "+?", 409, 200, 1}, {"cancel", "+", 200, 200, 1},   {"cancel", "+c!", 500, 500, 1},
+        {"cancel", "+r", 500, 500, 0},
+    };
+    /* The state is in the plain row without a scope, then shared with it, then in the scoped row. */
+    static const char *const incarnations[] = {NULL, "09cmn1j3f5fjh500", "09cmn1j3f5fjh600"};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0] * 3; i++) {
+        const char *incarnation = incarnations[i % 3], *op = rows[i / 3].op;
+        char gid[32];
+        snprintf(gid, sizeof gid, "run-%zu-%d", i / 3, incarnation != NULL);
+        if (strcmp(op, "try") != 0)
+            assert_int_equal(run_call(gid, incarnation, "try", ""), 200);
+        const long before = sql->number(b, "select balance from account");
+        const int first = run_call(gid, incarnation, op, rows[i / 3].script);
+        const int repeated = run_call(gid, incarnation, op, "+");
+        const long effect = sql->number(b, "select balance from account") - before;
+        if (first != rows[i / 3].first || repeated != rows[i / 3].repeated || effect != rows[i / 3].effect)
+            fail_msg("%s %s, layout %zu: %d, %d, effect %ld", op, rows[i / 3].script, i % 3, first, repeated,
+                     effect);
+    }
+}
+
+static void an_unfinished_row_blocks_every_call_until_it_is_repaired(void **state)
+{
+    (void)state;
+    struct assent_guard_call call = call_of("unfinished", "try", 0);
+    struct assent_guard_result result;
+    assert_int_equal(run_call("unfinished", NULL, "try", "c!"), 500);
+    assert_int_equal(run_call("unfinished", NULL, "confirm", "+"), 500);
+    assert_int_equal(run_call("unfinished", NULL, "cancel", "+"), 500);
+    assert_int_equal(sql->outcome(a, &call, 1000, &result), ASSENT_CORRUPT);
+    sql->exec(a, "begin");
+    assert_int_equal(sql->run(a, &call, run_script, NULL, &result), ASSENT_INVALID);
+    assert_int_equal(sql->branch(a, &call, &result), ASSENT_CORRUPT);
+    sql->exec(a, "rollback");
+    sql->exec(a, "update assent_branch set state = 4 where xid = 'unfinished' and state = -1");
+    assert_int_equal(run_call("unfinished", NULL, "cancel", "!"), 200);
+}
+
 static void creating_the_tables_again_changes_nothing(void **state)
 {
     (void)state;
@@ -441,6 +519,8 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_message_that_committed_is_committed_and_another_never_will),
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
+        CLAIM(work_that_ends_its_transaction_never_counts_as_done),
+        CLAIM(an_unfinished_row_blocks_every_call_until_it_is_repaired),
         CLAIM(the_outcome_of_what_never_came_stays_aborted),
         CLAIM(a_prepared_branch_is_undecided_until_it_ends),
         CLAIM(transactions_with_the_same_xid_stay_apart),

@@ -24,6 +24,8 @@ struct guard_sql {
                    struct assent_guard_result *result);
     int (*prepared)(void *conn, const struct assent_guard_call *call, uint32_t wait_ms,
                     struct assent_guard_result *result);
+    int (*run)(void *conn, const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
+               struct assent_guard_result *result);
     const char *xa_begin, *xa_prepare, *xa_commit, *xa_rollback; /* whole texts, several statements by ';' */
 };
 

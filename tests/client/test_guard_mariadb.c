@@ -43,6 +43,11 @@ static int branch_mariadb(void *c, const struct assent_guard_call *call, struct 
 {
     return assent_guard_mariadb_branch(c, call, result);
 }
+static int run_mariadb(void *c, const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
+                       struct assent_guard_result *result)
+{
+    return assent_guard_mariadb_run(c, call, work, data, result);
+}
 static int outcome_mariadb(void *c, const struct assent_guard_call *call, uint32_t ms,
                            struct assent_guard_result *r)
 {
@@ -176,6 +181,7 @@ int main(int argc, char **argv)
         .create = create_mariadb,
         .enter = enter_mariadb,
         .branch = branch_mariadb,
+        .run = run_mariadb,
         .outcome = outcome_mariadb,
         .prepared = prepared_mariadb,
         .xa_begin = "xa start 'guard'",

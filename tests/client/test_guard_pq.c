@@ -39,6 +39,11 @@ static int branch_pq(void *c, const struct assent_guard_call *call, struct assen
 {
     return assent_guard_pq_branch(c, call, result);
 }
+static int run_pq(void *c, const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
+                  struct assent_guard_result *result)
+{
+    return assent_guard_pq_run(c, call, work, data, result);
+}
 static int outcome_pq(void *c, const struct assent_guard_call *call, uint32_t ms,
                       struct assent_guard_result *r)
 {
@@ -96,6 +101,7 @@ int main(void)
         .create = create_pq,
         .enter = enter_pq,
         .branch = branch_pq,
+        .run = run_pq,
         .outcome = outcome_pq,
         .prepared = prepared_pq,
         .xa_begin = "begin",
