@@ -33,6 +33,10 @@ target_link_libraries(assent_codec PUBLIC assent_pure PRIVATE PkgConfig::MSGPACK
 add_library(assent_chain STATIC codec/chain.c)
 target_link_libraries(assent_chain PUBLIC assent_pure PRIVATE PkgConfig::NETTLE)
 
+# Calls to participants, as nodes and assentctl make them.
+add_library(assent_call STATIC call/signature.c call/url.c)
+target_link_libraries(assent_call PUBLIC assent_codec PRIVATE PkgConfig::LIBCURL PkgConfig::NETTLE)
+
 # The state machine spends much of its time in these two.
 target_compile_options(assent_codec PRIVATE ${ASSENT_WHOLE_COMPILE})
 target_compile_options(assent_chain PRIVATE ${ASSENT_WHOLE_COMPILE})

@@ -89,7 +89,6 @@ add_library(assent_executor STATIC
     executor/format/executor_result.c
     executor/format/jsonrpc.c
     executor/format/members.c
-    executor/format/signature.c
     executor/transport/caller.c
     executor/transport/caller_answer.c
     executor/transport/caller_curl.c
@@ -104,9 +103,8 @@ add_library(assent_executor STATIC
     executor/transport/lean_request.c
     executor/transport/lookup.c
     executor/transport/networks.c
-    executor/transport/redirect.c
-    executor/transport/url.c)
-target_link_libraries(assent_executor PUBLIC assent_databases assent_statemachine PkgConfig::LIBUV
+    executor/transport/redirect.c)
+target_link_libraries(assent_executor PUBLIC assent_call assent_databases assent_statemachine PkgConfig::LIBUV
                       PRIVATE assent_grpc_wire assent_seal PkgConfig::LIBCURL PkgConfig::ZLIB PkgConfig::JANSSON
                               PkgConfig::NETTLE PkgConfig::LIBXXHASH PkgConfig::LIBNGHTTP2 PkgConfig::OPENSSL
                               PkgConfig::LIBBROTLIDEC PkgConfig::LIBZSTD Threads::Threads)

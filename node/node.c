@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/call/signature.h"
 #include "common/codec/bytes.h"
 #include "node/api/dtm/dtm.h"
 #include "node/api/grpc/grpc.h"
@@ -28,7 +29,6 @@
 #include "node/config/secrets.h"
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
-#include "node/executor/format/signature.h"
 #include "node/executor/simulate.h"
 #include "node/executor/transport/networks.h"
 #include "node/leader/forward.h"

@@ -15,12 +15,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/call/signature.h"
 #include "common/codec/commands/all.h"
 #include "node/base/json.h"
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
 #include "node/executor/format/executor_form.h"
-#include "node/executor/format/signature.h"
 #include "node/executor/participants.h"
 #include "node/executor/schedule.h"
 #include "node/executor/simulate.h"

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/call/signature.h" /* url_below() */
 #include "common/codec/bytes.h"
-#include "node/executor/format/signature.h" /* url_below() */
 
 struct rule {
     char *text;

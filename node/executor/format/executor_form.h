@@ -2,9 +2,9 @@
 #ifndef NODE_EXECUTOR_FORM_H
 #define NODE_EXECUTOR_FORM_H
 
+#include "common/call/signature.h"
 #include "common/codec/command.h"
 #include "node/base/json.h"
-#include "node/executor/format/signature.h"
 #include "node/executor/transport/caller.h"
 #include "statemachine/statemachine.h"
 

@@ -14,9 +14,9 @@
 #include <string.h>
 
 #include "assent/error.h"
+#include "common/call/url.h"
 #include "node/executor/transport/caller_private.h"
 #include "node/executor/transport/redirect.h"
-#include "node/executor/transport/url.h"
 
 #define CALLBACKS_MAX 256 /* per iteration of the owner's loop */
 

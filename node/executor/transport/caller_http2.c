@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "node/executor/transport/caller_private.h"
-#include "node/executor/transport/url.h"
 
 #define BUFFER_BYTES      16384 /* one TLS record */
 #define READS_MAX         16    /* per loop iteration */

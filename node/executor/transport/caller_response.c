@@ -7,9 +7,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/transport/url.h"
 
 static const char *const words[CALLER_WORD_NR] = {
     [CALLER_WORD_ONGOING] = "ONGOING",

@@ -13,9 +13,9 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "common/call/url.h"
 #include "node/executor/transport/caller_private.h"
 #include "node/executor/transport/redirect.h"
-#include "node/executor/transport/url.h"
 
 /* Connections being established to one origin.  It bounds the handshakes that compete for
  * the connect timeout, and the burst that the server must accept. */

@@ -8,8 +8,8 @@
 #include <zlib.h>
 #include <zstd.h>
 
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
-#include "node/executor/transport/url.h"
 
 #define PIECE_BYTES     16384
 #define GZIP_FIRST_BYTE 0x1f

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "node/executor/transport/url.h"
+#include "common/call/url.h"
 
 static bool same_part(CURLU *a, CURLU *b, CURLUPart part)
 {

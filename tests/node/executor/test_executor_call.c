@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
+#include "common/call/signature.h"
 #include "common/codec/bytes.h"
 #include "executor_world.h"
-#include "node/executor/format/signature.h"
 #include "node/executor/transport/networks.h"
 #include "text_file.h"
 

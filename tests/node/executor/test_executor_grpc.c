@@ -8,15 +8,15 @@
 
 #include <cmocka.h>
 
+#include "common/call/signature.h"
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "executor_world.h"
 #include "free_port.h"
 #include "grpc_participant.h"
 #include "node/base/grpc_wire.h"
-#include "node/executor/format/signature.h"
 #include "node/executor/place.h"
 #include "node/executor/transport/networks.h"
-#include "node/executor/transport/url.h"
 #include "text_file.h"
 
 static struct grpc_participant p;

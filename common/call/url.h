@@ -1,6 +1,6 @@
 /* URLs and header names as calls send them. */
-#ifndef NODE_URL_H
-#define NODE_URL_H
+#ifndef COMMON_URL_H
+#define COMMON_URL_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,4 +24,4 @@ static inline bool header_is(struct assent_bytes name, const char *text)
     return name.size == strlen(text) && strncasecmp((const char *)name.base, text, name.size) == 0;
 }
 
-#endif /* NODE_URL_H */
+#endif /* COMMON_URL_H */

@@ -15,8 +15,8 @@
  * v3 is the same with <Assent-Incarnation> before the body.
  *
  * A participant recomputes one of them, compares in constant time, and refuses a `t` that is minutes away. */
-#ifndef NODE_SIGNATURE_H
-#define NODE_SIGNATURE_H
+#ifndef COMMON_SIGNATURE_H
+#define COMMON_SIGNATURE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -54,4 +54,4 @@ bool signature_make(const struct signature_keys *keys, const struct signature_ca
  * so that http://bank does not stand for http://bank.example. */
 bool url_below(struct assent_bytes url, const char *prefix);
 
-#endif /* NODE_SIGNATURE_H */
+#endif /* COMMON_SIGNATURE_H */

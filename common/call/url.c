@@ -1,5 +1,5 @@
 /* URLs as calls send them. */
-#include "node/executor/transport/url.h"
+#include "common/call/url.h"
 
 #include <curl/curl.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Signed calls: HMAC-SHA-256 of nettle. */
-#include "node/executor/format/signature.h"
+#include "common/call/signature.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "assent/limits.h"
+#include "common/call/url.h"
 #include "common/secret_file.h"
-#include "node/executor/transport/url.h"
 
 struct key {
     char *prefix;
