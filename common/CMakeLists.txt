@@ -34,7 +34,7 @@ add_library(assent_chain STATIC codec/chain.c)
 target_link_libraries(assent_chain PUBLIC assent_pure PRIVATE PkgConfig::NETTLE)
 
 # Calls to participants, as nodes and assentctl make them.
-add_library(assent_call STATIC call/signature.c call/url.c)
+add_library(assent_call STATIC call/call_headers.c call/call_outcome.c call/members.c call/signature.c call/url.c)
 target_link_libraries(assent_call PUBLIC assent_codec PRIVATE PkgConfig::LIBCURL PkgConfig::NETTLE)
 
 # The state machine spends much of its time in these two.

@@ -88,7 +88,6 @@ add_library(assent_executor STATIC
     executor/format/executor_grpc.c
     executor/format/executor_result.c
     executor/format/jsonrpc.c
-    executor/format/members.c
     executor/transport/caller.c
     executor/transport/caller_answer.c
     executor/transport/caller_curl.c

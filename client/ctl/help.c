@@ -107,6 +107,18 @@ static const struct help others[] = {
     {"local", "endpoints", "[--dir DIR]", "print its addresses for ASSENT_ENDPOINTS", NULL, NULL},
     {"local", "kill", "[--leader|N] [--signal S] [--dir DIR]", "kill the leader or a node (default: SIGKILL)",
      NULL, NULL},
+    {"participant", "check", "OPTION...", "test a participant's idempotency", NULL,
+     "MAKES REAL CALLS, which change the participant's data: use a test instance. It asks first, unless you "
+     "add --yes. It needs no cluster.\n\n"
+     "Required are the URLs, a payload and a state:\n"
+     "  --action URL --compensate URL, or --try URL --confirm URL --cancel URL\n"
+     "  --payload JSON, or --payload @FILE\n"
+     "  --state-url URL, or --state-command COMMAND\n\n"
+     "The state must show the data that the calls change, and nothing else that changes. {{xid}}, {{branch}} "
+     "and {{incarnation}} in the payload are replaced.\n\n"
+     "--secret-file FILE signs the calls and checks bad signatures. --header 'NAME: VALUE' adds a header. "
+     "--rounds N repeats each race (default 10). Exits with status 1 if a check fails, or else 4 if one is "
+     "inconclusive."},
     {"faults", "show", "", "list the rules for simulated faults", NULL, NULL},
     {"faults", "set", "RULE...", "replace the rules for simulated faults on every node", NULL,
      "The nodes must run with --allow-simulated-faults. A node that restarts has the rules of --simulate "

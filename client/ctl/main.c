@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
+#include "client/ctl/participant/participant.h"
 #include "common/value.h"
 #include "common/version.h"
 
@@ -97,6 +98,8 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
         return identity_main(ctl, argv[1], argc - 2, argv + 2);
     if (strcmp(argv[0], "key") == 0 && argc > 1 && help_knows("key", argv[1]))
         return key_main(ctl, argc - 1, argv + 1);
+    if (strcmp(argv[0], "participant") == 0 && argc > 1 && strcmp(argv[1], "check") == 0)
+        return participant_run_check(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "faults") == 0 && argc > 1 && help_knows("faults", argv[1]))
         return faults_main(ctl, argv[1], argc - 2, argv + 2);
     if (strcmp(argv[0], "status") == 0)

@@ -36,7 +36,7 @@ bool url_below(struct assent_bytes url, const char *prefix)
     return url.size == n || n == 0 || prefix[n - 1] == '/' || is_border(url.base[n]);
 }
 
-static bool read_key(const char *path, struct key *key, char *err, size_t err_size)
+static bool read_key(const char *path, const char *option, struct key *key, char *err, size_t err_size)
 {
     struct secret_file file;
     const char *why = secret_file_read(&file, path, SIGNATURE_KEY_MAX, SECRET_FILE_ANY);
@@ -44,9 +44,9 @@ static bool read_key(const char *path, struct key *key, char *err, size_t err_si
     if (ok)
         hmac_sha256_set_key(&key->ctx, file.size, (const uint8_t *)file.text);
     else if (why != NULL && file.error != EFBIG)
-        snprintf(err, err_size, "--branch-secret: %.200s: %s", path, why);
+        snprintf(err, err_size, "%s: %.200s: %s", option, path, why);
     else
-        snprintf(err, err_size, "--branch-secret: %.200s: a key has %d to %d bytes", path, SIGNATURE_KEY_MIN,
+        snprintf(err, err_size, "%s: %.200s: a key has %d to %d bytes", option, path, SIGNATURE_KEY_MIN,
                  SIGNATURE_KEY_MAX);
     secret_file_close(&file);
     return ok;
@@ -71,7 +71,7 @@ bool signature_open(struct signature_keys **out, char *const *rules, uint32_t n,
         struct key *key = &keys->key[keys->n++];
         key->prefix = strndup(rules[i], (size_t)(mark - rules[i]));
         assert(key->prefix != NULL);
-        if (!read_key(mark + 1, key, err, err_size))
+        if (!read_key(mark + 1, "--branch-secret", key, err, err_size))
             goto err_after_keys;
     }
     return true;
@@ -80,6 +80,20 @@ err_after_keys:
     signature_close(keys);
     *out = NULL;
     return false;
+}
+
+bool signature_open_file(struct signature_keys **out, const char *path, const char *option, char *err,
+                         size_t err_size)
+{
+    struct signature_keys *keys = calloc(1, sizeof(*keys));
+    assert(keys != NULL);
+    struct key *key = &keys->key[keys->n++];
+    key->prefix = strdup("");
+    assert(key->prefix != NULL);
+    *out = read_key(path, option, key, err, err_size) ? keys : NULL;
+    if (*out == NULL)
+        signature_close(keys);
+    return *out != NULL;
 }
 
 void signature_close(struct signature_keys *keys)

@@ -35,6 +35,9 @@ struct signature_keys;
 /* Parse rules "url-prefix=keyfile" (split at the last '=') and read the files: all bytes but a last newline
  * are the key.  False with a sentence in `err`. */
 bool signature_open(struct signature_keys **keys, char *const *rules, uint32_t n, char *err, size_t err_size);
+/* One key for all URLs.  `option` names the file's source in `err`. */
+bool signature_open_file(struct signature_keys **keys, const char *path, const char *option, char *err,
+                         size_t err_size);
 void signature_close(struct signature_keys *keys); /* NULL: nothing */
 
 /* What is signed; borrowed.  The headers of v3 in the order of its text. */

@@ -39,6 +39,17 @@ size_t url_encode(struct assent_bytes url, char *out)
     return size;
 }
 
+size_t url_escape_byte(uint8_t b, char out[3])
+{
+    static const char digits[] = "0123456789ABCDEF";
+    bool plain = (b >= 'a' && b <= 'z') || (b >= 'A' && b <= 'Z') || (b >= '0' && b <= '9') ||
+                 (b != 0 && strchr("-_.~", b) != NULL);
+    out[0] = plain ? (char)b : '%';
+    out[1] = digits[b >> 4];
+    out[2] = digits[b & 15];
+    return plain ? 1 : 3;
+}
+
 char *url_target(struct assent_bytes url)
 {
     struct service_url service;

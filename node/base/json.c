@@ -288,96 +288,20 @@ void json_value(struct text *t, const struct codec_node *n)
 
 /* ---- raw pieces ---- */
 
-static bool is_space(char c)
-{
-    return c == ' ' || c == '\t' || c == '\n' || c == '\r';
-}
-
-static void skip_space(struct json_cursor *c)
-{
-    while (c->at < c->end && is_space(*c->at))
-        c->at++;
-}
-
-/* Step over a string; the cursor is on its first quote. */
-static void skip_string(struct json_cursor *c)
-{
-    c->at++;
-    while (c->at < c->end && *c->at != '"')
-        c->at += *c->at == '\\' && c->at + 1 < c->end ? 2 : 1;
-    if (c->at < c->end)
-        c->at++;
-}
-
-struct assent_bytes json_cut(struct json_cursor *c)
-{
-    skip_space(c);
-    const char *start = c->at;
-    uint32_t depth = 0;
-    while (c->at < c->end) {
-        char ch = *c->at;
-        if (ch == '"') {
-            skip_string(c);
-        } else if (ch == '{' || ch == '[') {
-            depth++;
-            c->at++;
-        } else if (ch == '}' || ch == ']') {
-            if (depth == 0)
-                break;
-            depth--;
-            c->at++;
-        } else if (depth == 0 && (ch == ',' || ch == ':' || is_space(ch))) {
-            break;
-        } else {
-            c->at++;
-            continue; /* inside a number or a word */
-        }
-        if (depth == 0)
-            break;
-    }
-    return (struct assent_bytes){(const uint8_t *)start, (size_t)(c->at - start)};
-}
-
-void json_enter(struct json_cursor *c)
-{
-    skip_space(c);
-    if (c->at < c->end)
-        c->at++;
-}
-
-bool json_next(struct json_cursor *c, bool object, struct assent_bytes *key, struct assent_bytes *value)
-{
-    skip_space(c);
-    if (c->at < c->end && *c->at == ',') {
-        c->at++;
-        skip_space(c);
-    }
-    if (c->at >= c->end || *c->at == '}' || *c->at == ']')
-        return false;
-    if (object) {
-        *key = json_cut(c);
-        skip_space(c);
-        if (c->at < c->end)
-            c->at++; /* the colon */
-    }
-    *value = json_cut(c);
-    return true;
-}
-
 bool json_compact(struct text *out, struct assent_bytes raw)
 {
     struct json_cursor c = {(const char *)raw.base, (const char *)raw.base + raw.size};
     uint32_t depth = 0;
     while (c.at < c.end) {
         const char *start = c.at;
-        if (is_space(*start)) {
+        if (json_is_space(*start)) {
             c.at++;
             continue;
         }
         if (*start == '"') {
-            skip_string(&c);
+            json_skip_string(&c);
         } else {
-            while (c.at < c.end && *c.at != '"' && !is_space(*c.at)) {
+            while (c.at < c.end && *c.at != '"' && !json_is_space(*c.at)) {
                 if ((*c.at == '{' || *c.at == '[') && ++depth > ASSENT_NESTING_MAX)
                     return false;
                 if (*c.at == '}' || *c.at == ']')

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/codec/codec.h"
+#include "common/json_cursor.h"
 
 /* A growable run of characters that cannot grow past its maximum: beyond it `overflow` is set
  * and nothing more is written.  Reusable; `base` is not terminated. */
@@ -45,19 +46,6 @@ bool json_is_visible(struct assent_bytes s);
 void json_value(struct text *t, const struct codec_node *n);
 
 /* ---- raw pieces of a text that is known to be JSON ---- */
-
-/* A place in a JSON text that a parser has accepted. */
-struct json_cursor {
-    const char *at, *end;
-};
-
-/* Cut the value that starts at the cursor (after white space) and step over it. */
-struct assent_bytes json_cut(struct json_cursor *c);
-
-/* Step into the object or list at the cursor; then json_next() cuts member after member: of an
- * object `key` gets the raw key with its quotes.  False: no more. */
-void json_enter(struct json_cursor *c);
-bool json_next(struct json_cursor *c, bool object, struct assent_bytes *key, struct assent_bytes *value);
 
 /* Copy without white space between tokens; numbers and strings stay byte for byte.  False:
  * nested deeper than ASSENT_NESTING_MAX. */

@@ -135,40 +135,47 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
  *   anything else, no answer               ERROR                      ERROR
  *
  * DTM finds the words anywhere in the body, also inside others; in native style they must be what the answer
- * says (answer.h), because data may hold them.  In native style confirm and cancel know only success
+ * says (call_outcome.h), because data may hold them.  In native style confirm and cancel know only success
  * and error: they must succeed in the end. */
-static enum sm_outcome word_of(const struct call *c)
+static enum sm_outcome classify_dtm(const struct caller_call *http, int status)
 {
-    bool ongoing = caller_answer_has(c->http, CALLER_WORD_ONGOING),
-         failure = caller_answer_has(c->http, CALLER_WORD_FAILURE);
-    if (c->style == SM_STYLE_DTM)
-        return ongoing ? SM_OUTCOME_ONGOING : failure ? SM_OUTCOME_FAILURE : SM_OUTCOME_SUCCESS;
-    const uint64_t size = caller_answer_size(c->http);
-    if (size > READ_ALWAYS_BYTES && !ongoing && !failure)
-        return SM_OUTCOME_SUCCESS;
-    const struct assent_bytes body = caller_answer(c->http);
-    return body.size < size ? SM_OUTCOME_ERROR : answer_word(body);
+    if (status == 425 || caller_answer_has(http, CALLER_WORD_ONGOING))
+        return SM_OUTCOME_ONGOING;
+    if (status == 409 || caller_answer_has(http, CALLER_WORD_FAILURE))
+        return SM_OUTCOME_FAILURE;
+    return status == 200 ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
+}
+
+static enum call_outcome find_word(const struct caller_call *http)
+{
+    const uint64_t size = caller_answer_size(http);
+    if (size > READ_ALWAYS_BYTES && !caller_answer_has(http, CALLER_WORD_ONGOING) &&
+        !caller_answer_has(http, CALLER_WORD_FAILURE))
+        return CALL_SUCCESS;
+    const struct assent_bytes body = caller_answer(http);
+    return body.size < size ? CALL_ERROR : call_outcome_find_word(body);
+}
+
+static_assert((int)CALL_SUCCESS == SM_OUTCOME_SUCCESS && (int)CALL_FAILURE == SM_OUTCOME_FAILURE &&
+                  (int)CALL_ONGOING == SM_OUTCOME_ONGOING && (int)CALL_ERROR == SM_OUTCOME_ERROR,
+              "outcomes convert by a cast");
+
+static enum sm_outcome classify_native(const struct call *c, int status, bool *unreadable)
+{
+    const bool must_succeed = c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL;
+    const enum call_outcome word = must_succeed ? CALL_SUCCESS : find_word(c->http);
+    const enum call_outcome outcome = call_outcome_classify(status, word, must_succeed);
+    *unreadable = word == CALL_ERROR && outcome == CALL_ERROR;
+    return (enum sm_outcome)outcome;
 }
 
 static enum sm_outcome classify(const struct call *c, int status, bool *unreadable)
 {
-    const struct caller_call *http = c->http;
-    bool dtm = c->style == SM_STYLE_DTM;
     if (status == 0)
         return PLANTED(TIMEOUT_IS_SUCCESS) ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
-    if (dtm || (c->op != SM_OP_CONFIRM && c->op != SM_OP_CANCEL)) {
-        enum sm_outcome word = word_of(c);
-        if (status == 425 || (status == 202 && !dtm) || word == SM_OUTCOME_ONGOING)
-            return SM_OUTCOME_ONGOING;
-        if (status == 409 || word == SM_OUTCOME_FAILURE)
-            return SM_OUTCOME_FAILURE;
-        *unreadable = word == SM_OUTCOME_ERROR;
-    }
-    if (*unreadable)
-        return SM_OUTCOME_ERROR;
-    if (dtm ? status != 200 : status < 200 || status > 299)
-        return SM_OUTCOME_ERROR;
-    return c->jsonrpc ? answer_jsonrpc(caller_answer(http)) : SM_OUTCOME_SUCCESS;
+    const enum sm_outcome outcome =
+        c->style == SM_STYLE_DTM ? classify_dtm(c->http, status) : classify_native(c, status, unreadable);
+    return outcome == SM_OUTCOME_SUCCESS && c->jsonrpc ? answer_jsonrpc(caller_answer(c->http)) : outcome;
 }
 
 /* ---- faults on demand (simulate.h) ---- */

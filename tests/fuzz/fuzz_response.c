@@ -59,7 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct assent_bytes body = {data, size}; /* any bytes */
     struct assent_bytes result = answer_find_jsonrpc_result(body);
     assert(result.size == 0 || (result.base > data && result.base + result.size < data + size));
-    (void)answer_word(body);
+    (void)call_outcome_find_word(body);
     (void)answer_jsonrpc(body);
     response_reset(&whole);
     response_reset(&pieces);

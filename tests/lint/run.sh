@@ -1,5 +1,6 @@
 #!/bin/bash
-# Every check that reads the sources: line widths, clang-format, shellcheck, flake8, ruff, mypy, tsc, clang-tidy, cppcheck.
+# Every check that reads the sources: line widths, clang-format, shellcheck, flake8, ruff, mypy, tsc, eslint, go vet,
+# clang-tidy, cppcheck.
 # The configuration is .clang-format, .clang-tidy, client/python/pyproject.toml and the other files of this folder.
 #
 # usage: run.sh [--new] BUILD_DIR [JOBS [quick]]
@@ -10,7 +11,7 @@ set -euo pipefail
 base=${LINT_BASE:-51ad4fd}
 new=
 [ "${1:-}" != --new ] || { new=yes; shift; }
-[ $# -gt 0 ] || { sed -n '5,8s/^# //p' "$0" >&2; exit 2; }
+[ $# -gt 0 ] || { sed -n '6,9s/^# //p' "$0" >&2; exit 2; }
 build=$(realpath -m "$1") jobs=${2:-$(nproc)} quick=${3:-}
 cd "$(dirname "$0")/../.."
 say() { printf 'lint: %s\n' "$*"; }
@@ -75,6 +76,14 @@ else
 fi
 # The console's modules import each other, so tsc reads all of them.
 check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" tsc -p
+if [ -n "$(matching '^client/example/typescript/')" ]; then
+    tests/client/install_example.sh "$build"
+    check 'tsc and eslint, the example' "$build/example-typescript" npm run --silent lint --prefix
+fi
+if [ -n "$(matching '^client/example/go/')" ]; then
+    # shellcheck disable=SC2016 # the inner shell's own argument
+    check 'gofmt and go vet' client/example/go sh -c 'cd "$0" && ! gofmt -d . | grep . && go vet .'
+fi
 
 if [ -z "$quick" ] && [ -n "$(matching '\.[ch]$')" ]; then
     [ -e "$build/compile_commands.json" ] ||

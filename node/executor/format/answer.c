@@ -3,65 +3,17 @@
  * Only a few members matter.  Whatever else the answer holds must not keep it from being read (members.h). */
 #include "node/executor/format/answer.h"
 
-#include <assert.h>
 #include <nettle/base64.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/call/members.h"
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/codec/text.h"
-#include "node/executor/format/members.h"
 
 #define CODE_FAILURE (-32901)
 #define CODE_ONGOING (-32902)
-
-static enum sm_outcome value_outcome(struct assent_bytes value)
-{
-    return members_match_string(value, "FAILURE")   ? SM_OUTCOME_FAILURE
-           : members_match_string(value, "ONGOING") ? SM_OUTCOME_ONGOING
-                                                    : SM_OUTCOME_SUCCESS;
-}
-
-static bool contains(struct assent_bytes body, const char *text)
-{
-    return memmem(body.base, body.size, text, strlen(text)) != NULL;
-}
-
-static enum sm_outcome read_word(struct assent_bytes body)
-{
-    struct assent_bytes dtm_result, result;
-    if (body.size == 0)
-        return SM_OUTCOME_SUCCESS;
-    if (bytes_equal(body, bytes_of("FAILURE")))
-        return SM_OUTCOME_FAILURE;
-    if (bytes_equal(body, bytes_of("ONGOING")))
-        return SM_OUTCOME_ONGOING;
-    if (members_find(body, "dtm_result", &dtm_result) && members_find(body, "result", &result))
-        return value_outcome(value_outcome(dtm_result) != SM_OUTCOME_SUCCESS ? dtm_result : result);
-    if (members_are_truncated(body))
-        return SM_OUTCOME_ERROR;
-    /* A refusal may be inside: after a warning, in single quotes, or encoded twice. */
-    if (contains(body, "{") && (contains(body, "FAILURE") || contains(body, "ONGOING")))
-        return body.base[0] == '[' && text_is_json(body) ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
-    return value_outcome(body);
-}
-
-enum sm_outcome answer_word(struct assent_bytes answer)
-{
-    if (answer.size == 0 || memchr(answer.base, 0, answer.size) == NULL)
-        return read_word(members_trim(answer));
-    /* Without its zero bytes, ASCII text in UTF-16 or UTF-32 is ASCII again. */
-    uint8_t *narrow = malloc(answer.size);
-    assert(narrow != NULL);
-    size_t size = 0;
-    for (size_t i = 0; i < answer.size; i++)
-        if (answer.base[i] != 0)
-            narrow[size++] = answer.base[i];
-    const enum sm_outcome outcome = read_word(members_trim((struct assent_bytes){narrow, size}));
-    free(narrow);
-    return outcome;
-}
 
 enum sm_outcome answer_jsonrpc(struct assent_bytes answer)
 {

@@ -2,13 +2,9 @@
 #ifndef NODE_ANSWER_H
 #define NODE_ANSWER_H
 
+#include "common/call/call_outcome.h"
 #include "node/base/json.h"
 #include "statemachine/statemachine.h"
-
-/* FAILURE or ONGOING when that word is the whole answer, with or without quotes, or the value of the member
- * `dtm_result` or `result` of the object that it is.  Else SUCCESS: the words may stand in data as well.
- * ERROR if that cannot be decided: the object is truncated, or a word stands in what is nearly an object. */
-enum sm_outcome answer_word(struct assent_bytes answer);
 
 /* What a successful HTTP answer of a JSON-RPC branch says: no error is SUCCESS, error -32901 FAILURE, -32902
  * ONGOING, other errors and what is no JSON-RPC answer ERROR. */

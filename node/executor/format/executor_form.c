@@ -11,12 +11,15 @@
 #include <strings.h>
 
 #include "assent/error.h"
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "common/codec/trace.h"
 #include "node/base/grpc_wire.h"
 #include "node/executor/format/executor_result.h"
 #include "node/executor/format/jsonrpc.h"
 #include "node/seal/seal.h"
+
+static_assert(STORED_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX <= CALL_IDS_BYTES_MAX, "ids fit the headers");
 
 /* ---- names on the wire ---- */
 
@@ -58,18 +61,6 @@ static struct assent_bytes op_name(const struct sm_work *work)
     return bytes_of(sm_op_name(work->op));
 }
 
-/* A byte as Go's url.QueryEscape() writes it, but for the space: how many characters. */
-static size_t escape(uint8_t b, char out[3])
-{
-    static const char digits[] = "0123456789ABCDEF";
-    bool plain = (b >= 'a' && b <= 'z') || (b >= 'A' && b <= 'Z') || (b >= '0' && b <= '9') ||
-                 (b != 0 && strchr("-_.~", b) != NULL);
-    out[0] = plain ? (char)b : '%';
-    out[1] = digits[b >> 4];
-    out[2] = digits[b & 15];
-    return plain ? 1 : 3;
-}
-
 /* ---- headers ---- */
 
 /* The first of a name stays. */
@@ -85,54 +76,17 @@ void call_form_header(struct call_form *f, struct assent_bytes name, struct asse
         f->headers[f->request.n_headers++] = (struct caller_header){name, value};
 }
 
-/* Does a header carry it as it is?  Space at its ends is taken for none of it, and what bytes beyond ASCII
- * mean every server sees differently. */
-static bool is_plain(struct assent_bytes id)
-{
-    for (size_t i = 0; i < id.size; i++)
-        if (id.base[i] < ' ' || id.base[i] >= 0x7f)
-            return false;
-    return id.size == 0 || (id.base[0] != ' ' && id.base[id.size - 1] != ' ');
-}
-
-/* Percent-encoded (RFC 3986), in `f`. */
-static struct assent_bytes encoded(struct call_form *f, struct assent_bytes id)
-{
-    char *start = f->ids + f->ids_size;
-    for (size_t i = 0; i < id.size; i++) {
-        assert(f->ids_size + 3 <= sizeof(f->ids));
-        f->ids_size += escape(id.base[i], f->ids + f->ids_size);
-    }
-    return (struct assent_bytes){(const uint8_t *)start, (size_t)(f->ids + f->ids_size - start)};
-}
-
-static void put_ids(struct call_form *f, const struct sm_work *work)
-{
-    struct assent_bytes ns, xid = sm_work_xid(work, &ns), branch = work->branch;
-    f->ids_size = 0;
-    if (!is_plain(xid) || !is_plain(branch) || !is_plain(ns)) {
-        xid = encoded(f, xid);
-        ns = encoded(f, ns);
-        branch = encoded(f, branch);
-        call_form_header(f, bytes_of("Assent-Encoding"), bytes_of("percent"));
-    }
-    call_form_header(f, bytes_of("Assent-Xid"), xid);
-    if (ns.size > 0)
-        call_form_header(f, bytes_of("Assent-Namespace"), ns);
-    if (work->incarnation.token != 0)
-        call_form_header(f, bytes_of("Assent-Incarnation"),
-                         bytes_of(incarnation_write(f->incarnation, work->incarnation)));
-    call_form_header(f, bytes_of("Assent-Branch"), branch);
-}
-
 static void put_own(struct call_form *f, const struct sm_work *work)
 {
-    snprintf(f->token, sizeof(f->token), "%llu", (unsigned long long)work->token);
-    snprintf(f->attempt, sizeof(f->attempt), "%u", (unsigned)work->attempt);
-    put_ids(f, work);
-    call_form_header(f, bytes_of("Assent-Op"), bytes_of(sm_op_name(work->op)));
-    call_form_header(f, bytes_of("Assent-Token"), bytes_of(f->token));
-    call_form_header(f, bytes_of("Assent-Attempt"), bytes_of(f->attempt));
+    struct call_identity identity = {.branch = work->branch,
+                                     .incarnation = work->incarnation,
+                                     .op = sm_op_name(work->op),
+                                     .token = work->token,
+                                     .attempt = work->attempt};
+    identity.xid = sm_work_xid(work, &identity.ns);
+    call_headers_fill(&f->own, &identity);
+    for (uint32_t i = 0; i < f->own.count; i++)
+        call_form_header(f, bytes_of(f->own.header[i].name), f->own.header[i].value);
     if (work->prepared_id.size > 0)
         call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);
     if (trace_parent_valid(work->traceparent)) { /* the body of the begin may say anything */
@@ -208,7 +162,7 @@ static bool url_parameter(struct call_form *f, const char *name, struct assent_b
     bool ok = url_text(f, name, strlen(name));
     for (size_t i = 0; ok && i < value.size; i++) {
         char escaped[3];
-        size_t n = escape(value.base[i], escaped);
+        size_t n = url_escape_byte(value.base[i], escaped);
         ok = value.base[i] == ' ' ? url_text(f, "+", 1) : url_text(f, escaped, n);
     }
     return ok;
@@ -252,14 +206,6 @@ static int jsonrpc_form(struct call_form *f, const struct sm_work *work, const c
     return f->body != NULL ? ASSENT_OK : ASSENT_INVALID;
 }
 
-static struct assent_bytes header_get(const struct call_form *f, const char *name)
-{
-    for (uint32_t i = 0; i < f->request.n_headers; i++)
-        if (bytes_equal(f->headers[i].name, bytes_of(name)))
-            return f->headers[i].value;
-    return (struct assent_bytes){0};
-}
-
 /* Behind our own headers, which it covers. */
 static void put_signature(struct call_form *f, const struct call_form_options *options,
                           const struct sm_work *work)
@@ -274,8 +220,7 @@ static void put_signature(struct call_form *f, const struct call_form_options *o
         call.url = work->url;
         call.body = grpc_message_of(r->body);
     }
-    for (int i = 0; i < SIGNATURE_HEADERS; i++)
-        call.headers[i] = header_get(f, signature_headers[i]);
+    call_headers_select_signed(&f->own, &call);
     if (signature_make(options->keys, &call, options->signed_ms, f->signature))
         call_form_header(f, bytes_of("Assent-Signature"), bytes_of(f->signature));
 }

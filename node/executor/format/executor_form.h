@@ -2,7 +2,7 @@
 #ifndef NODE_EXECUTOR_FORM_H
 #define NODE_EXECUTOR_FORM_H
 
-#include "common/call/signature.h"
+#include "common/call/call_headers.h"
 #include "common/codec/command.h"
 #include "node/base/json.h"
 #include "node/executor/transport/caller.h"
@@ -24,10 +24,8 @@ struct call_form_options {
 struct call_form {
     struct caller_request request; /* borrows from here and from the work */
     struct caller_header headers[CALLER_HEADERS_MAX];
-    char token[24], attempt[16], grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
-    char incarnation[INCARNATION_DIGITS + 1];
-    size_t ids_size;
-    char ids[3 * (STORED_XID_BYTES_MAX + ASSENT_NAME_BYTES_MAX)]; /* encoded ones */
+    struct call_headers own;
+    char grpc_timeout[16], signature[SIGNATURE_BYTES_MAX];
     size_t url_size;
     char url[CALLER_URL_BYTES_MAX];
     char *secrets; /* values of headers that were sealed; NULL: none */

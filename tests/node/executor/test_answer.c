@@ -59,7 +59,7 @@ static void a_word_counts_where_it_is_the_answer(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
-        assert_int_equal(answer_word(bytes_of(rows[i].answer)), rows[i].outcome);
+        assert_int_equal(call_outcome_find_word(bytes_of(rows[i].answer)), rows[i].outcome);
 }
 
 static void json_rpc_answers_have_four_meanings(void **state)
@@ -136,7 +136,7 @@ static void a_refusal_is_found_in_utf16_and_utf32(void **state)
             body[low == 0 ? 1 : low - 1] = 0xfe;
             for (size_t i = 0; text[i] != 0; i++)
                 body[(i + 1) * width + low] = (uint8_t)text[i];
-            assert_int_equal(answer_word((struct assent_bytes){body, width * sizeof text}),
+            assert_int_equal(call_outcome_find_word((struct assent_bytes){body, width * sizeof text}),
                              SM_OUTCOME_FAILURE);
             assert_true(response_add_body(&r, body, width * sizeof text));
             assert_true(r.has[CALLER_WORD_FAILURE]);

@@ -1,11 +1,11 @@
 /* The top-level members of a participant's JSON object. */
-#include "node/executor/format/members.h"
+#include "common/call/members.h"
 
 #include <string.h>
 
 #include "common/codec/bytes.h"
 #include "common/hex.h"
-#include "node/base/json.h"
+#include "common/json_cursor.h"
 
 struct assent_bytes members_trim(struct assent_bytes body)
 {

@@ -2,8 +2,8 @@
  *
  * It checks only the structure: braces, keys, colons and commas.  Values are passed over as bytes, so text in
  * GBK or Latin-1, half a surrogate pair, NaN or deep nesting do not hide the member that decides a call. */
-#ifndef NODE_MEMBERS_H
-#define NODE_MEMBERS_H
+#ifndef COMMON_MEMBERS_H
+#define COMMON_MEMBERS_H
 
 #include <stdbool.h>
 
@@ -22,4 +22,4 @@ bool members_match_string(struct assent_bytes value, const char *word);
 /* Does a trimmed body begin as an object and end before that is closed? */
 bool members_are_truncated(struct assent_bytes body);
 
-#endif /* NODE_MEMBERS_H */
+#endif /* COMMON_MEMBERS_H */

@@ -1,0 +1,296 @@
+/* `participant check`: its options, the user's consent, and the report. */
+#include "client/ctl/participant/participant.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "client/ctl/participant/checks.h"
+#include "common/call/url.h"
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
+#include "common/json_cursor.h"
+#include "common/value.h"
+#include "common/wrap.h"
+
+#define ROUNDS_DEFAULT 10
+#define ROUNDS_MAX     10000
+#define INDENT         14 /* column of the text beside a result */
+
+struct options {
+    struct participant participant;
+    const char *action, *compensate, *try, *confirm, *cancel, *payload, *secret_file, *rounds_text;
+    struct body payload_json;
+    uint64_t rounds;
+    bool yes;
+};
+
+/* ---- options ---- */
+
+static enum exit_code add_header(struct participant *participant, const char *line)
+{
+    const size_t name_size = strcspn(line, ": ");
+    if (name_size == 0 || line[name_size] != ':' || text_has_control(bytes_of(line)))
+        return usage_error("--header takes 'NAME: VALUE' in one line");
+    if (strncasecmp(line, "Assent-", strlen("Assent-")) == 0)
+        return usage_error("--header cannot set %.*s, which the check sends itself", (int)name_size, line);
+    participant->headers = curl_slist_append(participant->headers, line);
+    if (participant->headers == NULL)
+        abort();
+    return EXIT_DONE;
+}
+
+static enum exit_code parse_option(struct options *o, int argc, char **argv, int *at)
+{
+    const struct {
+        const char *name, **value;
+    } table[] = {{"--action", &o->action},
+                 {"--compensate", &o->compensate},
+                 {"--try", &o->try},
+                 {"--confirm", &o->confirm},
+                 {"--cancel", &o->cancel},
+                 {"--payload", &o->payload},
+                 {"--state-url", &o->participant.state_url},
+                 {"--state-command", &o->participant.state_command},
+                 {"--secret-file", &o->secret_file},
+                 {"--rounds", &o->rounds_text}};
+    const char *value;
+    if (strcmp(argv[*at], "--yes") == 0) {
+        o->yes = true;
+        return EXIT_DONE;
+    }
+    if ((value = ctl_option(argc, argv, at, "--header")) != NULL)
+        return add_header(&o->participant, value);
+    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+        if ((value = ctl_option(argc, argv, at, table[i].name)) == NULL)
+            continue;
+        if (*value == '\0' || *table[i].value != NULL)
+            return usage_error("%s takes exactly one value", table[i].name);
+        *table[i].value = value;
+        return EXIT_DONE;
+    }
+    return usage_error("'participant check' has no option '%s'", argv[*at]);
+}
+
+static bool is_http_url(const char *url)
+{
+    char *target = url_target(bytes_of(url));
+    const bool valid = target != NULL;
+    free(target);
+    return valid && (strncasecmp(url, "http://", 7) == 0 || strncasecmp(url, "https://", 8) == 0);
+}
+
+static enum exit_code select_urls(struct options *o)
+{
+    struct participant *p = &o->participant;
+    const int saga = (o->action != NULL) + (o->compensate != NULL);
+    const int tcc = (o->try != NULL) + (o->confirm != NULL) + (o->cancel != NULL);
+    if (!(saga == 2 && tcc == 0) && !(saga == 0 && tcc == 3))
+        return usage_error("give --action and --compensate, or --try, --confirm and --cancel");
+    if ((p->state_url == NULL) == (p->state_command == NULL))
+        return usage_error("give either --state-url or --state-command");
+    p->tcc = tcc > 0;
+    p->url[PHASE_ACTION] = p->tcc ? o->
+    try : o
+        ->action;
+    p->url[PHASE_CONFIRM] = o->confirm;
+    p->url[PHASE_UNDO] = p->tcc ? o->cancel : o->compensate;
+    for (size_t i = 0; i <= PHASE_NR; i++) {
+        const char *url = i < PHASE_NR ? p->url[i] : p->state_url;
+        if (url != NULL && !is_http_url(url))
+            return usage_error("'%s' is not an http:// or https:// URL", url);
+    }
+    return EXIT_DONE;
+}
+
+/* Returns an errno value. */
+static int read_file(const char *path, struct body *body)
+{
+    FILE *file = fopen(path, "r");
+    if (file == NULL)
+        return errno;
+    char bytes[4096];
+    size_t size;
+    do {
+        size = fread(bytes, 1, sizeof bytes, file);
+        calls_append_body(body, bytes, size);
+    } while (size == sizeof bytes && !body->truncated);
+    const int error = ferror(file) ? errno : body->truncated ? EFBIG : 0;
+    (void)fclose(file);
+    return error;
+}
+
+/* A node sends JSON without white space between its tokens. */
+static void compact_json(struct body *json)
+{
+    size_t size = 0;
+    struct json_cursor cursor = {json->text, json->text + json->size};
+    for (json_skip_space(&cursor); cursor.at < cursor.end; json_skip_space(&cursor)) {
+        const char *start = cursor.at;
+        if (*start == '"')
+            json_skip_string(&cursor);
+        else
+            cursor.at++;
+        memmove(json->text + size, start, (size_t)(cursor.at - start));
+        size += (size_t)(cursor.at - start);
+    }
+    json->size = size;
+    json->text[size] = '\0';
+}
+
+static enum exit_code load_payload(struct options *o)
+{
+    struct body *json = &o->payload_json;
+    int error = 0;
+    if (o->payload == NULL)
+        return usage_error("give --payload JSON or --payload @FILE");
+    if (o->payload[0] == '@')
+        error = read_file(o->payload + 1, json);
+    else
+        calls_append_body(json, o->payload, strlen(o->payload));
+    if (error != 0)
+        return usage_error("--payload: %s: %s", o->payload + 1, strerror(error));
+    if (!text_is_json((struct assent_bytes){(const uint8_t *)json->text, json->size}))
+        return usage_error("--payload is not JSON");
+    compact_json(json);
+    o->participant.payload = json->text;
+    return EXIT_DONE;
+}
+
+static enum exit_code parse_options(struct options *o, int argc, char **argv)
+{
+    enum exit_code code = EXIT_DONE;
+    char error[320];
+    for (int at = 0; at < argc && code == EXIT_DONE; at++)
+        code = parse_option(o, argc, argv, &at);
+    if (code != EXIT_DONE || (code = select_urls(o)) != EXIT_DONE || (code = load_payload(o)) != EXIT_DONE)
+        return code;
+    if (o->rounds_text != NULL &&
+        (!value_parse_number(o->rounds_text, NULL, &o->rounds) || o->rounds < 1 || o->rounds > ROUNDS_MAX))
+        return usage_error("--rounds takes a number from 1 to %d", ROUNDS_MAX);
+    if (o->secret_file != NULL &&
+        !signature_open_file(&o->participant.keys, o->secret_file, "--secret-file", error, sizeof error))
+        return usage_error("%s", error);
+    return EXIT_DONE;
+}
+
+static enum exit_code obtain_consent(const struct options *o)
+{
+    char warning[320], reply[16] = "";
+    int size = snprintf(warning, sizeof warning,
+                        "Warning: this check makes real calls, which change the participant's data. A faulty "
+                        "participant is left with wrong data. Use a test instance.");
+    if (o->participant.tcc)
+        (void)snprintf(warning + size, sizeof warning - (size_t)size,
+                       " The check confirms %" PRIu64 " transactions, which cannot be undone.",
+                       o->rounds + 2);
+    wrap_print(stderr, warning, 0, 0);
+    if (!o->yes && !isatty(STDIN_FILENO))
+        return usage_error("no call was made; add --yes to proceed");
+    if (!o->yes) {
+        (void)fputs("Proceed? [y/N] ", stderr);
+        if (fgets(reply, sizeof reply, stdin) == NULL ||
+            (strcasecmp(reply, "y\n") != 0 && strcasecmp(reply, "yes\n") != 0)) {
+            show_error("no call was made");
+            return EXIT_USAGE;
+        }
+    }
+    (void)fputc('\n', stderr);
+    return EXIT_DONE;
+}
+
+/* ---- the report ---- */
+
+static const char *const result_names[CHECK_RESULT_NR] = {"passed", "failed", "inconclusive", "skipped"};
+
+struct summary {
+    unsigned counts[CHECK_RESULT_NR];
+    json_t *checks; /* NULL without --json */
+};
+
+static void print_report(const struct check_report *report)
+{
+    char detail[sizeof report->detail];
+    (void)printf("%-*s%s\n", INDENT, report->result == CHECK_FAILED ? "FAILED" : result_names[report->result],
+                 report->guarantee);
+    text_clean(detail, sizeof detail, bytes_of(report->detail));
+    for (char *at = detail; (at = strpbrk(at, "\n\t")) != NULL;)
+        *at = ' ';
+    if (detail[0] != '\0')
+        wrap_print(stdout, detail, 0, INDENT);
+    if (report->expected[0] != '\0' || report->actual[0] != '\0') {
+        show_line("%*s%s", INDENT, "expected: ", report->expected);
+        show_line("%*s%s", INDENT, "actual: ", report->actual);
+    }
+    if (report->result == CHECK_FAILED) {
+        if (report->xid[0] != '\0')
+            show_line("%*s%s", INDENT, "xid: ", report->xid);
+        (void)printf("%*s", INDENT, "remedy: ");
+        wrap_print(stdout, report->remedy, INDENT, INDENT);
+    }
+    (void)fflush(stdout);
+}
+
+static void add_text(json_t *object, const char *name, const char *text)
+{
+    char clean[sizeof((struct check_report){0}).detail];
+    if (text_clean(clean, sizeof clean, bytes_of(text)) > 0)
+        (void)json_object_set_new(object, name, json_string(clean));
+}
+
+static void on_report(void *data, const struct check_report *report)
+{
+    struct summary *summary = data;
+    summary->counts[report->result]++;
+    if (summary->checks == NULL) {
+        print_report(report);
+        return;
+    }
+    json_t *check = json_object();
+    add_text(check, "check", report->id);
+    add_text(check, "guarantee", report->guarantee);
+    add_text(check, "result", result_names[report->result]);
+    add_text(check, "detail", report->detail);
+    add_text(check, "expected", report->expected);
+    add_text(check, "actual", report->actual);
+    if (report->result == CHECK_FAILED) {
+        add_text(check, "xid", report->xid);
+        add_text(check, "remedy", report->remedy);
+    }
+    (void)json_array_append_new(summary->checks, check);
+}
+
+static enum exit_code run_checks(const struct options *o)
+{
+    struct summary summary = {.checks = o->participant.ctl->json ? json_array() : NULL};
+    const unsigned *counts = summary.counts;
+    checks_run(&o->participant, (uint32_t)o->rounds, on_report, &summary);
+    if (summary.checks != NULL) {
+        json_t *report = json_pack("{s:o}", "checks", summary.checks);
+        for (size_t i = 0; i < CHECK_RESULT_NR; i++)
+            (void)json_object_set_new(report, result_names[i], json_integer(counts[i]));
+        show_json(report);
+        json_decref(report);
+    } else {
+        (void)printf("\n%u passed, %u failed, %u inconclusive, %u skipped\n", counts[CHECK_PASSED],
+                     counts[CHECK_FAILED], counts[CHECK_INCONCLUSIVE], counts[CHECK_SKIPPED]);
+    }
+    return counts[CHECK_FAILED] > 0         ? EXIT_REFUSED
+           : counts[CHECK_INCONCLUSIVE] > 0 ? EXIT_UNKNOWN
+                                            : EXIT_DONE;
+}
+
+enum exit_code participant_run_check(const struct ctl *ctl, int argc, char **argv)
+{
+    struct options options = {.participant.ctl = ctl, .rounds = ROUNDS_DEFAULT};
+    enum exit_code code = parse_options(&options, argc, argv);
+    if (code == EXIT_DONE)
+        code = obtain_consent(&options);
+    if (code == EXIT_DONE)
+        code = run_checks(&options);
+    signature_close(options.participant.keys);
+    curl_slist_free_all(options.participant.headers);
+    free(options.payload_json.text);
+    return code;
+}
