@@ -13,6 +13,7 @@ import os
 import sys
 import tomllib
 import urllib.parse
+import urllib.request
 
 import jsonschema
 
@@ -157,7 +158,7 @@ class Bounds:
 
     def bodies(self, operation):
         schema = operation.body["content"]["application/json"]["schema"]
-        return schema.get("anyOf", [schema])
+        return [self.client.resolve(body) for body in schema.get("anyOf", [schema])]
 
     def body_of(self, operation):
         return self.base(self.bodies(operation)[0]) if operation.body is not None else None
@@ -215,6 +216,20 @@ def check_namespaces(bounds, document):
             bounds.faults.append(f"the schema and the node disagree on the namespace {name!r}: {answer.status}")
 
 
+def check_names(address):
+    """Generators make a type of each body, which must have a name of its own."""
+    def refuse_duplicates(pairs):
+        if len(dict(pairs)) < len(pairs):
+            raise Mismatch(f"a name occurs twice: {sorted(name for name, _ in pairs)}")
+        return dict(pairs)
+
+    with urllib.request.urlopen(address + "/api/v1/openapi.json") as response:
+        paths = json.load(response, object_pairs_hook=refuse_duplicates)["paths"]
+    saga = paths["/api/v1/transaction/saga"]["post"]["requestBody"]["content"]["application/json"]["schema"]
+    if [body["$ref"].split("/")[-1] for body in saga["anyOf"]] != ["SagaRequest", "SagaWithBusinessDataRequest"]:
+        raise Mismatch(f"the bodies of a saga are {saga}")
+
+
 def main():
     with one_node(sys.argv[1]) as (address, url, spare):
         document = fetch(address + "/api/v1/openapi.json")
@@ -223,6 +238,7 @@ def main():
         for operation in client.operations.values():
             if operation.path != "/api/v1/events":  # it has no end
                 bounds.try_operation(operation)
+        check_names(address)
         other_methods(bounds, document)
         check_urls(client, spare)
         check_namespaces(bounds, document)

@@ -66,17 +66,23 @@ static bool is_idle(const struct route *route, const char *name)
 
 /* ---- operations */
 
-/* "POST", "/transaction/{xid}/back" -> "postTransactionXidBack" */
-static void put_operation_id(struct text *out, const struct route *route)
+/* Letters and digits; one that follows another character becomes a capital. */
+static void put_camel_case(struct text *out, const char *text, size_t size)
 {
     bool upper = false;
-    for (const char *c = route->method; *c != 0; c++)
-        text_char(out, (char)tolower((unsigned char)*c));
-    for (const char *c = route->pattern; *c != 0; c++) {
+    for (const char *c = text; c < text + size; c++) {
         if (isalnum((unsigned char)*c))
             text_char(out, upper ? (char)toupper((unsigned char)*c) : *c);
         upper = !isalnum((unsigned char)*c);
     }
+}
+
+/* "POST", "/transaction/{xid}/back" -> "postTransactionXidBack" */
+static void put_operation_id(struct text *out, const struct route *route)
+{
+    for (const char *c = route->method; *c != 0; c++)
+        text_char(out, (char)tolower((unsigned char)*c));
+    put_camel_case(out, route->pattern, strlen(route->pattern));
 }
 
 /* Generators put what has one tag into one module: the first part of the path. */
@@ -132,14 +138,23 @@ static void put_parameters(struct text *out, const struct route *route)
     text_char(out, ']');
 }
 
-/* Generators name one of several bodies by its title: "saga_submit" -> "SagaSubmit". */
-static void put_title(struct text *out, const char *command)
+/* "/transaction/message/prepare" -> "MessagePrepareRequest".  Parameters count only if nothing else is left;
+ * a second body of the path adds its field: "SagaWithBusinessDataRequest". */
+static void put_request_name(struct text *out, const struct route *route)
 {
-    text_cstr(out, "\"title\":\"");
-    for (const char *c = command; *c != 0; c++)
-        if (*c != '_')
-            text_char(out, c == command || c[-1] == '_' ? (char)toupper((unsigned char)*c) : *c);
-    text_cstr(out, "\",");
+    static const char common[] = "/transaction/";
+    const char *path = route->pattern;
+    const size_t before = out->size;
+    if (strncmp(path, common, strlen(common)) == 0)
+        path += strlen(common) - 1;
+    for (const char *part = path; part != NULL; part = strchr(part + 1, '/')) {
+        const size_t size = 1 + strcspn(part + 1, "/");
+        if (part[1] != '{' || (part[size] == 0 && out->size == before))
+            put_camel_case(out, part, size);
+    }
+    if (route->when != NULL)
+        text_printf(out, "With%c%s", toupper((unsigned char)route->when[0]), route->when + 1);
+    text_cstr(out, "Request");
 }
 
 /* The body, or each that the path takes. */
@@ -150,14 +165,36 @@ static void put_body(struct text *out, const struct route *route)
     text_cstr(out, several ? "{\"anyOf\":[" : "");
     for (const struct route *r = route; r != NULL; r = next_alike(r)) {
         openapi_comma(out, &first);
-        text_char(out, '{');
-        if (several)
-            put_title(out, command_schema(r->type)->name);
-        openapi_object(out, route_fields(r), is_given, r, r->pattern);
+        text_cstr(out, "{\"$ref\":\"#/components/schemas/");
+        put_request_name(out, r);
+        text_cstr(out, "\"}");
         for (const struct field *f = route_fields(r); f->name != NULL; f++)
             required = required || (field_is_public(f) && field_is_required(f) && !is_given(r, f->name));
     }
     text_printf(out, "%s}},\"required\":%s}", several ? "]}" : "", required ? "true" : "false");
+}
+
+static bool has_fields_in_body(const struct route *route)
+{
+    return route_has_body(route) && route_fields(route)->name != NULL;
+}
+
+/* The schemas of all bodies, each with a comma after it.  PUT and POST of one path share theirs. */
+static void put_requests(struct text *out)
+{
+    for (const struct route *r = routes; r < routes + routes_n; r++) {
+        bool seen = false;
+        for (const struct route *k = routes; k < r; k++)
+            seen = seen || (k->kind == r->kind && k->type == r->type && has_fields_in_body(k) &&
+                            strcmp(k->pattern, r->pattern) == 0);
+        if (seen || !has_fields_in_body(r))
+            continue;
+        text_char(out, '"');
+        put_request_name(out, r);
+        text_cstr(out, "\":{");
+        openapi_object(out, route_fields(r), is_given, r, r->pattern);
+        text_char(out, ',');
+    }
 }
 
 static bool is_document(const struct route *route)
@@ -241,7 +278,7 @@ static void put_operation(struct text *out, const struct route *route, const str
         text_printf(out, ",\"description\":\"With `%s`: %s\"", r->when, r->sentence);
     put_tag(out, route);
     put_parameters(out, route);
-    if (route_has_body(route) && route_fields(route)->name != NULL)
+    if (has_fields_in_body(route))
         put_body(out, route);
     put_responses(out, route, errors);
     text_char(out, '}');
@@ -352,6 +389,7 @@ void routes_openapi(struct text *out, const char *version)
     put_common_parameters(out);
     text_char(out, ',');
     put_errors(out, &errors);
+    put_requests(out);
     openapi_schemas(out);
     text_cstr(out, "}}}");
 }

@@ -135,7 +135,7 @@ function drawDetails(doc, op) {
             true,
         ),
         bodies.map((b) =>
-            drawFields(doc, t("api.body") + (b.title ? `: ${b.title}` : ""), listFields(doc, b), true),
+            drawFields(doc, `${t("api.body")}: ${b.$ref.split("/").pop()}`, listFields(doc, b), true),
         ),
         drawFields(doc, t(enveloped ? "api.data" : "api.response"), fields, false) ||
             h("h3", null, `${t("api.response")}: ${type}`),
