@@ -13,9 +13,6 @@ struct settings {
 };
 #define RETENTION_MS_DEFAULT       (7ull * 24 * 3600 * 1000)
 #define AUDIT_RETENTION_MS_DEFAULT (90ull * 24 * 3600 * 1000)
-/* A late retry of a client still finds what it asked for. */
-#define RETENTION_MS_MIN       60000u
-#define AUDIT_RETENTION_MS_MIN (24ull * 3600 * 1000)
 
 struct settings settings_load(struct store_txn *store);
 void settings_save(struct store_txn *store, const struct settings *s);

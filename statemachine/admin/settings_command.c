@@ -1,6 +1,7 @@
 /* Showing and changing the settings of the whole cluster. */
 #include <stdio.h>
 
+#include "common/codec/values.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 #include "statemachine/settings.h"

@@ -20,6 +20,7 @@
 
 #include <stdio.h>
 
+#include "common/codec/values.h"
 #include "common/planted.h"
 #include "statemachine/audit.h"
 #include "statemachine/timer.h"

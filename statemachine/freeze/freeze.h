@@ -24,8 +24,6 @@
 #define FREEZE_QUEUE_MAX 128
 /* Shared holders and waiters of one resource: one answer shows them all. */
 #define FREEZE_HOLDERS_MAX 1000
-/* Longest wait; whoever wants to wait longer asks again. */
-#define FREEZE_WAIT_MS_MAX 3600000
 /* Rows one search for a deadlock may read; a larger graph is refused rather than searched
  * in part. */
 #define FREEZE_SEARCH_ROWS_MAX 16384

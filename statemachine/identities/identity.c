@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/codec/text.h"
+#include "common/codec/values.h"
 #include "common/hex.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
@@ -13,8 +14,6 @@
 enum { IDENTITY_FORMAT = 1 };
 /* Each node holds all of them in memory. */
 #define IDENTITIES_MAX 10000
-
-#define NAME_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-@"
 
 /* ---- the rows ---- */
 
@@ -128,14 +127,6 @@ void identity_token_name(const uint8_t *hash, char out[IDENTITY_TOKEN_DIGITS + 1
 
 /* ---- reading what somebody asks for ---- */
 
-static bool name_ok(struct assent_bytes name)
-{
-    for (size_t i = 0; i < name.size; i++)
-        if (name.base[i] == 0 || strchr(NAME_LETTERS, name.base[i]) == NULL)
-            return false;
-    return name.size > 0;
-}
-
 static int role_wrong(struct apply *a)
 {
     return refuse(a, ASSENT_INVALID, "role: viewer, client, operator or admin");
@@ -241,7 +232,7 @@ int identity_put(struct apply *a)
     struct sm_identity id = {0}, old = {0};
     uint8_t hash[SM_TOKEN_HASH_BYTES];
     struct assent_bytes name = arg_bytes(a->command, IDENTITY_PUT_IDENTITY);
-    if (!name_ok(name))
+    if (!values_check_characters(name, PUNCTUATION_IDENTITY))
         return refuse(a, ASSENT_INVALID, "identity: letters, digits, dots, _, - and @");
     void *row = load(a->txn, name, &old);
     id = old;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/codec/prepared.h"
+#include "common/codec/values.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/archive_queue.h"
 #include "statemachine/audit.h"
@@ -20,15 +21,10 @@ enum { RESOURCE_FORMAT = 1 };
 /* Room for ports that the address did not name. */
 #define ADDRESS_ROOM (NODE_ADDRESS_BYTES_MAX + SERVERS_MAX * sizeof(":65535"))
 
-#define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-#define DIGITS  "0123456789"
-
 static const struct kind {
     const char *name;
     uint32_t port;
 } kinds[] = {{"postgresql", 5432}, {"mariadb", 3306}, {"mysql", 3306}, {NULL, 0}};
-
-static const char *const tls_words[] = {"prefer", "disable", "require", "verify", NULL};
 
 /* ---- the rows ---- */
 
@@ -145,20 +141,11 @@ static void tag_take(struct apply *a)
 
 /* ---- reading what somebody asks for ---- */
 
-/* One byte or more, all of `set`. */
-static bool made_of(struct assent_bytes text, const char *set)
-{
-    for (size_t i = 0; i < text.size; i++)
-        if (text.base[i] == 0 || strchr(set, text.base[i]) == NULL)
-            return false;
-    return text.size > 0;
-}
-
 static bool host_ok(struct assent_bytes host)
 {
     if (host.size > 2 && host.base[0] == '[' && host.base[host.size - 1] == ']')
-        return made_of((struct assent_bytes){host.base + 1, host.size - 2}, LETTERS DIGITS ":.%-");
-    return made_of(host, LETTERS DIGITS "._-");
+        return values_check_characters((struct assent_bytes){host.base + 1, host.size - 2}, PUNCTUATION_IPV6);
+    return values_check_characters(host, PUNCTUATION_HOST);
 }
 
 /* Take the port off "host:port".  False: it is no port; 0: there is none. */
@@ -229,7 +216,7 @@ static int read_login(struct apply *a, struct sm_resource *r)
         return refuse(a, ASSENT_INVALID, "passwordFile, passwordVariable: one of them, not both");
     if (r->password_file.size > 0 && r->password_file.base[0] != '/')
         return refuse(a, ASSENT_INVALID, "passwordFile: an absolute path, the same on every node");
-    if (r->password_variable.size > 0 && !made_of(r->password_variable, LETTERS DIGITS "_"))
+    if (r->password_variable.size > 0 && !values_check_characters(r->password_variable, PUNCTUATION_VARIABLE))
         return refuse(a, ASSENT_INVALID,
                       "passwordVariable: the name of an environment variable: letters, digits and _");
     return ASSENT_OK;
@@ -237,14 +224,12 @@ static int read_login(struct apply *a, struct sm_resource *r)
 
 static int read_connections(struct apply *a, struct sm_resource *r)
 {
-    const char *const *word = tls_words;
+    uint32_t position;
     uint64_t pool = arg_uint(a->command, RESOURCE_PUT_POOL, POOL_DEFAULT);
     r->tls = arg_bytes(a->command, RESOURCE_PUT_TLS);
     if (r->tls.size == 0)
-        r->tls = bytes_of(tls_words[0]);
-    while (*word != NULL && !bytes_equal(r->tls, bytes_of(*word)))
-        word++;
-    if (*word == NULL)
+        r->tls = bytes_of("prefer");
+    if (!values_find_word(WORDS_DATABASE_TLS, r->tls, &position))
         return refuse(a, ASSENT_INVALID, "tls: disable, prefer, require or verify");
     if (pool == 0)
         return refuse(a, ASSENT_INVALID, "pool: 1 to %d connections", RESOURCE_POOL_MAX);
@@ -289,7 +274,7 @@ int resource_put(struct apply *a)
 {
     struct sm_resource r = {.name = arg_bytes(a->command, RESOURCE_PUT_RESOURCE), .revision = a->token}, old;
     char address[ADDRESS_ROOM];
-    if (!made_of(r.name, LETTERS DIGITS "._-"))
+    if (!values_check_characters(r.name, PUNCTUATION_RESOURCE))
         return refuse(a, ASSENT_INVALID, "resource: letters, digits, dots, _ and -");
     r.kind = arg_bytes(a->command, RESOURCE_PUT_KIND);
     const bool application = a->level >= LEVEL_APPLICATION_RESOURCES && sm_resource_is_application(&r);

@@ -1,6 +1,7 @@
 /* The retry policy: taken from commands, kept in rows, compared, applied. */
 #include "statemachine/transactions/retry.h"
 
+#include "common/codec/values.h"
 #include "common/planted.h"
 
 const struct retry_policy retry_default = {.base_ms = 100, .cap_ms = 30000, .factor = 200};
@@ -23,7 +24,7 @@ int retry_parse(struct apply *a, const struct codec_node *args, struct retry_fie
     };
     if (r->base_ms == 0 || r->base_ms > RETRY_MS_MAX || r->cap_ms == 0 || r->cap_ms > RETRY_MS_MAX)
         return refuse(a, ASSENT_INVALID, "retryBaseMs, retryCapMs: 1 millisecond to one day");
-    if (r->factor < 100 || r->factor > 1000 || r->jitter > 100)
+    if (r->factor < RETRY_FACTOR_MIN || r->factor > RETRY_FACTOR_MAX || r->jitter > RETRY_JITTER_MAX)
         return refuse(a, ASSENT_INVALID,
                       "retryFactor: 100 to 1000 percent; retryJitter: at most 100 percent");
     return ASSENT_OK;

@@ -13,8 +13,6 @@
 #include "statemachine/apply.h"
 #include "statemachine/store/row.h"
 
-#define RETRY_MS_MAX (24ull * 3600 * 1000) /* a call is retried at least once a day */
-
 /* The n-th retry waits base * (factor / 100)^(n - 1), at most cap, less up to
  * jitter percent. */
 struct retry_policy {

@@ -25,6 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/values.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/timer.h"
@@ -186,14 +187,10 @@ static int submit_parse(struct apply *a, struct txn *t)
     struct assent_bytes on_failure = arg_bytes(c, SAGA_SUBMIT_ON_FAILURE);
     t->saga.concurrent = arg_bool(c, SAGA_SUBMIT_CONCURRENT, false);
     t->saga.retry_limit = (uint32_t)arg_uint(c, SAGA_SUBMIT_RETRY_LIMIT, 0);
-    if (on_failure.size == 0 || bytes_equal(on_failure, bytes_of("compensate")))
-        t->saga.on_failure = SAGA_COMPENSATE;
-    else if (bytes_equal(on_failure, bytes_of("retry")))
-        t->saga.on_failure = SAGA_RETRY;
-    else if (bytes_equal(on_failure, bytes_of("suspend")))
-        t->saga.on_failure = SAGA_SUSPEND;
-    else
+    uint32_t position;
+    if (!values_find_word(WORDS_ON_FAILURE, on_failure, &position))
         return refuse(a, ASSENT_INVALID, "onFailure: compensate, retry or suspend");
+    t->saga.on_failure = (enum saga_on_failure)(SAGA_COMPENSATE + position);
     if (t->saga.on_failure == SAGA_RETRY && (t->saga.retry_limit > 0 || t->timeout_ms > 0))
         return refuse(a, ASSENT_INVALID, "onFailure retry never turns back: no retryLimit, no timeoutMs");
     t->held = arg_bool(c, SAGA_SUBMIT_OPTIONS + OPTION_HOLD, false);

@@ -71,8 +71,7 @@ enum txn_status txn_status_by_name(struct assent_bytes name);
 enum txn_mode txn_mode_by_name(struct assent_bytes name);
 
 #define TXN_TIMEOUT_MS_DEFAULT 60000u
-#define TXN_TIMEOUT_MS_MAX     (30ull * 24 * 3600 * 1000) /* 30 days; a longer one wants 0: never */
-#define TXN_ERROR_BYTES_MAX    CALL_ERROR_BYTES_MAX       /* why the last call failed */
+#define TXN_ERROR_BYTES_MAX    CALL_ERROR_BYTES_MAX /* why the last call failed */
 /* Why it was rolled back: an error, and the call that it is of. */
 #define TXN_REASON_BYTES_MAX (TXN_ERROR_BYTES_MAX + ASSENT_URL_BYTES_MAX + 64)
 #define TXN_TEXT_BYTES_OLD   256  /* of both, below LEVEL_LONG_ERRORS */

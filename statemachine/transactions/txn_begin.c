@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/values.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/timer.h"
@@ -15,30 +16,14 @@
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/txn_incarnation.h"
 
-/* A word of a closed list; an absent one is the first. */
-static bool take_word(struct assent_bytes word, const char *const *words, uint32_t n, uint32_t *out)
-{
-    *out = 0;
-    for (uint32_t i = 0; i < n; i++) {
-        if (bytes_equal(word, bytes_of(words[i]))) {
-            *out = i;
-            return true;
-        }
-    }
-    return word.size == 0;
-}
-
-static const char *const protocol_names[] = {"http", "json-rpc"};
-
 /* The options of a begin, of whatever mode. */
 static int options_parse(struct apply *a, struct txn *t, uint32_t at)
 {
-    static const char *const order_names[] = {"parallel", "forward", "reverse"};
     const struct command *c = a->command;
     uint32_t order, protocol;
-    if (!take_word(arg_bytes(c, at + OPTION_ORDER), order_names, 3, &order))
+    if (!values_find_word(WORDS_CALL_ORDER, arg_bytes(c, at + OPTION_ORDER), &order))
         return refuse(a, ASSENT_INVALID, "order: parallel, forward or reverse");
-    if (!take_word(arg_bytes(c, at + OPTION_PROTOCOL), protocol_names, 2, &protocol))
+    if (!values_find_word(WORDS_PROTOCOL, arg_bytes(c, at + OPTION_PROTOCOL), &protocol))
         return refuse(a, ASSENT_INVALID, "protocol: http or json-rpc");
     t->order = (enum txn_order)order;
     t->protocol = (enum sm_protocol)protocol;
@@ -52,7 +37,8 @@ static int options_parse(struct apply *a, struct txn *t, uint32_t at)
 int branch_options_parse(struct apply *a, const struct codec_node *args, uint32_t at, struct branch_plan *p)
 {
     uint32_t protocol;
-    if (!take_word(codec_as_bytes(codec_at(args, at + BRANCH_OPTION_PROTOCOL)), protocol_names, 2, &protocol))
+    if (!values_find_word(WORDS_PROTOCOL, codec_as_bytes(codec_at(args, at + BRANCH_OPTION_PROTOCOL)),
+                          &protocol))
         return refuse(a, ASSENT_INVALID, "protocol: http or json-rpc");
     p->protocol = (enum sm_protocol)protocol;
     p->protocol_given = codec_kind(codec_at(args, at + BRANCH_OPTION_PROTOCOL)) == CODEC_TEXT;

@@ -2,10 +2,10 @@
 #include "common/codec/commands/admin.h"
 
 #include "common/codec/commands/fields.h"
+#include "common/codec/values.h"
 
 /* A wall clock beyond this (the year 2255) would make tokens that JSON readers do not keep. */
 #define TIME_US_MAX (UINT64_C(1) << 53)
-#define ROLES       "viewer client operator admin"
 static const struct field session_open_fields[] = {
     [SESSION_OPEN_TTL_MS] = UINT("ttlMs", 0, TIME_MS_MAX),
     [SESSION_OPEN_BY] = NAME("by", SINCE(4)),
@@ -62,13 +62,13 @@ static const struct field audit_fields[] = {
 /* 128 bytes hold every name of a database or a user; a path may be longer. */
 static const struct field resource_put_fields[] = {
     [RESOURCE_PUT_RESOURCE] = DATABASE(REQ),
-    [RESOURCE_PUT_KIND] = WORD("kind", REQ, "postgresql mariadb mysql application"),
+    [RESOURCE_PUT_KIND] = WORD("kind", REQ, WORDS_DATABASE_KIND),
     [RESOURCE_PUT_ADDRESS] = TEXT("address", FIELD_NAME, NODE_ADDRESS_BYTES_MAX),
     [RESOURCE_PUT_DATABASE] = NAME("database", 0),
     [RESOURCE_PUT_USER] = NAME("user", 0), /* with the address: check_resource() */
     [RESOURCE_PUT_PASSWORD_FILE] = TEXT("passwordFile", FIELD_NAME, 1024),
     [RESOURCE_PUT_PASSWORD_VARIABLE] = NAME("passwordVariable", 0),
-    [RESOURCE_PUT_TLS] = WORD("tls", 0, "prefer disable require verify"),
+    [RESOURCE_PUT_TLS] = WORD("tls", 0, WORDS_DATABASE_TLS),
     [RESOURCE_PUT_POOL] = UINT("pool", 0, RESOURCE_POOL_MAX),
     WHO_AND_WHY(RESOURCE_PUT_BY),
     END,
@@ -86,12 +86,12 @@ static const struct field resource_remove_fields[] = {
     }
 static const struct field identity_grant_fields[] = {
     [IDENTITY_GRANT_NAMESPACE] = TEXT("namespace", 0, NAMESPACE_BYTES_MAX),
-    [IDENTITY_GRANT_ROLE] = WORD("role", REQ, ROLES),
+    [IDENTITY_GRANT_ROLE] = WORD("role", REQ, WORDS_ROLE),
     END,
 };
 static const struct field identity_put_fields[] = {
     [IDENTITY_PUT_IDENTITY] = IDENTITY(REQ),
-    [IDENTITY_PUT_ROLE] = WORD("role", 0, ROLES),
+    [IDENTITY_PUT_ROLE] = WORD("role", 0, WORDS_ROLE),
     [IDENTITY_PUT_GRANTS] = OBJECTS("grants", 0, SM_GRANTS_MAX, identity_grant_fields),
     [IDENTITY_PUT_TOKEN_HASH] = TEXT("tokenHash", 0, 2 * SM_TOKEN_HASH_BYTES),
     [IDENTITY_PUT_SUBJECT] = TEXT("subject", 0, IDENTITY_SUBJECT_BYTES_MAX),

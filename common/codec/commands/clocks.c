@@ -2,6 +2,7 @@
 #include "common/codec/commands/clocks.h"
 
 #include "common/codec/commands/fields.h"
+#include "common/codec/values.h"
 
 #define COUNTERS(n, f)                                                                                       \
     {                                                                                                        \
@@ -11,7 +12,6 @@
     {                                                                                                        \
         .name = n, .kind = FIELD_COUNTERS, .flags = (f), .max = 1                                            \
     }
-#define INVENTORY "lamport vector version sequence"
 static const struct field node_register_fields[] = {
     [NODE_REGISTER_NODE] = NAME("node", REQ),
     [NODE_REGISTER_ADDRESS] = TEXT("address", 0, NODE_ADDRESS_BYTES_MAX),
@@ -84,7 +84,7 @@ static const struct field version_merge_fields[] = {
 };
 static const struct field version_declare_fields[] = {
     [VERSION_DECLARE_OBJECT] = NAME("object", FIELD_DEFAULTED),
-    [VERSION_DECLARE_RESOLUTION] = WORD("resolution", 0, "siblings last_write largest"),
+    [VERSION_DECLARE_RESOLUTION] = WORD("resolution", 0, WORDS_RESOLUTION),
     [VERSION_DECLARE_HISTORY] = UINT("history", 0, ASSENT_PAGE_ROWS_MAX),
     END,
 };
@@ -125,7 +125,7 @@ static const struct field timestamp_sync_fields[] = {
     END,
 };
 static const struct field inventory_remove_fields[] = {
-    [INVENTORY_REMOVE_KIND] = WORD("kind", REQ, INVENTORY),
+    [INVENTORY_REMOVE_KIND] = WORD("kind", REQ, WORDS_CLOCK_KIND),
     [INVENTORY_REMOVE_NAME] = NAME("name", REQ),
     WHO_AND_WHY(INVENTORY_REMOVE_BY),
     END,
@@ -179,7 +179,7 @@ static const struct field query_timestamp_events_fields[] = {
     END,
 };
 static const struct field query_inventory_fields[] = {
-    [QUERY_INVENTORY_KIND] = WORD("kind", REQ, INVENTORY),
+    [QUERY_INVENTORY_KIND] = WORD("kind", REQ, WORDS_CLOCK_KIND),
     [QUERY_INVENTORY_PREFIX] = TEXT("prefix", 0, ASSENT_NAME_BYTES_MAX),
     [QUERY_INVENTORY_AFTER] = TEXT("after", 0, ASSENT_NAME_BYTES_MAX),
     [QUERY_INVENTORY_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),

@@ -3,6 +3,7 @@
 
 #include "common/codec/commands/fields.h"
 #include "common/codec/parameters.h"
+#include "common/codec/values.h"
 
 /* Members of a map of HTTP headers; what common servers accept by default is about 100. */
 #define HEADERS_MAX 64
@@ -38,17 +39,14 @@
         .name = n, .kind = FIELD_TEXT, .flags = FIELD_NAME | FIELD_SCOPED | (f),                             \
         .max = ASSENT_NAME_BYTES_MAX                                                                         \
     }
-#define MODES     "TCC XA AT SAGA MESSAGE WORKFLOW"
-#define STATUSES  "ACTIVE PREPARING COMMITTING COMMITTED ROLLING_BACK ROLLED_BACK SUSPENDED RUNNING STOPPED"
-#define PROTOCOLS "http json-rpc"
 /* Which transactions are meant, from field number `at` on; `most` bytes of statuses. */
 #define FILTER_FIELDS(at, most)                                                                              \
     [(at) + QUERY_TXN_LIST_STATUS] = {.name = "status",                                                      \
                                       .kind = FIELD_TEXT,                                                    \
                                       .flags = FIELD_SEVERAL,                                                \
                                       .max = (most),                                                         \
-                                      .words = STATUSES},                                                    \
-            [(at) + QUERY_TXN_LIST_MODE] = WORD("mode", 0, MODES),                                           \
+                                      .words = WORDS_STATUS},                                                \
+            [(at) + QUERY_TXN_LIST_MODE] = WORD("mode", 0, WORDS_MODE),                                      \
             [(at) + QUERY_TXN_LIST_BUSINESS_TYPE] = NAME("businessType", 0),                                 \
             [(at) + QUERY_TXN_LIST_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),                               \
             [(at) + QUERY_TXN_LIST_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),                          \
@@ -60,24 +58,23 @@
             [(at) + QUERY_TXN_LIST_OLDER_THAN_MS] = UINT("olderThanMs", 0, TIME_MS_MAX),                     \
             [(at) + QUERY_TXN_LIST_FAILING] = BOOL("failing", 0),                                            \
             [(at) + QUERY_TXN_LIST_NEXT_AFTER_MS] = UINT("nextAfterMs", 0, TIME_MS_MAX),                     \
-            [(at) + QUERY_TXN_LIST_OUTCOME] =                                                                \
-                WORD("outcome", FIELD_SEVERAL | SINCE(8), "IN_DOUBT HEURISTIC UNVERIFIED")
+            [(at) + QUERY_TXN_LIST_OUTCOME] = WORD("outcome", FIELD_SEVERAL | SINCE(8), WORDS_OUTCOME)
 #define DECISION WORD("decision", SINCE(8), "commit rollback continue reviewed")
 /* Retries of one branch, in place of its transaction's. */
 #define BRANCH_OPTION_FIELDS(at)                                                                             \
-    [(at) + BRANCH_OPTION_PROTOCOL] = WORD("protocol", 0, PROTOCOLS),                                        \
+    [(at) + BRANCH_OPTION_PROTOCOL] = WORD("protocol", 0, WORDS_PROTOCOL),                                   \
             [(at) + BRANCH_OPTION_RETRY_BASE_MS] = UINT("retryBaseMs", 0, TIME_MS_MAX),                      \
             [(at) + BRANCH_OPTION_RETRY_CAP_MS] = UINT("retryCapMs", 0, TIME_MS_MAX),                        \
-            [(at) + BRANCH_OPTION_RETRY_FACTOR] = UINT("retryFactor", 0, 1000),                              \
-            [(at) + BRANCH_OPTION_RETRY_JITTER] = UINT("retryJitter", 0, 100),                               \
+            [(at) + BRANCH_OPTION_RETRY_FACTOR] = UINT("retryFactor", 0, RETRY_FACTOR_MAX),                  \
+            [(at) + BRANCH_OPTION_RETRY_JITTER] = UINT("retryJitter", 0, RETRY_JITTER_MAX),                  \
             [(at) + BRANCH_OPTION_RETRY_LIMIT] = UINT("retryLimit", 0, UINT32_MAX - 1)
 #define OPTION_FIELDS(at)                                                                                    \
     [(at) + OPTION_PARENT] = XID("parent", 0), [(at) + OPTION_HEADERS] = HEADERS("headers", 0),              \
             [(at) + OPTION_CALL_TIMEOUT_MS] = UINT("callTimeoutMs", 0, UINT32_MAX),                          \
-            [(at) + OPTION_RETRY_FACTOR] = UINT("retryFactor", 0, 1000),                                     \
-            [(at) + OPTION_RETRY_JITTER] = UINT("retryJitter", 0, 100),                                      \
-            [(at) + OPTION_ORDER] = WORD("order", 0, "parallel forward reverse"),                            \
-            [(at) + OPTION_PROTOCOL] = WORD("protocol", 0, PROTOCOLS),                                       \
+            [(at) + OPTION_RETRY_FACTOR] = UINT("retryFactor", 0, RETRY_FACTOR_MAX),                         \
+            [(at) + OPTION_RETRY_JITTER] = UINT("retryJitter", 0, RETRY_JITTER_MAX),                         \
+            [(at) + OPTION_ORDER] = WORD("order", 0, WORDS_CALL_ORDER),                                      \
+            [(at) + OPTION_PROTOCOL] = WORD("protocol", 0, WORDS_PROTOCOL),                                  \
             [(at) + OPTION_STYLE] = UINT("style", FIELD_INTERNAL, 1),                                        \
             [(at) + OPTION_KEEP] = BOOL("keep", FIELD_INTERNAL),                                             \
             [(at) + OPTION_HOLD] = BOOL("hold", FIELD_INTERNAL)
@@ -150,7 +147,7 @@ static const struct field saga_submit_fields[] = {
     HEAD_FIELDS("SAGA"),
     [SAGA_SUBMIT_STEPS] = OBJECTS("steps", FIELD_WANTED, ASSENT_BRANCHES_MAX, saga_step_fields),
     [SAGA_SUBMIT_CONCURRENT] = BOOL("concurrent", 0),
-    [SAGA_SUBMIT_ON_FAILURE] = WORD("onFailure", 0, "compensate retry suspend"),
+    [SAGA_SUBMIT_ON_FAILURE] = WORD("onFailure", 0, WORDS_ON_FAILURE),
     [SAGA_SUBMIT_RETRY_LIMIT] = UINT("retryLimit", 0, UINT32_MAX - 1),
     OPTION_FIELDS(SAGA_SUBMIT_OPTIONS),
     [TRACESTATE_AT(SAGA_SUBMIT_OPTIONS)] = TRACESTATE,
@@ -267,16 +264,16 @@ static const struct field business_put_fields[] = {
     [BUSINESS_PUT_TIMEOUT_MS] = UINT("timeoutMs", 0, TIME_MS_MAX),
     [BUSINESS_PUT_RETRY_BASE_MS] = UINT("retryBaseMs", 0, TIME_MS_MAX),
     [BUSINESS_PUT_RETRY_CAP_MS] = UINT("retryCapMs", 0, TIME_MS_MAX),
-    [BUSINESS_PUT_RETRY_FACTOR] = UINT("retryFactor", 0, 1000),
-    [BUSINESS_PUT_RETRY_JITTER] = UINT("retryJitter", 0, 100),
+    [BUSINESS_PUT_RETRY_FACTOR] = UINT("retryFactor", 0, RETRY_FACTOR_MAX),
+    [BUSINESS_PUT_RETRY_JITTER] = UINT("retryJitter", 0, RETRY_JITTER_MAX),
     [BUSINESS_PUT_HEADERS] = HEADERS("headers", 0),
     [BUSINESS_PUT_CALL_TIMEOUT_MS] = UINT("callTimeoutMs", 0, UINT32_MAX),
-    [BUSINESS_PUT_PROTOCOL] = WORD("protocol", 0, PROTOCOLS),
-    [BUSINESS_PUT_ORDER] = WORD("order", 0, "parallel forward reverse"),
+    [BUSINESS_PUT_PROTOCOL] = WORD("protocol", 0, WORDS_PROTOCOL),
+    [BUSINESS_PUT_ORDER] = WORD("order", 0, WORDS_CALL_ORDER),
     [BUSINESS_PUT_BRANCHES] = OBJECTS("branches", 0, ASSENT_BRANCHES_MAX, branch_fields),
     [BUSINESS_PUT_STEPS] = OBJECTS("steps", 0, ASSENT_BRANCHES_MAX, saga_step_fields),
     [BUSINESS_PUT_CONCURRENT] = BOOL("concurrent", 0),
-    [BUSINESS_PUT_ON_FAILURE] = WORD("onFailure", 0, "compensate retry suspend"),
+    [BUSINESS_PUT_ON_FAILURE] = WORD("onFailure", 0, WORDS_ON_FAILURE),
     [BUSINESS_PUT_RETRY_LIMIT] = UINT("retryLimit", 0, UINT32_MAX - 1),
     [BUSINESS_PUT_DELAY_MS] = UINT("delayMs", 0, TIME_MS_MAX),
     WHO_AND_WHY(BUSINESS_PUT_BY),
@@ -368,7 +365,7 @@ static const struct field branch_reports_fields[] = {
 static const struct field freeze_fields[] = {
     [FREEZE_XID] = XID("xid", REQ),
     [FREEZE_RESOURCE] = RESOURCE(REQ),
-    [FREEZE_MODE] = WORD("mode", 0, "exclusive shared"),
+    [FREEZE_MODE] = WORD("mode", 0, WORDS_FREEZE_MODE),
     [FREEZE_WAIT_MS] = UINT("waitMs", 0, TIME_MS_MAX),
     END,
 };
@@ -434,7 +431,7 @@ static const struct field query_business_fields[] = {
 };
 static const struct field query_statistics_fields[] = {
     [QUERY_STATISTICS_TYPE] = NAME("businessType", 0),
-    [QUERY_STATISTICS_MODE] = WORD("mode", 0, MODES),
+    [QUERY_STATISTICS_MODE] = WORD("mode", 0, WORDS_MODE),
     END,
 };
 static const struct field query_namespace_fields[] = {END};

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/codec/values.h"
 #include "node/api/http/openapi_schema.h"
 
 #define WORD_MAX 64
@@ -15,7 +16,7 @@
     ":){1,4}(:" HEX "){1,3}|(" HEX ":){1,3}(:" HEX "){1,4}|(" HEX ":){1,2}(:" HEX "){1,5}|" HEX ":(:" HEX    \
     "){1,6}|:((:" HEX "){1,7}|:)|::([Ff]{4}:)?(" BYTE "\\\\.){3}" BYTE ")(%" NAME ")?"
 #define PORT   "([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])"
-#define SERVER "([A-Za-z0-9._-]+|\\\\[[A-Za-z0-9:.%-]+\\\\])(:" PORT ")?"
+#define SERVER "([A-Za-z0-9" PUNCTUATION_HOST "]+|\\\\[[A-Za-z0-9" PUNCTUATION_IPV6 "]+\\\\])(:" PORT ")?"
 
 /* Schemes, in any letter case. */
 #define HTTP     "[Hh][Tt][Tt][Pp][Ss]?"
@@ -71,7 +72,7 @@ static const struct {
     {"/cluster/members", "address", "^(" NAME "|\\\\[(" NAME "|" IP6 ")\\\\]):" PORT "$"},
     {"/resource/{resource}", "address", "^(/[^\\\\x00-\\\\x1f\\\\x7f]*|" SERVER "(," SERVER "){0,7})$"},
     {"/resource/{resource}", "passwordFile", "^/[^\\\\x00-\\\\x1f\\\\x7f]*$"},
-    {"/resource/{resource}", "passwordVariable", "^[A-Za-z0-9_]+$"},
+    {"/resource/{resource}", "passwordVariable", "^[A-Za-z0-9" PUNCTUATION_VARIABLE "]+$"},
     {"/identities/{identity}", "tokenHash", "^([0-9a-f]{64})?$"},
     {"/identities/{identity}", "subject", "^[^\\\\x00-\\\\x1f\\\\x7f]*$"},
     {"grants", "namespace", "^[^\\\\x00-\\\\x1f\\\\x7f]*$"},

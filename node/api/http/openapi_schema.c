@@ -1,6 +1,8 @@
 /* Schemas of OpenAPI from the tables of fields (codec/commands/) and answers (routes.c). */
 #include "node/api/http/openapi_schema.h"
 
+#include "common/codec/values.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -32,19 +34,19 @@ static bool ends(const char *name, const char *tail)
 static const struct {
     const char *name, *words;
 } shared[] = {
-    {"Status", "ACTIVE PREPARING COMMITTING COMMITTED ROLLING_BACK ROLLED_BACK SUSPENDED RUNNING STOPPED"},
-    {"Mode", "TCC XA AT SAGA MESSAGE WORKFLOW"},
-    {"Protocol", "http json-rpc"},
-    {"CallOrder", "parallel forward reverse"},
-    {"OnFailure", "compensate retry suspend"},
-    {"FreezeMode", "exclusive shared"},
-    {"EventOrder", "EQUAL BEFORE AFTER CONCURRENT"},
-    {"WriteOrder", "EQUAL OLDER NEWER CONCURRENT"},
-    {"Resolution", "siblings last_write largest"},
-    {"DatabaseKind", "postgresql mariadb mysql application"},
-    {"DatabaseTls", "prefer disable require verify"},
-    {"ClockKind", "lamport vector version sequence"},
-    {"Role", "viewer client operator admin"},
+    {"Status", WORDS_STATUS},
+    {"Mode", WORDS_MODE},
+    {"Protocol", WORDS_PROTOCOL},
+    {"CallOrder", WORDS_CALL_ORDER},
+    {"OnFailure", WORDS_ON_FAILURE},
+    {"FreezeMode", WORDS_FREEZE_MODE},
+    {"EventOrder", WORDS_EVENT_ORDER},
+    {"WriteOrder", WORDS_WRITE_ORDER},
+    {"Resolution", WORDS_RESOLUTION},
+    {"DatabaseKind", WORDS_DATABASE_KIND},
+    {"DatabaseTls", WORDS_DATABASE_TLS},
+    {"ClockKind", WORDS_CLOCK_KIND},
+    {"Role", WORDS_ROLE},
 };
 #define SHARED (sizeof shared / sizeof shared[0])
 
@@ -121,11 +123,11 @@ static void put_pattern(struct text *out, const struct field *f, const char *pla
     } else if (f->max == ASSENT_URL_BYTES_MAX) {
         text_cstr(out, "^[a-z]+://[!-~]+$");
     } else if (f->max == RESOURCE_NAME_BYTES_MAX && strcmp(f->name, "resource") == 0) {
-        text_cstr(out, "^[A-Za-z0-9._-]+$");
+        text_cstr(out, "^[A-Za-z0-9" PUNCTUATION_RESOURCE "]+$");
     } else if (strcmp(f->name, "by") == 0) { /* of some calls it may be empty: minLength says so */
         text_cstr(out, "^[^\\\\x00-\\\\x1f\\\\x7f]*$");
     } else if (strcmp(f->name, "identity") == 0) {
-        text_cstr(out, "^[A-Za-z0-9._@-]+$");
+        text_cstr(out, "^[A-Za-z0-9" PUNCTUATION_IDENTITY "]+$");
     } else {
         text_cstr(out, (f->flags & FIELD_NAME) != 0 ? "^[^\\\\x00-\\\\x1f\\\\x7f]+$" : "^[^\\\\x00]*$");
     }
@@ -177,7 +179,6 @@ static void put_text_field(struct text *out, const struct field *f, const char *
     text_char(out, '}');
 }
 
-#define DAY_MS  (24ull * 3600 * 1000)
 #define NOTHING UINT64_MAX
 
 /* Numbers that are refused although the table of fields takes them, because old entries hold them. */
@@ -194,21 +195,21 @@ static const struct {
     {NULL, "index", 1, 0},
     {NULL, "atLeast", 1, 0},
     {NULL, "pool", 1, 0},
-    {NULL, "retryBaseMs", 1, DAY_MS},
-    {NULL, "retryCapMs", 1, DAY_MS},
-    {NULL, "retryFactor", 100, 0},
+    {NULL, "retryBaseMs", 1, RETRY_MS_MAX},
+    {NULL, "retryCapMs", 1, RETRY_MS_MAX},
+    {NULL, "retryFactor", RETRY_FACTOR_MIN, 0},
     {NULL, "inactiveMs", 1, 0},
     {NULL, "failedMs", 2, 0},
-    {NULL, "retentionMs", 60 * 1000, 0},
-    {NULL, "auditRetentionMs", DAY_MS, 0},
-    {NULL, "waitMs", 0, 3600 * 1000},
+    {NULL, "retentionMs", RETENTION_MS_MIN, 0},
+    {NULL, "auditRetentionMs", AUDIT_RETENTION_MS_MIN, 0},
+    {NULL, "waitMs", 0, FREEZE_WAIT_MS_MAX},
 };
 
 static void put_number_field(struct text *out, const struct field *f, const char *place)
 {
     unsigned long long least = 0, most = f->max > 0 ? f->max : INT64_MAX;
     if (strcmp(f->name, "timeoutMs") == 0 && f->max > UINT32_MAX) /* of a transaction, not of a call */
-        most = 30 * DAY_MS;
+        most = TXN_TIMEOUT_MS_MAX;
     for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
         if (strcmp(ranges[i].name, f->name) != 0 ||
             (ranges[i].place != NULL && (place == NULL || strcmp(ranges[i].place, place) != 0)))

@@ -6,15 +6,11 @@
 #include "node/api/http/routes.h"
 
 #include "common/codec/parameters.h"
+#include "common/codec/values.h"
 #include "node/api/http/answers.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
 
-#define STATUSES "ACTIVE PREPARING COMMITTING COMMITTED ROLLING_BACK ROLLED_BACK SUSPENDED RUNNING STOPPED"
-#define MODES    "TCC XA AT SAGA MESSAGE WORKFLOW"
-#define ORDERS   "EQUAL BEFORE AFTER CONCURRENT"
-#define OUTCOMES "IN_DOUBT HEURISTIC UNVERIFIED"
-#define FREEZES  "exclusive shared"
 #define BRANCHES                                                                                             \
     "REGISTERED CONFIRMING CONFIRMED CANCELLING CANCELLED EXECUTING EXECUTED FAILED COMPENSATING "           \
     "COMPENSATED ACCEPTED TRYING TRIED RECORDED"
@@ -81,12 +77,12 @@
 /* ---- transactions */
 
 #define STANDING                                                                                             \
-    TEXT("xid"), WORD("status", STATUSES), WORD_IF("was", STATUSES), WORD("stands", STATUSES),               \
-        WORD("mode", MODES), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TEXT("reason"), \
-        TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),                        \
+    TEXT("xid"), WORD("status", WORDS_STATUS), WORD_IF("was", WORDS_STATUS), WORD("stands", WORDS_STATUS),   \
+        WORD("mode", WORDS_MODE), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"),            \
+        TEXT("reason"), TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),        \
         MAYBE(TEXT, "incarnation"), MAYBE(MEMBERS, "results"), MAYBE(UINT, "resultsOmitted"),                \
     {                                                                                                        \
-        "outcome", ANSWER_TEXT, ANSWER_MAYBE, OUTCOMES                                                       \
+        "outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME                                                  \
     }
 #define ARCHIVED        MAYBE(BOOL, "archived")
 #define ARCHIVE_MISSING MAYBE(UINT, "archiveMissing") /* records that the archive has lost */
@@ -96,16 +92,16 @@ SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"), ARCH
 /* With waitMs the status answers, which does not know who created it. */
 SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, "preparedIds"),
       MAYBE(UINT, "globalStatus"));
-SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES),
+SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
-SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES));
-SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", STATUSES),
+SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS));
+SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       WORD("branchStatus", BRANCHES));
 SHAPE(resolved, "BranchResolved", TEXT("xid"), TEXT("branch"),
-      WORD("decision", "COMMIT ROLLBACK WAIT OPERATOR"), WORD("status", STATUSES), BOOL("presumed"));
+      WORD("decision", "COMMIT ROLLBACK WAIT OPERATOR"), WORD("status", WORDS_STATUS), BOOL("presumed"));
 SHAPE(finding, "BranchEvidence", TEXT("branch"), TEXT("resource"), BOOL("registered"),
       WORD("evidence", "PREPARED COMMITTED ROLLED_BACK ABSENT UNKNOWN"), TEXT("detail"));
-SHAPE(evidence, "TransactionEvidence", TEXT("xid"), WORD("status", STATUSES),
+SHAPE(evidence, "TransactionEvidence", TEXT("xid"), WORD("status", WORDS_STATUS),
       WORD_IF("suggestion", "COMMIT ROLLBACK MIXED"), BOOL("more"), LIST("branches", finding));
 SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"), NEXT);
 
@@ -113,18 +109,18 @@ SHAPE(step, "WorkflowStep", TEXT("branch"), TEXT("op"), WORD("status", "SUCCEEDE
       TIME("recordedUs"));
 SHAPE(workflow, "Workflow", STANDING, BOOL("created"), TEXT("name"), TEXT("callbackUrl"), JSON("data"),
       TIME("nextCallbackUs"), UINT("callbacks"), JSON("result"), LIST("steps", step));
-SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("status", STATUSES),
+SHAPE(recorded, "StepRecorded", TEXT("xid"), TEXT("branch"), TEXT("op"), WORD("status", WORDS_STATUS),
       UINT("stepCount"));
 
 #define HEAD                                                                                                 \
-    TEXT("xid"), WORD("status", STATUSES), WORD("stands", STATUSES), WORD("mode", MODES),                    \
+    TEXT("xid"), WORD("status", WORDS_STATUS), WORD("stands", WORDS_STATUS), WORD("mode", WORDS_MODE),       \
         TEXT("businessType"), TEXT("businessKey"), TEXT("owner"), TEXT("reason"), UINT("branchCount"),       \
         UINT("pendingCount"), UINT("timeoutMs"), RETRIES, TIME("createdUs"), TIME("deadlineUs"),             \
         TIME("decidedUs"), TIME("finishedUs"), UINT("token"), UINT("failures"), TEXT("lastError"),           \
-        WORD_IF("outcome", OUTCOMES)
+        WORD_IF("outcome", WORDS_OUTCOME)
 
 SHAPE(statement, "StatementShown", TEXT("sql"), BOOL("any"));
-SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("outcome", OUTCOMES),
+SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("outcome", WORDS_OUTCOME),
       MAYBE(TEXT, "confirmUrl"), MAYBE(TEXT, "cancelUrl"), MAYBE(TEXT, "actionUrl"),
       MAYBE(TEXT, "compensateUrl"), MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
       {"statements", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &statement},
@@ -134,14 +130,13 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
-      WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), TEXT("reason"));
+      WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), TEXT("reason"));
 SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
       ARCHIVE_MISSING, TEXT("parent"), UINT("nestedCount"), UINT("nestedOpen"), TEXT("traceparent"),
-      JSON("customData"), UINT("branchesOmitted"), WORD_IF("suspendedFrom", STATUSES),
+      JSON("customData"), UINT("branchesOmitted"), WORD_IF("suspendedFrom", WORDS_STATUS),
       LIST("timeline", happened), LIST("branches", branch),
       /* of a saga and a message */
-      MAYBE(BOOL, "concurrent"),
-      {"onFailure", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, "compensate retry suspend"},
+      MAYBE(BOOL, "concurrent"), {"onFailure", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, WORDS_ON_FAILURE},
       MAYBE(UINT, "retryLimit"), MAYBE(UINT, "delayMs"), MAYBE(TEXT, "queryUrl"), MAYBE(TIME, "nextQueryUs"),
       MAYBE(UINT, "queries"),
       /* of a workflow */
@@ -149,12 +144,12 @@ SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MA
       MAYBE(UINT, "callbacks"), MAYBE(JSON, "result"), {"steps", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &step});
 SHAPE(listed, "TransactionListed", HEAD, ARCHIVED);
 SHAPE(transactions, "TransactionPage", LIST("transactions", listed), NEXT, ARCHIVE_MISSING);
-SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("status", STATUSES),
-      WORD("mode", MODES), TEXT("businessType"), TEXT("businessKey"), TEXT("reason"), UINT("branchCount"),
-      UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"));
+SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("status", WORDS_STATUS),
+      WORD("mode", WORDS_MODE), TEXT("businessType"), TEXT("businessKey"), TEXT("reason"),
+      UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"));
 SHAPE(tree, "TransactionTree", TEXT("xid"), TEXT("root"), UINT("omitted"), LIST("nodes", tree_node), ARCHIVED,
       ARCHIVE_MISSING);
-SHAPE(count, "TransactionCount", WORD("mode", MODES), WORD("status", STATUSES), UINT("count"));
+SHAPE(count, "TransactionCount", WORD("mode", WORDS_MODE), WORD("status", WORDS_STATUS), UINT("count"));
 SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MAYBE(UINT, "callsPending"),
       MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"));
 SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
@@ -164,8 +159,8 @@ SHAPE(summaries, "NamespacePage", LIST("namespaces", summary), NEXT);
 #define TOTALS                                                                                               \
     UINT("total"), UINT("unfinished"), UINT("committed"), UINT("rolledBack"), UINT("stopped"),               \
         UINT("committedPerMille"), UINT("averageMs"), UINT("longestMs")
-SHAPE(of_mode, "ModeStatistics", WORD("mode", MODES), TOTALS);
-SHAPE(of_type, "BusinessStatistics", WORD("mode", MODES), TEXT("businessType"), TOTALS);
+SHAPE(of_mode, "ModeStatistics", WORD("mode", WORDS_MODE), TOTALS);
+SHAPE(of_type, "BusinessStatistics", WORD("mode", WORDS_MODE), TEXT("businessType"), TOTALS);
 SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of_type),
       MAYBE(UINT, "totalTransactions"), MAYBE(UINT, "successfulTransactions"),
       MAYBE(UINT, "failedTransactions"), MAYBE(NUMBER, "successRate"), MAYBE(NUMBER, "averageExecutionTime"),
@@ -181,7 +176,7 @@ SHAPE(archive, "Archive", BOOL("enabled"), TEXT("resource"), TEXT("schema"), UIN
       UINT("keepMs"), UINT("backlog"), TIME("oldestUs"), UINT("lagMs"), BOOL("backfilling"), UINT("written"),
       UINT("missing"), TEXT("lastError"), {"keys", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &archive_key});
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
-      TEXT("subject"), WORD_IF("before", STATUSES), WORD_IF("after", STATUSES), UINT("position"),
+      TEXT("subject"), WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), UINT("position"),
       UINT("link"), TEXT("previous"), TEXT("hash"), MAYBE(BOOL, "hidden"), ARCHIVED);
 SHAPE(acts, "ActPage", LIST("acts", act), NEXT, ARCHIVE_MISSING);
 
@@ -191,13 +186,13 @@ SHAPE(subscriber, "Subscriber", TEXT("url"), TEXT("remark"), TIME("subscribedUs"
 SHAPE(topic, "Topic", TEXT("topic"), UINT("version"), UINT("urlCount"), LIST("urls", subscriber));
 SHAPE(topics, "TopicPage", LIST("topics", topic), NEXT);
 
-SHAPE(business_changed, "BusinessTypeChanged", TEXT("businessType"), WORD("mode", MODES), UINT("branchCount"),
-      BOOL("created"));
+SHAPE(business_changed, "BusinessTypeChanged", TEXT("businessType"), WORD("mode", WORDS_MODE),
+      UINT("branchCount"), BOOL("created"));
 SHAPE(business_removed, "BusinessTypeRemoved", TEXT("businessType"));
 SHAPE(parameter, "BusinessParameter", TEXT("name"), WORD("type", PARAMETER_TYPES), {"minimum", ANSWER_JSON},
       {"maximum", ANSWER_JSON}, OR_NULL(UINT, "scale"), OR_NULL(UINT, "minLength"),
       OR_NULL(UINT, "maxLength"), BOOL("optional"));
-SHAPE(business, "BusinessType", TEXT("businessType"), WORD("mode", MODES), TEXT("description"),
+SHAPE(business, "BusinessType", TEXT("businessType"), WORD("mode", WORDS_MODE), TEXT("description"),
       {"template", ANSWER_MEMBERS}, {"parameters", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &parameter});
 SHAPE(businesses, "BusinessTypePage", LIST("businessTypes", business), NEXT);
 
@@ -205,11 +200,11 @@ SHAPE(businesses, "BusinessTypePage", LIST("businessTypes", business), NEXT);
 
 SHAPE(resource_changed, "ResourceChanged", TEXT("resource"), UINT("revision"), BOOL("created"));
 SHAPE(resource_removed, "ResourceRemoved", TEXT("resource"));
-SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", "postgresql mariadb mysql application"),
-      TEXT("address"), TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
-      WORD("tls", "prefer disable require verify"), UINT("pool"), UINT("revision"), TIME("changedUs"));
-SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", "postgresql mariadb mysql application"),
-      MAYBE(TEXT, "user"), MAYBE(TEXT, "database"), TEXT("tag"));
+SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), TEXT("address"),
+      TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
+      WORD("tls", WORDS_DATABASE_TLS), UINT("pool"), UINT("revision"), TIME("changedUs"));
+SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), MAYBE(TEXT, "user"),
+      MAYBE(TEXT, "database"), TEXT("tag"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
 SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
       MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));
@@ -232,14 +227,14 @@ SHAPE(problems, "TableProblems", TEXT("resource"), LIST("problems", problem));
 /* ---- freezes */
 
 SHAPE(freeze, "Freeze", TEXT("xid"), TEXT("resource"), WORD("status", "GRANTED WAITING TIMED_OUT NONE"),
-      WORD_IF("mode", FREEZES), UINT("token"), TIME("grantedUs"), WORD_IF("waitingFor", FREEZES),
-      TIME("waitingSinceUs"), TIME("deadlineUs"));
+      WORD_IF("mode", WORDS_FREEZE_MODE), UINT("token"), TIME("grantedUs"),
+      WORD_IF("waitingFor", WORDS_FREEZE_MODE), TIME("waitingSinceUs"), TIME("deadlineUs"));
 SHAPE(freezes, "FreezePage", LIST("freezes", freeze), NEXT);
-SHAPE(holder, "FreezeHolder", TEXT("xid"), WORD("mode", FREEZES), UINT("token"), TIME("grantedUs"));
-SHAPE(waiter, "FreezeWaiter", TEXT("xid"), WORD("mode", FREEZES), BOOL("upgrade"), TIME("waitingSinceUs"),
-      TIME("deadlineUs"));
+SHAPE(holder, "FreezeHolder", TEXT("xid"), WORD("mode", WORDS_FREEZE_MODE), UINT("token"), TIME("grantedUs"));
+SHAPE(waiter, "FreezeWaiter", TEXT("xid"), WORD("mode", WORDS_FREEZE_MODE), BOOL("upgrade"),
+      TIME("waitingSinceUs"), TIME("deadlineUs"));
 SHAPE(frozen, "FrozenResource", TEXT("resource"), LIST("holders", holder), LIST("waiters", waiter));
-SHAPE(frozen_row, "FrozenResourceListed", TEXT("resource"), WORD("mode", FREEZES), UINT("holders"),
+SHAPE(frozen_row, "FrozenResourceListed", TEXT("resource"), WORD("mode", WORDS_FREEZE_MODE), UINT("holders"),
       UINT("waiters"));
 SHAPE(frozen_page, "FrozenResourcePage", LIST("freezes", frozen_row), NEXT);
 SHAPE(locks, "RowLocks", BOOL("lockable"), BOOL("holderRollsBack"), TEXT("why"));
@@ -255,18 +250,18 @@ SHAPE(vector_clock, "VectorClock", TEXT("clock"), UINT("epoch"), COUNTS("vector"
       MAYBE(UINT, "oldestEpoch"), {"members", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &member});
 SHAPE(vector_retired, "VectorMemberRetired", TEXT("clock"), TEXT("node"), UINT("epoch"), UINT("final"),
       WORD("status", "LEAVING RETIRED"), UINT("waiting"));
-SHAPE(vector_order, "VectorOrder", WORD("order", ORDERS));
+SHAPE(vector_order, "VectorOrder", WORD("order", WORDS_EVENT_ORDER));
 
 #define WRITE COUNTS("dot"), COUNTS("past"), JSON("value"), TIME("timeUs"), UINT("position")
 SHAPE(sibling, "Sibling", WRITE);
 SHAPE(written, "VersionWritten", TEXT("object"), COUNTS("dot"),
-      {"order", ANSWER_TEXT, ANSWER_MAYBE, "EQUAL OLDER NEWER CONCURRENT"}, COUNTS("version"),
-      BOOL("conflict"), {"siblings", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &sibling});
+      {"order", ANSWER_TEXT, ANSWER_MAYBE, WORDS_WRITE_ORDER}, COUNTS("version"), BOOL("conflict"),
+      {"siblings", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &sibling});
 SHAPE(object, "VersionedObject", TEXT("object"), COUNTS("version"), BOOL("conflict"),
-      WORD("resolution", "siblings last_write largest"), UINT("history"), LIST("siblings", sibling));
+      WORD("resolution", WORDS_RESOLUTION), UINT("history"), LIST("siblings", sibling));
 SHAPE(past, "PastVersion", WRITE, WORD("operation", "increment merge resolve"), BOOL("current"));
 SHAPE(history, "VersionHistory", TEXT("object"), UINT("recorded"), BOOL("truncated"), LIST("history", past));
-SHAPE(version_order, "VersionOrder", WORD("order", "EQUAL OLDER NEWER CONCURRENT"));
+SHAPE(version_order, "VersionOrder", WORD("order", WORDS_WRITE_ORDER));
 
 #define EVENT_VECTOR(n)                                                                                      \
     {                                                                                                        \
@@ -283,12 +278,12 @@ SHAPE(event_stamps, "TimestampStamps", TEXT("eventId"), TEXT("nodeId"), UINT("la
       OR_NULL(COUNTS, "vectorClock"), OR_NULL(COUNTS, "versionVector"));
 SHAPE(event_pair, "TimestampPair", {"event1", ANSWER_OBJECT, 0, NULL, &event_stamps},
       {"event2", ANSWER_OBJECT, 0, NULL, &event_stamps});
-SHAPE(event_order, "TimestampOrder", TEXT("eventId1"), TEXT("eventId2"), WORD("order", ORDERS),
+SHAPE(event_order, "TimestampOrder", TEXT("eventId1"), TEXT("eventId2"), WORD("order", WORDS_EVENT_ORDER),
       WORD("basis", "SAME LOG LAMPORT TIME VECTOR"), BOOL("certain"), TEXT("why"), INT("timeDifferenceUs"),
-      INT("lamportDifference"), WORD("lamportRelation", ORDERS),
-      {"vectorClockRelation", ANSWER_TEXT, ANSWER_MAYBE, ORDERS},
-      {"versionVectorRelation", ANSWER_TEXT, ANSWER_MAYBE, "EQUAL OLDER NEWER CONCURRENT"},
-      BOOL("hasConflict"), {"details", ANSWER_OBJECT, 0, NULL, &event_pair});
+      INT("lamportDifference"), WORD("lamportRelation", WORDS_EVENT_ORDER),
+      {"vectorClockRelation", ANSWER_TEXT, ANSWER_MAYBE, WORDS_EVENT_ORDER},
+      {"versionVectorRelation", ANSWER_TEXT, ANSWER_MAYBE, WORDS_WRITE_ORDER}, BOOL("hasConflict"),
+      {"details", ANSWER_OBJECT, 0, NULL, &event_pair});
 
 SHAPE(tso, "Timestamps", UINT("timestamp"), UINT("first"), UINT("count"), UINT("physicalMs"),
       UINT("logical"));
@@ -305,18 +300,17 @@ SHAPE(app_node_removed, "ApplicationNodeRemoved", TEXT("node"));
 
 SHAPE(named, "NamedClock", TEXT("name"), MAYBE(UINT, "value"));
 SHAPE(inventory, "NamedClockPage", LIST("names", named), NEXT);
-SHAPE(named_removed, "ClockRemoved", WORD("kind", "lamport vector version sequence"), TEXT("name"));
+SHAPE(named_removed, "ClockRemoved", WORD("kind", WORDS_CLOCK_KIND), TEXT("name"));
 
 /* ---- who may log in */
 
-#define ROLES "viewer client operator admin"
-SHAPE(grant, "GrantShown", TEXT("namespace"), WORD("role", ROLES));
+SHAPE(grant, "GrantShown", TEXT("namespace"), WORD("role", WORDS_ROLE));
 SHAPE(identity_changed, "IdentityChanged", TEXT("identity"), UINT("revision"), BOOL("created"));
 SHAPE(identity_removed, "IdentityRemoved", TEXT("identity"));
-SHAPE(identity, "Identity", TEXT("identity"), WORD_IF("role", ROLES), LIST("grants", grant), TEXT("subject"),
-      {"tokens", ANSWER_NAMES}, UINT("revision"), TIME("changedUs"));
+SHAPE(identity, "Identity", TEXT("identity"), WORD_IF("role", WORDS_ROLE), LIST("grants", grant),
+      TEXT("subject"), {"tokens", ANSWER_NAMES}, UINT("revision"), TIME("changedUs"));
 SHAPE(identities, "IdentityPage", LIST("identities", identity), NEXT);
-SHAPE(whoami, "Caller", TEXT("name"), BOOL("anonymous"), WORD_IF("role", ROLES), LIST("grants", grant));
+SHAPE(whoami, "Caller", TEXT("name"), BOOL("anonymous"), WORD_IF("role", WORDS_ROLE), LIST("grants", grant));
 
 /* ---- the cluster and its nodes */
 

@@ -15,6 +15,7 @@
 #include <strings.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/values.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -70,10 +71,7 @@ const struct field stream_fields[] = {
     [STREAM_AFTER] = {.name = "after", .kind = FIELD_TEXT, .max = EVENT_ID_TEXT_MAX - 1},
     [STREAM_XID] = {.name = "xid", .kind = FIELD_TEXT, .max = ASSENT_XID_BYTES_MAX},
     [STREAM_BUSINESS_TYPE] = {.name = "businessType", .kind = FIELD_TEXT, .max = ASSENT_NAME_BYTES_MAX},
-    [STREAM_MODE] = {.name = "mode",
-                     .kind = FIELD_TEXT,
-                     .max = 32,
-                     .words = "TCC XA AT SAGA MESSAGE WORKFLOW"},
+    [STREAM_MODE] = {.name = "mode", .kind = FIELD_TEXT, .max = 32, .words = WORDS_MODE},
     [STREAM_KIND] = {.name = "kind",
                      .kind = FIELD_TEXT,
                      .flags = FIELD_SEVERAL,
