@@ -8,16 +8,19 @@ find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 
 add_custom_target(threads_tests) # what `make test-thread` builds
 
+add_library(server_shortcuts OBJECT lib/server_shortcuts.c)
+target_link_libraries(server_shortcuts PRIVATE assent_headers)
+
 # assent_test(NAME file.c... LIBS target... [TIMEOUT seconds] [LABEL name]): one cmocka program, one ctest entry.
 # The default label, unit, puts it in `make check`: it takes a few seconds and starts no server.
 function(assent_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT;LABEL" "LIBS")
     add_executable(${name} ${arg_UNPARSED_ARGUMENTS})
-    target_link_libraries(${name} PRIVATE ${arg_LIBS} PkgConfig::CMOCKA)
+    target_link_libraries(${name} PRIVATE ${arg_LIBS} server_shortcuts PkgConfig::CMOCKA)
     target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib ${CMAKE_CURRENT_SOURCE_DIR})
     add_test(NAME ${name} COMMAND ${name})
     if(NOT arg_TIMEOUT)
-        set(arg_TIMEOUT 120)
+        set(arg_TIMEOUT 600)
     endif()
     if(NOT arg_LABEL)
         set(arg_LABEL unit)
@@ -27,6 +30,15 @@ function(assent_test name)
     if("threads" IN_LIST arg_LABEL)
         add_dependencies(threads_tests ${name})
     endif()
+endfunction()
+
+# assent_test_cost(SECONDS test...): skips tests that this build lacks.
+function(assent_test_cost seconds)
+    foreach(name ${ARGN})
+        if(TEST ${name})
+            set_tests_properties(${name} PROPERTIES COST ${seconds})
+        endif()
+    endforeach()
 endfunction()
 
 # Run the program of test `original` once more, with MySQL in place of MariaDB.
@@ -55,6 +67,18 @@ target_include_directories(core_cluster PUBLIC lib
     $<TARGET_PROPERTY:PkgConfig::LIBUV,INTERFACE_INCLUDE_DIRECTORIES>)
 assent_archives(core_cluster raftlog pure)
 target_link_libraries(core_cluster PUBLIC assent_headers raft::raft PkgConfig::LIBISAL)
+
+# The clock of tests that run the product in their own process (lib/virtual_clock.h).
+add_library(virtual_clock STATIC lib/virtual_clock.c lib/equal_priority.c)
+target_include_directories(virtual_clock PUBLIC lib)
+target_link_libraries(virtual_clock PUBLIC Threads::Threads ${CMAKE_DL_LIBS})
+target_link_options(virtual_clock INTERFACE LINKER:--undefined=virtual_clock_advance_us,--undefined=setpriority)
+
+# assentd for clusters that hold an election only when a node is gone (lib/steady_leader.c).
+add_executable(assentd-steady ${CMAKE_SOURCE_DIR}/node/main.c lib/steady_leader.c lib/equal_priority.c)
+target_link_libraries(assentd-steady PRIVATE assent_node assent_commit raft::raft)
+target_link_options(assentd-steady PRIVATE
+    LINKER:--wrap=core_receive,--wrap=core_deadline_ms,--wrap=transport_open,--wrap=transport_close)
 
 # Certificates, made as assentctl makes them.
 add_library(certs STATIC lib/certs.c ${CMAKE_SOURCE_DIR}/client/ctl/certificate.c)

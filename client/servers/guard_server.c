@@ -156,10 +156,17 @@ bool guard_server_run(struct guard_server *s, char *const argv[])
 #define MARIADB_LOG "--innodb-log-file-size=16M"
 #define MYSQL_LOG   "--innodb-redo-log-capacity=32M"
 
+static void run_initialiser(struct guard_server *s, char *const argv[])
+{
+    int status;
+    pid_t pid = spawn(s, s->kind, argv[0], argv);
+    if (waitpid(pid, &status, 0) != pid || status != 0)
+        guard_server_fail(s, "the server's folder could not be initialised");
+}
+
 static void initialise(struct guard_server *s, enum guard_server_kind kind)
 {
     char init[256], data[96];
-    int status;
     if (programs[kind].init == NULL)
         return;
     find_or_skip(programs[kind].init, programs[kind].package, init);
@@ -186,9 +193,10 @@ static void initialise(struct guard_server *s, enum guard_server_kind kind)
                           [GUARD_SERVER_MARIADB] = mariadb,
                           [GUARD_SERVER_MYSQL] = mysql};
     assert(all[kind] != NULL); /* who has a program for it, has its arguments */
-    pid_t pid = spawn(s, kind, init, all[kind]);
-    if (waitpid(pid, &status, 0) != pid || status != 0)
-        guard_server_fail(s, "the server's folder could not be initialised");
+    if (&guard_server_shortcuts != NULL)
+        guard_server_shortcuts.initialise(s, all[kind], run_initialiser);
+    else
+        run_initialiser(s, all[kind]);
 }
 
 void guard_server_create(struct guard_server *s, enum guard_server_kind kind)
@@ -212,11 +220,11 @@ void guard_server_create(struct guard_server *s, enum guard_server_kind kind)
     const struct passwd *user = who(kind);
     if (user != NULL && chown(s->dir, user->pw_uid, user->pw_gid) != 0)
         guard_server_fail(s, "chown");
-    initialise(s, kind);
     bool folder = kind == GUARD_SERVER_POSTGRESQL || kind == GUARD_SERVER_PGBOUNCER;
     snprintf(s->socket, sizeof s->socket, folder ? "%s" : "%s/socket", s->dir);
     snprintf(s->program, sizeof s->program, "%s", program);
     s->kind = kind;
+    initialise(s, kind);
 }
 
 void guard_server_start(struct guard_server *s, enum guard_server_kind kind)
@@ -225,7 +233,7 @@ void guard_server_start(struct guard_server *s, enum guard_server_kind kind)
     guard_server_restart(s, NULL);
 }
 
-#define OPTIONS_MAX 16
+#define OPTIONS_MAX 18
 
 /* Whoever waits 30 s for a lock gets an error: what was left behind by mistake must not hold up the
  * program. */
@@ -286,6 +294,9 @@ void guard_server_restart(struct guard_server *s, const char *const *options)
     size_t n = 0;
     for (char *const *option = all[s->kind]; *option != NULL; option++)
         argv[n++] = *option;
+    for (size_t i = 0; &guard_server_shortcuts != NULL && guard_server_shortcuts.options[s->kind][i] != NULL;
+         i++)
+        argv[n++] = (char *)guard_server_shortcuts.options[s->kind][i];
     for (; options != NULL && *options != NULL && n < 2 * OPTIONS_MAX; options++)
         argv[n++] = (char *)*options;
     argv[n] = NULL;
@@ -312,7 +323,7 @@ void guard_server_wait(struct guard_server *s)
         s->pid = 0;
         guard_server_fail(s, "the server ended");
     }
-    if (++s->waits > 3000)
+    if (++s->waits > 6000)
         guard_server_fail(s, "the server does not answer");
     nanosleep(&(struct timespec){.tv_nsec = 20 * 1000 * 1000}, NULL);
 }

@@ -13,6 +13,7 @@ enum guard_server_kind {
     GUARD_SERVER_MYSQL,    /* the program that ASSENT_MYSQLD names, or mysqld in the usual folders */
     GUARD_SERVER_PGBOUNCER /* started by pooler.h */
 };
+#define GUARD_SERVER_KINDS (GUARD_SERVER_PGBOUNCER + 1)
 
 struct guard_server {
     char dir[64];     /* everything of it, the socket included */
@@ -22,6 +23,14 @@ struct guard_server {
     char program[256];
     int waits; /* since it was started */
 };
+
+/* Runs the program that initialises a server's data directory. */
+typedef void (*guard_server_runner)(struct guard_server *s, char *const argv[]);
+/* Defined only in test programs, which need neither durability nor a fresh installation. */
+extern const struct guard_server_shortcuts {
+    void (*initialise)(struct guard_server *s, char *const argv[], guard_server_runner run);
+    const char *options[GUARD_SERVER_KINDS][3]; /* further ones of the server; NULL ends them */
+} guard_server_shortcuts __attribute__((weak));
 
 /* Is the server installed, with what it needs? */
 bool guard_server_installed(enum guard_server_kind kind);
@@ -42,7 +51,7 @@ void guard_server_crash(struct guard_server *s);
  * one wins; NULL ends them. */
 void guard_server_restart(struct guard_server *s, const char *const *options);
 /* Call between attempts to connect: waits 20 ms; ends the program when the server died or took
- * 60 s. */
+ * 120 s. */
 void guard_server_wait(struct guard_server *s);
 /* Kill it and remove its folder. */
 void guard_server_stop(struct guard_server *s);

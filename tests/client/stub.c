@@ -359,6 +359,7 @@ static void accept_cb(uv_stream_t *listener, int status)
     c->tcp.data = c;
     int rc = uv_accept(listener, (uv_stream_t *)&c->tcp);
     assert(rc == 0);
+    (void)uv_tcp_nodelay(&c->tcp, 1);
     c->next = s->conns;
     s->conns = c;
     uv_read_start((uv_stream_t *)&c->tcp, alloc_cb, read_cb);

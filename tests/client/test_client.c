@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "client/lib/internal.h"
-#include "idle_clock.h"
 #include "stub.h"
 
 /* One loop, two nodes with one state, a client; answers are collected. */
@@ -64,7 +63,7 @@ static void close_client(struct world *w)
     bool closed = false;
     assent_async_close(w->c, gone, &closed);
     while (!closed)
-        run_turn(&w->loop);
+        uv_run(&w->loop, UV_RUN_ONCE);
     w->c = NULL;
 }
 
@@ -99,7 +98,7 @@ static void call(struct world *w, const struct assent_request *r, uint32_t timeo
 static void run_until(struct world *w, int answers)
 {
     while (w->answers < answers)
-        run_turn(&w->loop);
+        uv_run(&w->loop, UV_RUN_ONCE);
 }
 
 static int one(struct world *w, const struct assent_request *r, uint32_t timeout_ms)
@@ -413,7 +412,7 @@ static void the_session_window_holds_back_but_all_run(void **state)
     for (int i = 0; i < 4000; i++)
         call(w, w->tick, 0);
     while (w->c->session.state != SESSION_READY || w->answers == 0) {
-        run_turn(&w->loop);
+        uv_run(&w->loop, UV_RUN_ONCE);
         assert_true(w->c->session.next - w->c->session.acknowledged <= SESSION_WINDOW + 1);
     }
     run_until(w, 4000);
@@ -473,7 +472,7 @@ static void closing_answers_every_call(void **state)
     assent_async_close(w->c, gone, &closed);
     assert_int_equal(assent_async_call(w->c, w->tick, 0, collect, w), ASSENT_CLOSED);
     while (!closed)
-        run_turn(&w->loop);
+        uv_run(&w->loop, UV_RUN_ONCE);
     w->c = NULL;
     assert_int_equal(w->answers, 4);
     int unknown = 0;
@@ -490,7 +489,7 @@ static void closing_ends_the_session(void **state)
     assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
     close_client(w);
     while (w->a.session_closes == 0)
-        run_turn(&w->loop);
+        uv_run(&w->loop, UV_RUN_ONCE);
 }
 
 static void call_again(void *data, const struct assent_reply *reply)

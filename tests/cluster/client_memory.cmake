@@ -1,6 +1,6 @@
 # The client libraries with allocations that fail.  They are linked statically, so that --wrap reaches them.
 assent_test(test_client_memory test_client_memory.c ${CMAKE_SOURCE_DIR}/tests/lib/alloc_fault.c
-    LIBS test_cluster certs assent_tx_static TIMEOUT 300 LABEL cluster)
+    LIBS test_cluster certs assent_tx_static LABEL cluster)
 foreach(symbol malloc calloc realloc strdup open_memstream msgpack_zone_init msgpack_zone_malloc_expand)
     target_link_options(test_client_memory PRIVATE -Wl,--wrap=${symbol})
 endforeach()

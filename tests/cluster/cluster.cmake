@@ -5,15 +5,14 @@ add_library(test_cluster STATIC
     ${CMAKE_SOURCE_DIR}/client/demo/http.c ${CMAKE_SOURCE_DIR}/client/demo/peers.c)
 target_include_directories(test_cluster PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib)
 target_link_libraries(test_cluster PUBLIC PkgConfig::JANSSON Threads::Threads PRIVATE PkgConfig::LIBCURL PkgConfig::CMOCKA)
+add_dependencies(test_cluster assentd assentd-steady)
 
 foreach(subject failover partition clock_jump disk_trouble exactly_once hostile nodes demo example snapshot_install)
-    assent_test(test_${subject} test_${subject}.c LIBS test_cluster TIMEOUT 300 LABEL cluster)
+    assent_test(test_${subject} test_${subject}.c LIBS test_cluster LABEL cluster)
     add_dependencies(test_${subject} assentd)
-    set_tests_properties(test_${subject} PROPERTIES PROCESSORS 2)
 endforeach()
 add_dependencies(test_demo assentctl assent-demo)
 add_dependencies(test_nodes assentctl)
-set_tests_properties(test_demo PROPERTIES TIMEOUT 600) # some twenty programs, each with its own limit
 add_dependencies(test_example assent-demo assent-example-transfer assent-example-saga)
 target_link_libraries(test_exactly_once PRIVATE assent PkgConfig::LIBMICROHTTPD)
 

@@ -1,10 +1,9 @@
 # DTM's clients and three real nodes.
-assent_test(test_dtm test_dtm.c LIBS test_cluster test_participants TIMEOUT 300 LABEL cluster)
+assent_test(test_dtm test_dtm.c LIBS test_cluster test_participants LABEL cluster)
 add_dependencies(test_dtm assentd)
 if(ASSENT_TEST_HOOKS)
     target_compile_definitions(test_dtm PRIVATE ASSENT_TEST_HOOKS)
 endif()
-set_tests_properties(test_dtm PROPERTIES PROCESSORS 2)
 
 # The same by gRPC, with DTM's own client for Go.  Its first build takes minutes.
 assent_test(test_dtm_go test_dtm_go.c LIBS test_cluster guard_server TIMEOUT 900 LABEL integration)

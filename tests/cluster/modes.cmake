@@ -1,4 +1,3 @@
 # The C library's modes at a real node: LABEL cluster.
-assent_test(test_modes test_modes.c LIBS test_cluster assent TIMEOUT 300 LABEL cluster)
+assent_test(test_modes test_modes.c LIBS test_cluster assent LABEL cluster)
 add_dependencies(test_modes assentd)
-set_tests_properties(test_modes PROPERTIES PROCESSORS 2)

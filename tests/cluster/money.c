@@ -77,7 +77,7 @@ void money_settles(struct money *m, const char *in_pq, long pq_balance, const ch
     char pq_sql[128], my_sql[128];
     snprintf(pq_sql, sizeof pq_sql, "select balance from account where name = '%s'", in_pq);
     snprintf(my_sql, sizeof my_sql, "select balance from account where name = '%s'", in_my);
-    for (int i = 0; i < CLUSTER_PATIENCE_MS / 50; i++) {
+    for (int i = 0; i < PATIENCE_MS / 50; i++) {
         left = money_pq(m, "select count(*) from pg_prepared_xacts") + (money_my(m, "xa recover") != -1);
         a = money_pq(m, pq_sql);
         b = money_my(m, my_sql);
@@ -99,9 +99,9 @@ static void resource(struct money *m, const char *name, const char *kind, const 
                              database, "user", user, "tls", "disable");
     int status = 501;
     snprintf(path, sizeof path, "/resource/%s", name);
-    for (int i = 0; status == 501 && i < CLUSTER_PATIENCE_MS / 20; i++) {
+    for (int i = 0; status == 501 && i < PATIENCE_MS / 20; i++) {
         struct http_answer answer;
-        cluster_ask(&m->cluster.nodes[0], "PUT", path, NULL, body, CLUSTER_PATIENCE_MS, &answer);
+        cluster_ask(&m->cluster.nodes[0], "PUT", path, NULL, body, PATIENCE_MS, &answer);
         status = answer.status;
         http_answer_clear(&answer);
         if (status == 501)

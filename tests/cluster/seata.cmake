@@ -1,4 +1,3 @@
 # Seata's clients and three real nodes.
-assent_test(test_seata_failover test_seata_failover.c LIBS test_cluster assent_node TIMEOUT 300 LABEL cluster)
+assent_test(test_seata_failover test_seata_failover.c LIBS test_cluster assent_node LABEL cluster)
 add_dependencies(test_seata_failover assentd)
-set_tests_properties(test_seata_failover PROPERTIES PROCESSORS 2)

@@ -11,8 +11,7 @@
 #include <cmocka.h>
 
 #include "actor.h"
-
-#define PATIENCE_MS 20000
+#include "patience.h"
 
 static uint16_t port;
 

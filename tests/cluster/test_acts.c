@@ -92,8 +92,7 @@ static void an_act_on_many_outlives_the_leader(void **state)
     assert_non_null(leader);
     cluster_list(&c, false, o.endpoints, sizeof(o.endpoints));
     assert_int_equal(pthread_create(&thread, NULL, operate, &o), 0);
-    while (suspended() < KILLED_AT)
-        usleep(1000);
+    step_until(usleep(1000), suspended() >= KILLED_AT);
     cluster_kill(leader);
     assert_true(suspended() < TXNS); /* in the middle indeed */
     cluster_start(&c, leader);

@@ -137,7 +137,7 @@ static void a_commit_with_a_branch_that_did_no_work_takes_the_others_back(void *
         cluster_must(&c, "POST", "/transaction/branch",
                      json_pack("{s:s,s:s,s:s}", "xid", "partial", "branch", "fee", "resource", "bank-b")));
     json_t *body = json_pack("{s:s}", "xid", "partial");
-    cluster_ask(cluster_leader(&c), "POST", "/transaction/commit", NULL, body, CLUSTER_PATIENCE_MS, &answer);
+    cluster_ask(cluster_leader(&c), "POST", "/transaction/commit", NULL, body, PATIENCE_MS, &answer);
     assert_int_equal(answer.status, 409);
     http_answer_clear(&answer);
     json_decref(body);
@@ -174,7 +174,7 @@ static void a_row_that_somebody_changed_waits_for_an_operator(void **state)
     json_decref(shown);
     pg_do(sql, NULL);
     decide("/transaction/rollback", "dirty");
-    for (int ms = 0; ms < CLUSTER_PATIENCE_MS && !told; ms += 50) {
+    for (int ms = 0; ms < PATIENCE_MS && !told; ms += 50) {
         json_t *t = cluster_must(&c, "GET", "/transaction/dirty", NULL);
         char *text = json_dumps(t, 0);
         told = strstr(text, "row (alice) of account was changed after") != NULL;
@@ -272,10 +272,7 @@ static void a_new_leader_upgrades_the_databases(void **state)
         cluster_kill(&c.nodes[i]);
     my_do("drop function assent_at_installed", 0);
     cluster_start_all(&c);
-    for (int ms = 0; my_do(installed, 0) == 0; ms += 50) {
-        assert_true(ms < CLUSTER_PATIENCE_MS);
-        usleep(50000);
-    }
+    wait_until(my_do(installed, 0) != 0);
 }
 
 /* Somebody reads a table that the installation wants for itself.  The rows with tbl 0 are made before that:
@@ -291,8 +288,7 @@ static void an_enrolment_that_takes_too_long_is_continued(void **state)
     assert_int_equal(mysql_query(slow, "begin") + mysql_query(slow, "select count(*) from assent_at_undo"),
                      0);
     mysql_free_result(mysql_store_result(slow));
-    cluster_ask(cluster_leader(&c), "POST", "/resource/bank-b/at/enrol", NULL, table, CLUSTER_PATIENCE_MS,
-                &answer);
+    cluster_ask(cluster_leader(&c), "POST", "/resource/bank-b/at/enrol", NULL, table, PATIENCE_MS, &answer);
     assert_int_equal(answer.status, 409);
     const json_t *error = json_object_get(answer.body, "error");
     assert_non_null(strstr(json_string_value(json_object_get(error, "message")), "to go on"));
@@ -344,8 +340,7 @@ static void a_table_is_enrolled_verified_and_dropped(void **state)
     assert_int_equal(json_array_size(json_object_get(data, "problems")), 1);
     json_decref(data);
     data = json_pack("{s:s}", "table", "nothere");
-    cluster_ask(cluster_leader(&c), "POST", "/resource/bank-a/at/enrol", NULL, data, CLUSTER_PATIENCE_MS,
-                &answer);
+    cluster_ask(cluster_leader(&c), "POST", "/resource/bank-a/at/enrol", NULL, data, PATIENCE_MS, &answer);
     json_decref(data);
     assert_int_equal(answer.status, 409);
     http_answer_clear(&answer);
@@ -374,7 +369,7 @@ static void add_bank(const char *name, const char *kind, const char *address, co
 
 static int start(void **state)
 {
-    static const char *const flags[] = {"--election-ms", "2000", "--orphan-after-ms", "4000", NULL};
+    static const char *const flags[] = {"--orphan-after-ms", "4000", NULL};
     (void)state;
     guard_server_start(&pg, GUARD_SERVER_POSTGRESQL);
     guard_server_start(&my, GUARD_SERVER_MARIADB);

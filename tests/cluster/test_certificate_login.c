@@ -80,7 +80,7 @@ static int by_http(const struct cluster_node *node, const char *method, const ch
                    const char *name)
 {
     struct http_answer a;
-    cluster_ask(node, method, path, NULL, body, CLUSTER_PATIENCE_MS, &a);
+    cluster_ask(node, method, path, NULL, body, PATIENCE_MS, &a);
     json_decref(body);
     const int status = a.status;
     const char *who = json_string_value(json_object_get(json_object_get(a.body, "data"), "name"));
@@ -102,7 +102,7 @@ static struct assent_client *native(const struct cluster_node *node, const char 
     o.cert_file = certs_cert(&certs, name);
     o.key_file = certs_key(&certs, name);
     o.connect_timeout_ms = 10000;
-    o.timeout_ms = CLUSTER_PATIENCE_MS;
+    o.timeout_ms = PATIENCE_MS;
     assert_int_equal(assent_open(&client, &o), ASSENT_OK);
     return client;
 }

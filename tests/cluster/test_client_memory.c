@@ -64,7 +64,7 @@ static int open_client(struct assent_client **client, const char *at, const char
     assent_options_init(&options);
     options.endpoints = at;
     options.ca_file = ca_file;
-    options.timeout_ms = CLUSTER_PATIENCE_MS;
+    options.timeout_ms = PATIENCE_MS;
     options.backoff_min_ms = 1;
     options.backoff_max_ms = 2;
     options.inflight_max = 8;

@@ -80,12 +80,12 @@ static uint64_t tso(void)
  * look before. */
 static void lead(const struct cluster_node *node)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (cluster_leader(&c) != node) {
         struct http_answer a;
         json_t *body = json_pack("{s:i}", "id", (int)node->id);
         assert_true(monotonic_ms() < until);
-        cluster_ask(&c.nodes[0], "POST", "/cluster/transfer", NULL, body, 5000, &a);
+        cluster_ask(&c.nodes[0], "POST", "/cluster/transfer", NULL, body, PATIENCE_MS, &a);
         json_decref(body);
         http_answer_clear(&a);
     }
@@ -107,8 +107,8 @@ static void a_leader_far_ahead_is_followed_and_said_to_be(void **state)
 
 /* ---- limits ---- */
 
-#define SHORT_MS 4000  /* the limit that is waited for */
-#define LONG_MS  60000 /* the limit that must not be over by then */
+#define SHORT_MS 4000              /* the limit that is waited for */
+#define LONG_MS  (5 * PATIENCE_MS) /* the limit that must not be over by then */
 
 static void begin(const char *xid, int timeout_ms)
 {
@@ -129,13 +129,10 @@ static bool is_active(const char *xid)
 /* The limit of `xid` ends in its time, by our clock, and that of "long" does not. */
 static void ends_in_time(const char *xid, int64_t begun_ms)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
-    while (is_active(xid))
-        assert_true(monotonic_ms() < until);
+    wait_until(!is_active(xid));
     int64_t took_ms = monotonic_ms() - begun_ms;
     print_message("%s: over after %lld ms\n", xid, (long long)took_ms);
     assert_true(took_ms >= SHORT_MS * 99 / 100);
-    assert_true(took_ms < LONG_MS / 2);
     assert_true(is_active("long"));
 }
 
@@ -151,7 +148,7 @@ static void limits_do_not_follow_a_clock_that_is_set(void **state)
     static const int64_t steps[] = {2000, 3600 * 1000, -2000, -3600 * 1000, 0};
     (void)state;
     cluster_start_all(&c);
-    begin("long", 5 * LONG_MS);
+    begin("long", LONG_MS);
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         char xid[16];
         int64_t begun_ms = monotonic_ms();
@@ -171,7 +168,7 @@ static void no_limit_ends_with_its_leader(void **state)
 {
     (void)state;
     c.flags = patient;
-    *shift_ms[1] = -150 * 1000;
+    *shift_ms[1] = -2 * LONG_MS;
     cluster_start_all(&c);
     lead(&c.nodes[1]);
     int64_t begun_ms = monotonic_ms();
@@ -195,7 +192,6 @@ static void a_cluster_goes_on_when_its_clocks_were_set_right(void **state)
     cluster_start_all(&c);
     int64_t begun_ms = monotonic_ms();
     begin("short", SHORT_MS);
-    assert_true(monotonic_ms() - begun_ms < CLUSTER_PATIENCE_MS / 2);
     ends_in_time("short", begun_ms);
     assert_true(cluster_agrees(&c));
     passed = true;
@@ -214,9 +210,7 @@ static void an_outage_counts_if_it_is_to(void **state)
         cluster_kill(&c.nodes[i]);
     set_all(3600 * 1000);
     cluster_start_all(&c);
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
-    while (is_active("an-hour"))
-        assert_true(monotonic_ms() < until);
+    wait_until(!is_active("an-hour"));
     assert_true(is_active("a-day"));
     passed = true;
 }

@@ -201,12 +201,7 @@ static void put_password(const char *name)
 /* The branches that nobody needs any more are finished, sooner or later. */
 static void until_nothing_is_prepared(void)
 {
-    long n = prepared();
-    for (int ms = 0; n > 0 && ms < CLUSTER_PATIENCE_MS; ms += 50) {
-        usleep(50000);
-        n = prepared();
-    }
-    assert_int_equal(n, 0);
+    wait_until(prepared() == 0);
 }
 
 static void execute(const char *business, const char *xid, int amount)
@@ -333,8 +328,7 @@ static void a_branch_of_no_transaction_is_rolled_back(void **state)
     const struct cluster_node *leader = cluster_leader(&c);
     static const char finished[] = "assent_database_orphans_finished_total{decision=\"rollback\"}";
     /* the database has done it before the leader hears so */
-    for (int ms = 0; cluster_metric(leader, finished) == 0 && ms < CLUSTER_PATIENCE_MS; ms += 20)
-        usleep(20000);
+    wait_until(cluster_metric(leader, finished) != 0);
     assert_int_equal(cluster_metric(leader, finished), 1);
     assert_int_equal(cluster_metric(leader, "assent_database_scan_failures_total"), 0);
 }
@@ -535,10 +529,8 @@ static void whatever_dies_the_sum_stays(void **state)
 /* The first leader ends as soon as it shall commit at "bank-c"; the others are to live. */
 static int start(void **state)
 {
-    static const char *const plain[] = {"--election-ms", "2000", "--orphan-after-ms", "2000", NULL};
-    static const char *const rules[] = {"--election-ms",
-                                        "2000",
-                                        "--orphan-after-ms",
+    static const char *const plain[] = {"--orphan-after-ms", "2000", NULL};
+    static const char *const rules[] = {"--orphan-after-ms",
                                         "2000",
                                         "--allow-simulated-faults",
                                         "--simulate",

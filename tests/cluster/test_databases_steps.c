@@ -42,9 +42,10 @@ static void make_leader(const struct cluster_node *node)
 {
     for (int i = 0; cluster_leader(&m.cluster) != node; i++) {
         struct http_answer answer;
-        assert_true(i < CLUSTER_PATIENCE_MS / 100);
+        assert_true(i < PATIENCE_MS / 100);
         json_t *body = json_pack("{s:i}", "id", (int)node->id);
-        cluster_ask(cluster_leader(&m.cluster), "POST", "/cluster/transfer", NULL, body, 5000, &answer);
+        cluster_ask(cluster_leader(&m.cluster), "POST", "/cluster/transfer", NULL, body, PATIENCE_MS,
+                    &answer);
         http_answer_clear(&answer);
         json_decref(body);
         usleep(100 * 1000);
@@ -71,7 +72,7 @@ static void execute(const struct cluster_node *node, const char *mode, const cha
     json_t *body = json_pack("{s:s,s:s,s:{s:s}}", "xid", xid, "businessType", mode, "businessData", "to",
                              refused ? "nobody" : "bob");
     cluster_ask(node, "POST", strcmp(mode, "XA") == 0 ? "/xa-jta/xa/execute" : "/transaction/at", NULL, body,
-                CLUSTER_PATIENCE_MS, &answer);
+                PATIENCE_MS, &answer);
     http_answer_clear(&answer);
     json_decref(body);
 }

@@ -121,7 +121,7 @@ static void an_order_is_refunded_by_its_payment_id_after_a_failover(void **state
 static void nothing_stays_after_ctrl_c(void **state)
 {
     char pattern[400];
-    int status, waits = 0;
+    int status;
     glob_t left;
     (void)state;
     remove(w.log);
@@ -132,12 +132,10 @@ static void nothing_stays_after_ctrl_c(void **state)
                   w.file, (char *)NULL);
         _exit(127);
     }
-    while (!log_has("goes down, for") && ++waits < 1000)
-        usleep(20000);
+    wait_until(log_has("goes down, for"));
     assert_int_equal(kill(pid, SIGINT), 0);
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 128 + SIGINT);
-    assert_true(waits < 1000);
     snprintf(pattern, sizeof(pattern), "%s/assent-demo-*", w.place.dir);
     assert_int_equal(glob(pattern, 0, NULL, &left), GLOB_NOMATCH);
 }

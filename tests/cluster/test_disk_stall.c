@@ -14,6 +14,7 @@ static char preload[600], env[3][400];
 static void start(uint32_t nodes, const char *const *flags)
 {
     cluster_init(&c, nodes, flags);
+    c.elections = true;
     cluster_program(preload, sizeof preload, "tests/cluster/libsync_stall.so");
     for (uint32_t i = 0; i < nodes; i++) {
         snprintf(env[i], sizeof env[i], "SYNC_STALL_FILE=%s/stall-%u", c.dir, c.nodes[i].id);
@@ -37,7 +38,7 @@ static void await_status(const struct cluster_node *node, const char *path, int 
     char url[128];
     struct http_answer a = {0};
     snprintf(url, sizeof url, "http://%s:%u%s", node->host, node->http, path);
-    for (int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS; a.status != status; usleep(50000)) {
+    for (int64_t until = monotonic_ms() + PATIENCE_MS; a.status != status; usleep(50000)) {
         if (monotonic_ms() > until)
             fail_msg("%s: status %d, expected %d", path, a.status, status);
         http_call("GET", url, NULL, NULL, 5000, &a);
@@ -52,7 +53,7 @@ static void writes_continue_without_a_stalled_leader_and_it_returns(void **state
     struct cluster_node *old = cluster_leader(&c), *other = &c.nodes[old->id % c.n];
     set_stalled(old, true);
     int status = 0;
-    for (int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS; status != 200 && monotonic_ms() < until;) {
+    for (int64_t until = monotonic_ms() + PATIENCE_MS; status != 200 && monotonic_ms() < until;) {
         struct http_answer a;
         json_t *body = json_object();
         cluster_ask(other, "POST", "/lamport/tick", "Idempotency-Key: during-the-stall", body, 15000, &a);
@@ -83,14 +84,14 @@ static void writes_continue_without_a_stalled_leader_and_it_returns(void **state
 static void leadership_is_transferred_away_from_a_stalled_leader(void **state)
 {
     /* A transfer gives up after four election timeouts. */
-    static const char *const flags[] = {"--election-ms", "1500", NULL};
+    static const char *const flags[] = {"--election-ms", "1500", "--request-timeout-ms", "120000", NULL};
     struct http_answer a;
     (void)state;
     start(3, flags);
     struct cluster_node *old = cluster_leader(&c);
     json_t *body = json_object();
     set_stalled(old, true);
-    cluster_ask(old, "POST", "/cluster/transfer", NULL, body, CLUSTER_PATIENCE_MS, &a);
+    cluster_ask(old, "POST", "/cluster/transfer", NULL, body, PATIENCE_MS, &a);
     json_decref(body);
     assert_int_equal(a.status, 200);
     http_answer_clear(&a);

@@ -166,11 +166,11 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
     assert_non_null(leader);
     for (uint32_t i = 0; i < c.n; i++)
         fill(&c.nodes[i], 3 * 1024 * 1024);
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     do {
         http_answer_clear(&a);
         json_t *body = json_object();
-        cluster_ask(leader, "POST", "/lamport/tick", NULL, body, 15000, &a);
+        cluster_ask(leader, "POST", "/lamport/tick", NULL, body, PATIENCE_MS, &a);
         json_decref(body);
         acknowledged += a.status == 200;
     } while (a.status != 507 && monotonic_ms() < until);
@@ -237,7 +237,7 @@ static void a_damaged_entry_is_refused_and_the_node_replaced(void **state)
     cluster_endpoints(&c, 0, &e);
     struct http_answer a;
     json_t *body = json_pack("{s:s}", "clock", NEEDLE);
-    cluster_ask(leader, "POST", "/lamport/tick", NULL, body, 15000, &a);
+    cluster_ask(leader, "POST", "/lamport/tick", NULL, body, PATIENCE_MS, &a);
     json_decref(body);
     assert_int_equal(a.status, 200);
     http_answer_clear(&a);
@@ -278,7 +278,7 @@ static struct cluster_node *with_needle(void)
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
     json_t *body = json_pack("{s:s}", "clock", NEEDLE);
-    cluster_ask(leader, "POST", "/lamport/tick", NULL, body, 15000, &a);
+    cluster_ask(leader, "POST", "/lamport/tick", NULL, body, PATIENCE_MS, &a);
     json_decref(body);
     assert_int_equal(a.status, 200);
     http_answer_clear(&a);
@@ -289,7 +289,7 @@ static struct cluster_node *with_needle(void)
 static void expect_needle(struct cluster_node *node)
 {
     struct http_answer a;
-    cluster_ask(node, "GET", "/lamport/current?clock=" NEEDLE, NULL, NULL, 15000, &a);
+    cluster_ask(node, "GET", "/lamport/current?clock=" NEEDLE, NULL, NULL, PATIENCE_MS, &a);
     assert_int_equal(a.status, 200);
     assert_int_equal(json_integer_value(json_object_get(json_object_get(a.body, "data"), "value")), 1);
     http_answer_clear(&a);

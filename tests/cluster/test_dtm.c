@@ -17,10 +17,9 @@
 /* One call of a client; longer than a node holds it. */
 #define CALL_MS 20000
 /* Leaders that die, and sagas that are begun for each death at least. */
-#define DEATHS     3
-#define PER_DEATH  15
-#define SAGAS_MAX  4000
-#define PATIENCE_S 60
+#define DEATHS    3
+#define PER_DEATH 15
+#define SAGAS_MAX 4000
 
 static const char *url;
 
@@ -91,7 +90,7 @@ static void status_of(const struct cluster_node *node, const char *gid, char out
 static void must_become(const struct cluster_node *node, const char *gid, const char *want)
 {
     char have[16] = "";
-    for (int64_t end = monotonic_ms() + PATIENCE_S * 1000; monotonic_ms() < end; sleep_ms(20)) {
+    for (int64_t end = monotonic_ms() + PATIENCE_MS; monotonic_ms() < end; sleep_ms(20)) {
         status_of(node, gid, have);
         if (strcmp(have, want) == 0)
             return;
@@ -217,7 +216,7 @@ static void *submit_all(void *arg)
 
 static void wait_begun(unsigned n)
 {
-    for (int64_t end = monotonic_ms() + PATIENCE_S * 1000; atomic_load(&work.begun) < n; sleep_ms(10))
+    for (int64_t end = monotonic_ms() + PATIENCE_MS; atomic_load(&work.begun) < n; sleep_ms(10))
         assert_true(monotonic_ms() < end);
 }
 

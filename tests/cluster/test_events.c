@@ -49,7 +49,7 @@ static bool has(const struct follower *f, const char *part)
 /* Read until it has (NULL: until the end of the stream). */
 static void read_until(struct follower *f, const char *part)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (part == NULL || !has(f, part)) {
         struct pollfd p = {.fd = f->fd, .events = POLLIN};
         assert_true(monotonic_ms() < until);

@@ -23,11 +23,11 @@
 static json_int_t tick_with_key(const struct cluster_node *node, const char *key)
 {
     struct http_answer a = {0};
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     do {
         http_answer_clear(&a);
         json_t *body = json_object();
-        cluster_ask(node, "POST", "/lamport/tick", key, body, 15000, &a);
+        cluster_ask(node, "POST", "/lamport/tick", key, body, PATIENCE_MS, &a);
         json_decref(body);
     } while (a.status != 200 && monotonic_ms() < until);
     assert_int_equal(a.status, 200);
@@ -91,7 +91,7 @@ static void *count_on(void *data)
 static bool callers_go_on(struct caller *callers, unsigned long long more)
 {
     unsigned long long from[CALLERS];
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     for (int i = 0; i < CALLERS; i++)
         from[i] = atomic_load(&callers[i].acknowledged);
     for (int i = 0; i < CALLERS; i++)
@@ -114,7 +114,7 @@ static void a_session_counts_exactly_over_killed_leaders(void **state)
     cluster_list(&c, true, endpoints, sizeof endpoints);
     assent_options_init(&options);
     options.endpoints = endpoints;
-    options.timeout_ms = CLUSTER_PATIENCE_MS;
+    options.timeout_ms = PATIENCE_MS;
     assert_int_equal(assent_open(&client, &options), ASSENT_OK);
     for (int i = 0; i < CALLERS; i++) {
         callers[i].client = client;
@@ -213,7 +213,7 @@ static bool txn_call(struct coordinator *k, struct endpoints *e, const char *pat
 {
     json_t *data;
     char error[600]; /* what retries found wrong does not count */
-    bool ok = cluster_call(e, "POST", path, body, CLUSTER_PATIENCE_MS, &data, error, sizeof(error));
+    bool ok = cluster_call(e, "POST", path, body, PATIENCE_MS, &data, error, sizeof(error));
     json_decref(body);
     json_decref(data);
     if (!ok)
@@ -252,7 +252,7 @@ static void expect_end(const struct coordinator *k, unsigned n)
 {
     const char *want = k->decided[n] == 'c' ? "COMMITTED" : "ROLLED_BACK";
     char path[64], status[32] = "";
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     snprintf(path, sizeof(path), "/transaction/status/txn-%u", n);
     while (strcmp(status, want) != 0 && monotonic_ms() < until) {
         json_t *data = cluster_must(&c, "GET", path, NULL);
@@ -286,7 +286,7 @@ static void transactions_end_as_decided_over_killed_leaders(void **state)
     assert_int_equal(pthread_create(&k.thread, NULL, coordinate, &k), 0);
     for (int kill = 0; kill < KILLS; kill++) {
         unsigned before = atomic_load(&k.begun);
-        int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+        int64_t until = monotonic_ms() + PATIENCE_MS;
         while (atomic_load(&k.begun) < before + 12 && k.wrong[0] == 0 && monotonic_ms() < until)
             sleep_ms(10);
         struct cluster_node *leader = cluster_leader(&c);

@@ -22,7 +22,7 @@ static long long balance(const struct peer *bank, const char *what)
     char url[96];
     struct http_answer a;
     snprintf(url, sizeof url, "%s/accounts", bank->url);
-    http_call("GET", url, NULL, NULL, 5000, &a);
+    http_call("GET", url, NULL, NULL, PATIENCE_MS, &a);
     assert_int_equal(a.status, 200);
     long long v =
         json_integer_value(json_object_get(json_array_get(json_object_get(a.body, "accounts"), 0), what));

@@ -64,11 +64,21 @@ static void a_cluster_killed_as_a_whole_comes_back_with_everything(void **state)
     passed = true;
 }
 
+static int start_product(void **state)
+{
+    static const char *const default_timeout[] = {"--election-ms", "300", NULL};
+    (void)state;
+    cluster_init(&c, 3, default_timeout);
+    c.elections = true;
+    cluster_start_all(&c);
+    return cluster_leader(&c) != NULL ? 0 : -1;
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(killed_leaders_lose_nothing, cluster_up, cluster_down),
-        cmocka_unit_test_setup_teardown(a_cluster_killed_as_a_whole_comes_back_with_everything, cluster_up,
+        cmocka_unit_test_setup_teardown(killed_leaders_lose_nothing, start_product, cluster_down),
+        cmocka_unit_test_setup_teardown(a_cluster_killed_as_a_whole_comes_back_with_everything, start_product,
                                         cluster_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

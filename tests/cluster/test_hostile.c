@@ -112,7 +112,7 @@ static void slow_and_half_open_clients_are_cut_and_disturb_nobody(void **state)
     }
     assert_true(load_goes_on(&load, 50));
     for (int i = 0; i < SLOW; i++) {
-        if (!hung_up(fds[i], CLUSTER_PATIENCE_MS, NULL, 0))
+        if (!hung_up(fds[i], PATIENCE_MS, NULL, 0))
             fail_msg("client %d of kind %d is still connected", i, i % 4);
         close(fds[i]);
     }
@@ -163,10 +163,10 @@ static void connections_above_the_limit_are_refused(void **state)
     assert_true(cluster_metric(leader, "assent_rpc_refused_total") >= 5);
     fill_port(leader->http, 2000);
     struct http_answer a = {0};
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     do { /* and serves again when they are gone */
         http_answer_clear(&a);
-        cluster_ask(leader, "GET", "/cluster", NULL, NULL, 5000, &a);
+        cluster_ask(leader, "GET", "/cluster", NULL, NULL, PATIENCE_MS, &a);
     } while (a.status != 200 && monotonic_ms() < until);
     assert_int_equal(a.status, 200);
     http_answer_clear(&a);
@@ -178,8 +178,7 @@ static void await_livez(const struct cluster_node *node)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     char first[512] = "";
-    for (int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS; strstr(first, " 200 ") == NULL;
-         usleep(20000)) {
+    for (int64_t until = monotonic_ms() + PATIENCE_MS; strstr(first, " 200 ") == NULL; usleep(20000)) {
         assert_true(monotonic_ms() < until);
         int fd = dial(node->http);
         say(fd, request, sizeof(request) - 1);
@@ -202,8 +201,8 @@ static void health_checks_are_answered_without_free_descriptors(void **state)
     assert_int_equal(prlimit(node->pid, RLIMIT_NOFILE, &(struct rlimit){128, before.rlim_max}, NULL), 0);
     for (int i = 0; i < 300; i++)
         fds[i] = dial(i % 2 == 0 ? node->http : node->rpc);
-    assert_true(hung_up(fds[298], CLUSTER_PATIENCE_MS, NULL, 0));
-    assert_true(hung_up(fds[299], CLUSTER_PATIENCE_MS, NULL, 0));
+    assert_true(hung_up(fds[298], PATIENCE_MS, NULL, 0));
+    assert_true(hung_up(fds[299], PATIENCE_MS, NULL, 0));
     await_livez(node);
     assert_true(cluster_log_gets(node, "descriptors_exhausted"));
 
@@ -233,7 +232,7 @@ static void what_is_too_large_is_refused(void **state)
     struct cluster_node *leader = start(NULL);
     int fd = dial(leader->http);
     say(fd, announced, sizeof(announced) - 1);
-    assert_true(hung_up(fd, CLUSTER_PATIENCE_MS, first, sizeof(first)));
+    assert_true(hung_up(fd, PATIENCE_MS, first, sizeof(first)));
     assert_non_null(strstr(first, " 413 "));
     close(fd);
     fd = dial(leader->http);
@@ -242,7 +241,7 @@ static void what_is_too_large_is_refused(void **state)
         say(fd, zeros, sizeof(zeros));
     say(fd, "\r\n0\r\n\r\n", 7);
     first[0] = 0; /* the answer before this one said 413 too */
-    assert_true(hung_up(fd, CLUSTER_PATIENCE_MS, first, sizeof(first)));
+    assert_true(hung_up(fd, PATIENCE_MS, first, sizeof(first)));
     assert_non_null(strstr(first, " 413 "));
     close(fd);
     const uint16_t ports[] = {leader->rpc, leader->raft};
@@ -250,36 +249,32 @@ static void what_is_too_large_is_refused(void **state)
         fd = dial(ports[i]);
         say(fd, frame, sizeof(frame));
         say(fd, zeros, 64);
-        assert_true(hung_up(fd, CLUSTER_PATIENCE_MS, NULL, 0));
+        assert_true(hung_up(fd, PATIENCE_MS, NULL, 0));
         close(fd);
     }
     end_well();
 }
 
-/* A second of random bytes on every port of every node, some after a beginning that
+/* Random bytes on every port of every node, some after a beginning that
  * looks right. */
-static void a_second_of_garbage_changes_nothing(void **state)
+static void garbage_changes_nothing(void **state)
 {
     static const uint8_t begin[][16] = {{0}, "POST /api/v1/", {0, 0, 0, 16, 0x95}, {0, 0, 4, 0}};
-    uint32_t seed = 11, n = 0;
+    uint32_t seed = 11;
     uint8_t bytes[2048];
     (void)state;
     start(NULL);
-    int64_t until = monotonic_ms() + 1000;
-    while (monotonic_ms() < until) {
+    for (uint32_t n = 0; n < 900; n++) {
         const struct cluster_node *node = &c.nodes[n % 3];
         const uint16_t ports[] = {node->raft, node->rpc, node->http};
         int fd = dial(ports[n / 3 % 3]);
-        if (fd < 0)
-            continue;
+        assert_true(fd >= 0);
         for (size_t j = 0; j < sizeof(bytes); j++)
             bytes[j] = (uint8_t)((seed = seed * 1664525u + 1013904223u) >> 24);
         memcpy(bytes, begin[n / 9 % 4], n / 9 % 4 == 0 ? 0 : n / 9 % 4 == 1 ? 13 : 5);
         say(fd, bytes, 1 + seed % sizeof(bytes));
         close(fd);
-        n++;
     }
-    assert_true(n > 50);
     end_well();
 }
 
@@ -310,7 +305,7 @@ int main(void)
         T(connections_above_the_limit_are_refused),
         T(health_checks_are_answered_without_free_descriptors),
         T(what_is_too_large_is_refused),
-        T(a_second_of_garbage_changes_nothing),
+        T(garbage_changes_nothing),
         T(a_second_node_of_one_id_gets_nowhere),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

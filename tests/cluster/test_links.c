@@ -69,7 +69,7 @@ static void options_of(struct assent_options *o, char endpoints[256])
     cluster_list(&c, true, endpoints, 256);
     assent_options_init(o);
     o->endpoints = endpoints;
-    o->timeout_ms = CLUSTER_PATIENCE_MS;
+    o->timeout_ms = PATIENCE_MS;
     o->connect_timeout_ms = 10000;
 }
 
@@ -266,7 +266,7 @@ static int native(uint16_t port, const char *ca, const char *token, char detail[
     o.token = token;
     o.connect_timeout_ms = 10000;
     assert_int_equal(assent_open(&client, &o), ASSENT_OK);
-    int rc = assent_call(client, request, CLUSTER_PATIENCE_MS, &reply);
+    int rc = assent_call(client, request, PATIENCE_MS, &reply);
     snprintf(detail, 256, "%s", reply.detail);
     assent_reply_close(&reply);
     assent_request_close(request);
@@ -291,9 +291,9 @@ static void one_command_starts_a_closed_cluster(void **state)
     assert_non_null(fgets(token, sizeof token, file));
     fclose(file);
     setenv("ASSENT_CA_FILE", ca, 1);
-    http_call("GET", url, NULL, NULL, CLUSTER_PATIENCE_MS, &without);
+    http_call("GET", url, NULL, NULL, PATIENCE_MS, &without);
     setenv("ASSENT_TOKEN", token, 1);
-    http_call("GET", url, NULL, NULL, CLUSTER_PATIENCE_MS, &with);
+    http_call("GET", url, NULL, NULL, PATIENCE_MS, &with);
     unsetenv("ASSENT_TOKEN");
     setenv("ASSENT_CA_FILE", certs_cert(&certs, "ca"), 1);
     assert_int_equal(up, 0);

@@ -26,7 +26,7 @@ static int setup(void **state)
     snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", c.nodes[0].rpc);
     assent_options_init(&options);
     options.endpoints = endpoint;
-    options.timeout_ms = CLUSTER_PATIENCE_MS;
+    options.timeout_ms = PATIENCE_MS;
     return assent_open(&client, &options) == ASSENT_OK ? 0 : -1;
 }
 
@@ -182,7 +182,7 @@ static void a_request_can_be_extended(void **state)
     assent_reply_close(&reply);
     assent_request_close(r);
     assert_int_equal(assent_txn_rollback(shop, "outer", NULL), ASSENT_OK);
-    assert_int_equal(assent_txn_wait(shop, "outer", CLUSTER_PATIENCE_MS, status, sizeof status), ASSENT_OK);
+    assert_int_equal(assent_txn_wait(shop, "outer", PATIENCE_MS, status, sizeof status), ASSENT_OK);
     assert_string_equal(status, "ROLLED_BACK");
     r = assent_request_query("txn");
     assert_int_equal(assent_request_text(r, "xid", "inner"), ASSENT_OK);
@@ -217,7 +217,7 @@ static void what_has_nothing_to_call_is_refused_by_name(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct http_answer a = {0};
         json_t *body = json_loads(rows[i].body, 0, NULL);
-        cluster_ask(&c.nodes[0], "POST", rows[i].path, NULL, body, CLUSTER_PATIENCE_MS, &a);
+        cluster_ask(&c.nodes[0], "POST", rows[i].path, NULL, body, PATIENCE_MS, &a);
         json_decref(body);
         const json_t *error = json_object_get(a.body, "error");
         const char *message = json_string_value(json_object_get(error, "message"));

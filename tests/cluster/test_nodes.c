@@ -143,20 +143,16 @@ static void a_leader_without_a_majority_still_stops(void **state)
     begin = json_pack("{s:s, s:i, s:i, s:[{s:s, s:s, s:s}]}", "xid", "t", "retryBaseMs", 1, "retryCapMs", 1,
                       "branches", "branch", "b", "confirmUrl", url, "cancelUrl", url);
     cluster_endpoints(&c, 0, &e);
-    assert_true(cluster_call(&e, "POST", "/transaction/begin", begin, CLUSTER_PATIENCE_MS, &data, error,
-                             sizeof(error)));
+    assert_true(
+        cluster_call(&e, "POST", "/transaction/begin", begin, PATIENCE_MS, &data, error, sizeof(error)));
     json_decref(data);
     json_decref(begin);
     begin = json_pack("{s:s}", "xid", "t");
-    assert_true(cluster_call(&e, "POST", "/transaction/commit", begin, CLUSTER_PATIENCE_MS, &data, error,
-                             sizeof(error)));
+    assert_true(
+        cluster_call(&e, "POST", "/transaction/commit", begin, PATIENCE_MS, &data, error, sizeof(error)));
     json_decref(data);
     json_decref(begin);
-    for (int ms = 0; !cluster_log_has(leader, "branch_call_failed"); ms += 20) {
-        assert_true(ms < CLUSTER_PATIENCE_MS);
-        usleep(20000);
-        assert_non_null(leader = cluster_leader(&c));
-    }
+    assert_true(cluster_log_gets(leader, "branch_call_failed"));
     for (uint32_t i = 0; i < c.n; i++)
         if (&c.nodes[i] != leader)
             cluster_kill(&c.nodes[i]);
@@ -217,7 +213,7 @@ static void await_recovery(const struct cluster_node *viewer, const struct clust
                            const char *word)
 {
     bool shown = false;
-    for (uint32_t ms = 0; !shown && ms < CLUSTER_PATIENCE_MS; ms += 50) {
+    for (uint32_t ms = 0; !shown && ms < PATIENCE_MS; ms += 50) {
         json_t *view = cluster_view(viewer);
         const json_t *member = json_array_get(json_object_get(view, "nodes"), node->id - 1);
         const char *has = json_string_value(json_object_get(member, "recovery"));

@@ -89,8 +89,7 @@ static void begin_keyed(struct cluster *cluster, char xid[64])
     struct http_answer a;
     json_t *body = json_pack("{s:i}", "timeoutMs", 0);
     assert_non_null(leader);
-    cluster_ask(leader, "POST", "/transaction/begin", "Idempotency-Key: order-7", body, CLUSTER_PATIENCE_MS,
-                &a);
+    cluster_ask(leader, "POST", "/transaction/begin", "Idempotency-Key: order-7", body, PATIENCE_MS, &a);
     assert_int_equal(a.status, 200);
     snprintf(xid, 64, "%s", json_string_value(json_object_get(json_object_get(a.body, "data"), "xid")));
     assert_true(strlen(xid) > 8);
@@ -315,9 +314,7 @@ static void a_download_survives_newer_snapshots(void **state)
         cluster_tick(&c);
         json_decref(cluster_must(&c, "POST", "/cluster/snapshot", json_object()));
     }
-    for (int i = 0; i < CLUSTER_PATIENCE_MS / 10 && access(path, F_OK) == 0; i++)
-        usleep(10000);
-    assert_int_not_equal(access(path, F_OK), 0); /* no name any more */
+    wait_until(access(path, F_OK) != 0); /* no name any more */
     while ((n = read(fd, text, ROW_BYTES)) > 0)
         got += n;
     close(fd);
@@ -353,8 +350,7 @@ static void a_snapshot_that_outlasts_its_request_is_saved(void **state)
     save_backup(file);
     assert_int_equal(cluster_metric(&c.nodes[0], "assent_raft_snapshots_taken_total"), 1);
     size_t acts = 0;
-    for (int i = 0; i < CLUSTER_PATIENCE_MS / 10 && acts == 0;
-         i++) { /* the request that gave up is recorded */
+    for (int i = 0; i < PATIENCE_MS / 10 && acts == 0; i++) { /* the request that gave up is recorded */
         json_t *audit = cluster_must(&c, "GET", "/audit", NULL);
         const json_t *rows = json_object_get(audit, "acts");
         for (size_t k = 0; k < json_array_size(rows); k++) /* the download has a row too */
@@ -395,10 +391,10 @@ static void a_snapshot_that_is_gone_is_not_found(void **state)
     cluster_init(&c, 1, NULL);
     cluster_start_all(&c);
     assert_int_equal(cluster_tick(&c), 1);
-    cluster_ask(&c.nodes[0], "GET", "/cluster/snapshot/1", NULL, NULL, 5000, &a);
+    cluster_ask(&c.nodes[0], "GET", "/cluster/snapshot/1", NULL, NULL, PATIENCE_MS, &a);
     assert_int_equal(a.status, 404);
     http_answer_clear(&a);
-    cluster_ask(&c.nodes[0], "GET", "/cluster/snapshot/x", NULL, NULL, 5000, &a);
+    cluster_ask(&c.nodes[0], "GET", "/cluster/snapshot/x", NULL, NULL, PATIENCE_MS, &a);
     assert_int_equal(a.status, 400);
     http_answer_clear(&a);
     passed = true;
@@ -472,35 +468,17 @@ static uint32_t voters(bool *has, uint32_t id)
     return n;
 }
 
-static long long term_of(const struct cluster_node *node)
-{
-    json_t *view = cluster_view(node);
-    assert_non_null(view);
-    long long term = number(view, "term");
-    json_decref(view);
-    return term;
-}
-
-/* Leadership cannot be handed to the node that has it.  Another one may be elected between the look and the
- * command, which the term tells; then the new leader is named. */
+/* Leadership cannot be handed to the node that has it. */
 static void leadership_stays(const char *at)
 {
-    char said[CLUSTER_SAID_BYTES] = "", id[16];
-    for (int i = 0; i < 10; i++) {
-        struct cluster_node *leader = cluster_leader(&c);
-        assert_non_null(leader);
-        long long term = term_of(leader);
-        snprintf(id, sizeof(id), "%u", leader->id);
-        int status =
-            cluster_hear(&c, said, "client/ctl/assentctl", "--endpoints", at, "member", "transfer", id, NULL);
-        if (status != 0 && strstr(said, "the node leads the cluster already") != NULL)
-            return;
-        leader = cluster_leader(&c);
-        assert_non_null(leader);
-        if (term_of(leader) == term)
-            break;
-    }
-    fail_msg("%s", said);
+    char said[CLUSTER_SAID_BYTES], id[16];
+    struct cluster_node *leader = cluster_leader(&c);
+    assert_non_null(leader);
+    snprintf(id, sizeof(id), "%u", leader->id);
+    if (cluster_hear(&c, said, "client/ctl/assentctl", "--endpoints", at, "member", "transfer", id, NULL) ==
+            0 ||
+        strstr(said, "the node leads the cluster already") == NULL)
+        fail_msg("%s", said);
 }
 
 /* `change`: another node leads between the addition and the rest.  `in_place`: the new one has

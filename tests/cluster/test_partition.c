@@ -26,6 +26,7 @@ static int setup(void **state)
     char why[256];
     (void)state;
     cluster_init(&c, 3, impatient);
+    c.elections = true;
     if (!network_open(&network, &c, why, sizeof(why))) {
         fprintf(stderr, "SKIPPED: partitions are not tried on this machine: %s\n", why);
         network_close(&network);
@@ -67,7 +68,7 @@ static uint32_t leader_seen_by(const struct cluster_node *asked)
 /* Wait until another node than `old` leads, as the others than `old` say. */
 static struct cluster_node *new_leader(const struct cluster_node *old)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (monotonic_ms() < until) {
         for (uint32_t i = 0; i < c.n; i++)
             if (&c.nodes[i] != old && leader_seen_by(&c.nodes[i]) == c.nodes[i].id)
@@ -81,7 +82,7 @@ static struct cluster_node *new_leader(const struct cluster_node *old)
 static void answers(const struct cluster_node *node, const char *method, const char *path, int status)
 {
     struct http_answer a = {0};
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     do {
         http_answer_clear(&a);
         json_t *body = strcmp(method, "POST") == 0 ? json_pack("{s:s}", "clock", "probe") : NULL;
@@ -115,7 +116,7 @@ static long long tick_elsewhere(const struct cluster_node *cut)
     for (uint32_t i = 0; i < c.n; i++)
         if (&c.nodes[i] != cut)
             snprintf(e.at[e.n++], sizeof(e.at[0]), "%s:%u", c.nodes[i].host, c.nodes[i].http);
-    if (!cluster_call(&e, "POST", "/lamport/tick", body, CLUSTER_PATIENCE_MS, &data, error, sizeof(error)))
+    if (!cluster_call(&e, "POST", "/lamport/tick", body, PATIENCE_MS, &data, error, sizeof(error)))
         fail_msg("%s", error);
     long long value = json_integer_value(json_object_get(data, "value"));
     json_decref(body);

@@ -52,7 +52,7 @@ static void restore(void)
 /* Wait until exactly `n` transactions are in doubt; gives the listing. */
 static json_t *await_doubts(size_t n)
 {
-    for (int i = 0; i < CLUSTER_PATIENCE_MS / 50; i++) {
+    for (int i = 0; i < PATIENCE_MS / 50; i++) {
         json_t *page = cluster_must(&m.cluster, "GET", "/transactions?outcome=IN_DOUBT", NULL);
         if (json_array_size(json_object_get(page, "transactions")) == n)
             return page;
@@ -103,10 +103,7 @@ static void commit_transfer(json_t *begun, const char *account)
     json_decref(cluster_must(&m.cluster, "POST", "/transaction/commit",
                              json_pack("{s:s, s:b}", "xid", text_of(begun, "xid"), "prepared", true)));
     json_decref(begun);
-    for (int i = 0; money_pq(&m, "select count(*) from pg_prepared_xacts") > 0; i++) {
-        assert_true(i < CLUSTER_PATIENCE_MS / 20);
-        usleep(20 * 1000);
-    }
+    wait_until(money_pq(&m, "select count(*) from pg_prepared_xacts") == 0);
 }
 
 static void expect_half_committed(const char *xid)

@@ -143,7 +143,7 @@ static json_t *saga(const char *xid, uint16_t port, const char *secret)
 static int submit(uint32_t node, const char *path, json_t *body, char error[64])
 {
     struct http_answer a;
-    cluster_ask(&c.nodes[node], "POST", path, NULL, body, CLUSTER_PATIENCE_MS, &a);
+    cluster_ask(&c.nodes[node], "POST", path, NULL, body, PATIENCE_MS, &a);
     const char *code = json_string_value(json_object_get(json_object_get(a.body, "error"), "code"));
     snprintf(error, 64, "%s", code != NULL ? code : "");
     int status = a.status;
@@ -157,7 +157,7 @@ static char *transaction(uint32_t node, const char *xid)
     struct http_answer a;
     char path[128];
     snprintf(path, sizeof path, "/transaction/%s", xid);
-    cluster_ask(&c.nodes[node], "GET", path, NULL, NULL, CLUSTER_PATIENCE_MS, &a);
+    cluster_ask(&c.nodes[node], "GET", path, NULL, NULL, PATIENCE_MS, &a);
     char *text = json_dumps(a.body, JSON_COMPACT);
     http_answer_clear(&a);
     return text;
@@ -166,7 +166,7 @@ static char *transaction(uint32_t node, const char *xid)
 /* Wait until the transaction shows the text. */
 static void shows(const char *xid, const char *part)
 {
-    for (int i = 0; i < CLUSTER_PATIENCE_MS / 20; i++) {
+    for (int i = 0; i < PATIENCE_MS / 20; i++) {
         char *text = transaction(0, xid);
         bool there = strstr(text, part) != NULL;
         free(text);

@@ -19,12 +19,11 @@
 #include "node/api/seata/seata_body.h"
 #include "node/api/seata/seata_frame.h"
 
-#define CLIENTS    6
-#define DEATHS     3
-#define PER_DEATH  20 /* transactions that end between two deaths, at least */
-#define OPEN_MS    50 /* each stays open so long */
-#define ANSWER_S   30 /* as Seata's clients wait */
-#define PATIENCE_S 60
+#define CLIENTS   6
+#define DEATHS    3
+#define PER_DEATH 20 /* transactions that end between two deaths, at least */
+#define OPEN_MS   50 /* each stays open so long */
+#define ANSWER_S  30 /* as Seata's clients wait */
 
 static int up(void **state)
 {
@@ -119,10 +118,10 @@ static void client_close(struct client *k)
     text_close(&k->out);
 }
 
-/* Until somebody answers: first node `first`, then the others.  False: PATIENCE_S are over. */
+/* Until somebody answers: first node `first`, then the others.  False: PATIENCE_MS are over. */
 static bool ask_any(struct client *k, uint32_t first, const struct seata_message *m)
 {
-    const int64_t end = monotonic_ms() + PATIENCE_S * 1000;
+    const int64_t end = monotonic_ms() + PATIENCE_MS;
     for (uint32_t i = first; monotonic_ms() < end; i++)
         if (k->fd < 0 && !dial(k, &c.nodes[i % c.n]))
             sleep_ms(10);
@@ -174,7 +173,7 @@ static void *work_on(void *arg)
 static void wait_committed(unsigned more)
 {
     const unsigned want = atomic_load(&work.committed) + more;
-    for (int64_t end = monotonic_ms() + PATIENCE_S * 1000; atomic_load(&work.committed) < want; sleep_ms(10))
+    for (int64_t end = monotonic_ms() + PATIENCE_MS; atomic_load(&work.committed) < want; sleep_ms(10))
         assert_true(monotonic_ms() < end);
 }
 

@@ -43,14 +43,8 @@ static enum MHD_Result serve(void *data, struct MHD_Connection *connection, cons
 
 static void a_crash_after_the_answer_repeats_the_call(void **state)
 {
-    /* who leads keeps leading while the others start again, also on a busy machine */
-    static const char *const plain[] = {"--election-ms", "2000", NULL};
-    static const char *const rules[] = {"--election-ms",
-                                        "2000",
-                                        "--allow-simulated-faults",
-                                        "--simulate",
-                                        "mode=SAGA,op=action,fault=crash,count=1",
-                                        NULL};
+    static const char *const rules[] = {"--allow-simulated-faults", "--simulate",
+                                        "mode=SAGA,op=action,fault=crash,count=1", NULL};
     (void)state;
     struct MHD_Daemon *server =
         MHD_start_daemon(MHD_USE_INTERNAL_POLLING_THREAD, 0, NULL, NULL, serve, NULL, MHD_OPTION_END);
@@ -59,7 +53,7 @@ static void a_crash_after_the_answer_repeats_the_call(void **state)
     cluster_start_all(&c);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
-    c.flags = plain; /* the others are to live */
+    c.flags = NULL; /* the others are to live */
     for (uint32_t i = 0; i < c.n; i++) {
         if (&c.nodes[i] == leader)
             continue;

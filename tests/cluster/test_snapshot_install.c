@@ -35,7 +35,7 @@ static json_t *call(const char *method, const char *path, json_t *body)
     json_t *data = NULL;
     char error[512];
     cluster_endpoints(&c, 0, &e);
-    if (!cluster_call(&e, method, path, body, CLUSTER_PATIENCE_MS, &data, error, sizeof(error)))
+    if (!cluster_call(&e, method, path, body, PATIENCE_MS, &data, error, sizeof(error)))
         fail_msg("%s %s: %s", method, path, error);
     json_decref(body);
     return data;
@@ -47,13 +47,13 @@ static void *write_on(void *data)
     while (!atomic_load(&stop) && wrong[0] == 0) {
         json_t *answer, *body = json_object();
         char error[512];
-        if (!cluster_call(e, "POST", "/lamport/tick", body, CLUSTER_PATIENCE_MS, &answer, error,
-                          sizeof(error)))
+        if (!cluster_call(e, "POST", "/lamport/tick", body, PATIENCE_MS, &answer, error, sizeof(error)))
             snprintf(wrong, sizeof(wrong), "%s", error);
         else
             atomic_fetch_add(&written, 1);
         json_decref(body);
         json_decref(answer);
+        sleep_ms(10); /* the pace of the load */
     }
     return NULL;
 }
@@ -149,13 +149,8 @@ static void an_emptied_node_pulls_a_snapshot_while_writes_go_on(void **state)
     assert_int_equal(pthread_create(&thread, NULL, write_on, &e), 0);
     struct cluster_node *fourth = replace_third();
     unsigned long long before = atomic_load(&written);
-    int64_t until = monotonic_ms() + 4 * CLUSTER_PATIENCE_MS;
-    while ((!caught_up(fourth->id) || atomic_load(&written) < before + 10) && monotonic_ms() < until) {
-        check_memory(&most);
-        sleep_ms(20);
-    }
-    assert_true(caught_up(fourth->id));
-    assert_true(atomic_load(&written) >= before + 10); /* nobody waited for it */
+    wait_until((check_memory(&most), atomic_load(&written) >= before + 10)); /* nobody waits for it */
+    step_until((check_memory(&most), usleep(50000)), caught_up(fourth->id));
     json_decref(call("POST", "/cluster/members/4/promote", NULL));
     atomic_store(&stop, true);
     pthread_join(thread, NULL);

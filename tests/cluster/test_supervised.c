@@ -58,7 +58,7 @@ static int hear(char *out, size_t size)
 {
     for (int alive = 0;; alive++) {
         struct pollfd ready = {.fd = supervisor, .events = POLLIN};
-        assert_int_equal(poll(&ready, 1, CLUSTER_PATIENCE_MS), 1);
+        assert_int_equal(poll(&ready, 1, PATIENCE_MS), 1);
         const ssize_t n = recv(supervisor, out, size - 1, 0);
         assert_true(n > 0);
         out[n] = 0;
@@ -72,7 +72,7 @@ static int status_of(const char *path)
     char url[128];
     struct http_answer a;
     (void)snprintf(url, sizeof url, "http://127.0.0.1:%u%s", c.nodes[0].http, path);
-    http_call("GET", url, NULL, NULL, 5000, &a);
+    http_call("GET", url, NULL, NULL, PATIENCE_MS, &a);
     const int status = a.status;
     http_answer_clear(&a);
     return status;
@@ -97,7 +97,7 @@ static void a_supervisor_hears_that_the_node_serves_and_lives(void **state)
     assert_int_equal(status_of("/livez"), 200);
     for (int i = 0; i < 3; i++) {
         struct pollfd ready = {.fd = supervisor, .events = POLLIN};
-        assert_int_equal(poll(&ready, 1, CLUSTER_PATIENCE_MS), 1);
+        assert_int_equal(poll(&ready, 1, PATIENCE_MS), 1);
         const ssize_t n = recv(supervisor, text, sizeof text - 1, 0);
         assert_int_equal(n, 10);
         assert_memory_equal(text, "WATCHDOG=1", 10);
@@ -135,8 +135,8 @@ static void log_and_metrics_hold_no_secrets(void **state)
                              "steps", "actionUrl", "http://127.0.0.1:1/x?key=secret-query", "headers",
                              "Authorization", "secret-header", "payload", "secret-payload");
     assert_non_null(body);
-    cluster_ask(&c.nodes[0], "POST", "/transaction/saga", "Authorization: Bearer secret-token", body, 5000,
-                &a);
+    cluster_ask(&c.nodes[0], "POST", "/transaction/saga", "Authorization: Bearer secret-token", body,
+                PATIENCE_MS, &a);
     json_decref(body);
     assert_int_equal(a.status, 200);
     http_answer_clear(&a);
@@ -168,7 +168,7 @@ static void sigterm_says_not_ready_before_the_doors_close(void **state)
     assert_string_equal(text, "STOPPING=1");
     assert_int_equal(status_of("/readyz"), 503);
     json_t *body = json_object();
-    cluster_ask(&c.nodes[0], "POST", "/lamport/tick", NULL, body, 5000, &a);
+    cluster_ask(&c.nodes[0], "POST", "/lamport/tick", NULL, body, PATIENCE_MS, &a);
     json_decref(body);
     assert_int_equal(a.status, 200); /* those who do not know yet are served */
     http_answer_clear(&a);

@@ -158,23 +158,10 @@ static CURLcode ask(struct ask *a)
     return rc;
 }
 
-static int64_t now_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
-
-static void pause_ms(long ms)
-{
-    const struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-    nanosleep(&t, NULL);
-}
-
 /* Ask until the answer is 200. */
 static bool becomes_ready(uint16_t port, const char *cert)
 {
-    for (int64_t until = now_ms() + CLUSTER_PATIENCE_MS; now_ms() < until; pause_ms(20)) {
+    for (int64_t until = monotonic_ms() + PATIENCE_MS; monotonic_ms() < until; sleep_ms(20)) {
         struct ask a = {.port = port, .path = "/readyz", .cert = cert};
         if (ask(&a) == CURLE_OK && a.status == 200)
             return true;
@@ -318,7 +305,7 @@ static void *load_run(void *data)
 /* Until the node shows the certificate with this name. */
 static bool shows(uint16_t port, const char *name)
 {
-    for (int64_t until = now_ms() + CLUSTER_PATIENCE_MS; now_ms() < until; pause_ms(20)) {
+    for (int64_t until = monotonic_ms() + PATIENCE_MS; monotonic_ms() < until; sleep_ms(20)) {
         struct ask a = {.port = port};
         if (ask(&a) == CURLE_OK && strstr(a.name, name) != NULL)
             return true;
@@ -340,7 +327,7 @@ static void certificates_are_exchanged_under_load(void **state)
     kill(c.nodes[0].pid, SIGHUP);
     const bool by_signal = shows(c.nodes[0].http, "third");
     for (int before = atomic_load(&load.done), i = 0; atomic_load(&load.done) < before + 3 && i < 3000; i++)
-        pause_ms(10);
+        sleep_ms(10);
     atomic_store(&load.stop, true);
     pthread_join(thread, NULL);
     assert_true(by_itself);
@@ -410,7 +397,7 @@ static void a_handshake_that_never_ends_is_cut_and_holds_up_nobody(void **state)
     enum { MANY = 50 };
     static const char begun[] = {0x16, 3, 1, 2, 0, 1, 0, 1, (char)0xfc, 3, 3}; /* of a ClientHello */
     int fds[MANY];
-    const int64_t from = now_ms();
+    const int64_t from = monotonic_ms();
     for (int i = 0; i < MANY; i++)
         fds[i] = silent(picky.nodes[0].http, begun, i % 2 == 0 ? 0 : sizeof begun);
     for (int i = 0; i < 5; i++) {
@@ -420,19 +407,19 @@ static void a_handshake_that_never_ends_is_cut_and_holds_up_nobody(void **state)
         assert_int_equal(a.status, 200);
     }
     const long long before = turns(picky.nodes[0].http);
-    const int64_t since = now_ms();
-    pause_ms(1000);
-    const long long rate = (turns(picky.nodes[0].http) - before) * 1000 / (now_ms() - since);
+    const int64_t since = monotonic_ms();
+    sleep_ms(1000);
+    const long long rate = (turns(picky.nodes[0].http) - before) * 1000 / (monotonic_ms() - since);
     assert_true(rate < 1000); /* it waits, and does not ask again and again */
     for (int i = 0; i < MANY; i++) {
         char byte[64];
         struct pollfd p = {.fd = fds[i], .events = POLLIN};
-        assert_int_equal(poll(&p, 1, CLUSTER_PATIENCE_MS), 1);
+        assert_int_equal(poll(&p, 1, PATIENCE_MS), 1);
         while (recv(fds[i], byte, sizeof byte, 0) > 0) /* an alert may come first */
             continue;
         close(fds[i]);
     }
-    assert_true(now_ms() - from >= READ_S * 1000);
+    assert_true(monotonic_ms() - from >= READ_S * 1000);
 }
 
 /* ---- the start ---- */

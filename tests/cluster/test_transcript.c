@@ -72,7 +72,7 @@ static bool state_is(const char *xid, const char *state)
 
 static void wait_state(const char *xid, const char *state)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (!state_is(xid, state)) {
         if (monotonic_ms() > until)
             fail_msg("%s never came to %s", xid, state);
@@ -111,7 +111,7 @@ static void go_on(const char *call, const char *xid)
         json_t *answer = NULL;
         expand(body, sizeof(body), rest[i].body, xid);
         json_t *json = json_loads(body, 0, NULL);
-        cluster_call(&e, "POST", rest[i].path, json, CLUSTER_PATIENCE_MS, &answer, error, sizeof(error));
+        cluster_call(&e, "POST", rest[i].path, json, PATIENCE_MS, &answer, error, sizeof(error));
         json_decref(json);
         json_decref(answer);
     }
@@ -190,7 +190,7 @@ static void kill_at(const char *point, const char *xid)
 {
     if (point[0] == '@')
         wait_state(xid, point);
-    else if (!actor_wait_held(CLUSTER_PATIENCE_MS))
+    else if (!actor_wait_held(PATIENCE_MS))
         fail_msg("%s: %s was never called", xid, point);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
@@ -231,10 +231,8 @@ static void the_next_leader_brings_it_to_the_same_end(void **state)
 
 static int setup(void **state)
 {
-    static const char *const hasty[] = {"--heartbeat-ms", "20", "--election-ms", "200", NULL};
-    (void)state;
     url = actor_open();
-    return cluster_up_with(3, hasty);
+    return cluster_up(state);
 }
 
 static int teardown(void **state)

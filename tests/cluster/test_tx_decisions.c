@@ -30,7 +30,7 @@ static int setup(void **state)
     snprintf(manager.nodes, sizeof manager.nodes, "127.0.0.1:%u", c.nodes[0].rpc);
     assent_options_init(&options);
     options.endpoints = manager.nodes;
-    options.timeout_ms = CLUSTER_PATIENCE_MS;
+    options.timeout_ms = PATIENCE_MS;
     int rc = assent_open(&manager.client, &options);
     other.client = manager.client;
     return rc == ASSENT_OK ? 0 : -1;

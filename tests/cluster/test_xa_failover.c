@@ -85,9 +85,7 @@ static void *work(void *data)
 
 static void wait_for(int n)
 {
-    for (int i = 0; transfers < n && i < CLUSTER_PATIENCE_MS / 10; i++)
-        usleep(10 * 1000);
-    assert_true(transfers >= n);
+    wait_until(transfers >= n);
 }
 
 static void what_was_answered_is_true_in_both_databases(void **state)

@@ -113,7 +113,7 @@ static int move_money(char **argv)
         assent_xa_open(&xa, client) != ASSENT_OK)
         broken("open", "");
     /* The timeout must not come before the point of death. */
-    assent_xa_set_timeout(xa, point == KNOWN ? 2000 : point == PREPARED ? 5000 : CLUSTER_PATIENCE_MS);
+    assent_xa_set_timeout(xa, point == KNOWN ? 2000 : point == PREPARED ? 5000 : PATIENCE_MS);
     if (assent_xa_begin(xa) != ASSENT_OK || assent_xa_pq_join(xa, "bank-a", "debit", pg) != ASSENT_OK ||
         assent_xa_mariadb_join(xa, "bank-b", "credit", my) != ASSENT_OK)
         broken("begin", assent_xa_detail(xa));
@@ -269,9 +269,7 @@ static void the_cluster_knows_every_end(void **state)
 {
     size_t n = 0;
     (void)state;
-    for (int i = 0; !all_ended(&n) && i < CLUSTER_PATIENCE_MS / 50; i++)
-        usleep(50 * 1000);
-    assert_true(all_ended(&n));
+    wait_until(all_ended(&n));
     assert_int_equal(n, 7); /* six of libassent-xa, and the rollback that libassent-tx has resolved */
     assert_int_equal(cluster_metric(&m.cluster.nodes[0], "assent_database_heuristics_total"), 0);
 }

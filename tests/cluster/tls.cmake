@@ -1,16 +1,13 @@
 # HTTPS: real nodes, certificates made for the test.
 assent_test(test_tls test_tls.c ${CMAKE_SOURCE_DIR}/client/ctl/certificate.c LIBS test_cluster PkgConfig::LIBCURL
-            PkgConfig::GNUTLS TIMEOUT 300 LABEL cluster)
+            PkgConfig::GNUTLS LABEL cluster)
 add_dependencies(test_tls assentd assentctl)
-set_tests_properties(test_tls PROPERTIES PROCESSORS 2)
 # The same for all other links.
-assent_test(test_links test_links.c LIBS test_cluster certs assent TIMEOUT 300 LABEL cluster)
+assent_test(test_links test_links.c LIBS test_cluster certs assent LABEL cluster)
 add_dependencies(test_links assentd assentctl)
-set_tests_properties(test_links PROPERTIES PROCESSORS 2)
 # Closed nodes: a certificate in the place of a token.
-assent_test(test_certificate_login test_certificate_login.c LIBS test_cluster certs assent TIMEOUT 300 LABEL cluster)
+assent_test(test_certificate_login test_certificate_login.c LIBS test_cluster certs assent LABEL cluster)
 add_dependencies(test_certificate_login assentd assentctl)
-set_tests_properties(test_certificate_login PROPERTIES PROCESSORS 2)
 # Certificates and tokens of other tools; revocation on open connections.
 find_program(PYTHON3 python3)
 if(PYTHON3)

@@ -5,7 +5,7 @@ target_link_libraries(test_participants PUBLIC PkgConfig::LIBMICROHTTPD Threads:
 
 assent_test(test_actor test_actor.c LIBS test_participants)
 foreach(subject transcript bad_input) # they wait for elections most of the time, so others may run beside them
-    assent_test(test_${subject} test_${subject}.c LIBS test_cluster test_participants TIMEOUT 300 LABEL cluster)
+    assent_test(test_${subject} test_${subject}.c LIBS test_cluster test_participants LABEL cluster)
     add_dependencies(test_${subject} assentd)
 endforeach()
 target_sources(test_transcript PRIVATE transcripts.c)

@@ -23,7 +23,7 @@
 
 #include "free_port.h"
 
-#define ARGS_MAX 48
+#define ARGS_MAX 64
 
 /* ---- ports, programs, files ---- */
 
@@ -88,11 +88,13 @@ static int kill_users_of(const char *dir)
  * holds nothing open but the pipe, so that who reads the test's output does not wait for it. */
 static void guard_run(int pipe_end, const char *dir)
 {
-    char byte;
+    char byte = 0;
     dup2(pipe_end, 0);
     close_range(1, ~0u, 0);
     while (read(0, &byte, 1) < 0 && errno == EINTR)
         continue;
+    if (byte != 0) /* the nodes have ended, and the directory is to stay */
+        _exit(0);
     for (int calm = 0; calm < 5; calm++) { /* one that was just being started shows up a little later */
         if (kill_users_of(dir) > 0)
             calm = 0;
@@ -163,7 +165,7 @@ static int wait_exit(pid_t pid, int64_t patience_ms)
 
 int cluster_run(const char *log, char *const argv[])
 {
-    return wait_exit(spawn(log, argv, NULL), 2 * CLUSTER_PATIENCE_MS); /* it may start servers of its own */
+    return wait_exit(spawn(log, argv, NULL), PATIENCE_MS);
 }
 
 /* ---- nodes ---- */
@@ -250,8 +252,17 @@ void cluster_close(struct cluster *c, bool failed)
             cluster_print_end(c->nodes[i].log);
         cluster_kill(&c->nodes[i]);
     }
-    remove_tree(c->dir);
+    if (!c->keep || write(c->guard, "k", 1) != 1)
+        remove_tree(c->dir);
     close(c->guard);
+}
+
+static bool has_flag(const struct cluster *c, const char *flag)
+{
+    for (const char *const *f = c->flags; f != NULL && *f != NULL; f++)
+        if (strcmp(*f, flag) == 0)
+            return true;
+    return false;
 }
 
 void cluster_start(struct cluster *c, struct cluster_node *node)
@@ -260,7 +271,10 @@ void cluster_start(struct cluster *c, struct cluster_node *node)
     char *argv[ARGS_MAX];
     size_t n = 0, used = 0;
     assert(node->pid == 0);
-    cluster_program(program, sizeof(program), "node/assentd");
+    if (c->program != NULL)
+        snprintf(program, sizeof(program), "%s", c->program);
+    else
+        cluster_program(program, sizeof(program), c->elections ? "node/assentd" : "tests/assentd-steady");
     for (uint32_t i = 0; i < c->voters; i++)
         used += (size_t)snprintf(voters + used, sizeof(voters) - used, "%s%u=%s:%u", i > 0 ? "," : "",
                                  c->nodes[i].id, c->nodes[i].peer_host, c->nodes[i].raft);
@@ -283,6 +297,11 @@ void cluster_start(struct cluster *c, struct cluster_node *node)
     ARG("--raft-listen"), ARG(raft);
     if (c->name != NULL)
         ARG("--cluster-name"), ARG(c->name);
+    /* Reads and transfers of leadership time out after multiples of the configured election timeout. */
+    if (c->program == NULL && !has_flag(c, "--election-ms"))
+        ARG("--election-ms"), ARG("1000");
+    if (c->program == NULL && !has_flag(c, "--log-presize-mb"))
+        ARG("--log-presize-mb"), ARG("4");
     for (const char *const *f = c->flags; f != NULL && *f != NULL; f++) {
         assert(n + 1 < ARGS_MAX);
         ARG(*f);
@@ -317,7 +336,7 @@ int cluster_stop(struct cluster_node *node)
 
 int cluster_wait_exit(struct cluster_node *node)
 {
-    int status = wait_exit(node->pid, CLUSTER_PATIENCE_MS);
+    int status = wait_exit(node->pid, PATIENCE_MS);
     node->pid = 0;
     return status;
 }
@@ -340,7 +359,7 @@ json_t *cluster_view(const struct cluster_node *node)
     char url[128];
     struct http_answer a;
     snprintf(url, sizeof(url), "%s://%s:%u/api/v1/cluster", scheme(node), node->host, node->http);
-    http_call("GET", url, NULL, NULL, 2000, &a);
+    http_call("GET", url, NULL, NULL, 10000, &a);
     json_t *data = a.status == 200 ? json_incref(json_object_get(a.body, "data")) : NULL;
     http_answer_clear(&a);
     return data;
@@ -353,7 +372,7 @@ static json_int_t number(const json_t *object, const char *key)
 
 struct cluster_node *cluster_leader(struct cluster *c)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (monotonic_ms() < until) {
         for (uint32_t i = 0; i < c->n; i++) {
             json_t *view = c->nodes[i].pid != 0 ? cluster_view(&c->nodes[i]) : NULL;
@@ -388,7 +407,7 @@ void cluster_list(const struct cluster *c, bool native, char *out, size_t size)
 
 bool cluster_agrees(struct cluster *c)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (monotonic_ms() < until) {
         json_int_t index = -1;
         char digest[64] = "";
@@ -425,7 +444,7 @@ bool cluster_log_has(const struct cluster_node *node, const char *text)
 
 bool cluster_log_gets(const struct cluster_node *node, const char *text)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     while (!cluster_log_has(node, text)) {
         if (monotonic_ms() > until)
             return false;
@@ -452,7 +471,7 @@ static bool is_newest(const struct cluster_node *node)
 
 bool cluster_upgraded(const struct cluster *c)
 {
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     for (uint32_t i = 0; i < c->n; i++)
         while (!is_newest(&c->nodes[i])) {
             if (monotonic_ms() > until)
@@ -478,7 +497,7 @@ json_t *cluster_must(struct cluster *c, const char *method, const char *path, js
     json_t *data = NULL;
     char error[512];
     cluster_endpoints(c, 0, &e);
-    if (!cluster_call(&e, method, path, body, CLUSTER_PATIENCE_MS, &data, error, sizeof(error)))
+    if (!cluster_call(&e, method, path, body, PATIENCE_MS, &data, error, sizeof(error)))
         fail_msg("%s %s: %s", method, path, error);
     json_decref(body);
     return data;
@@ -488,7 +507,7 @@ const char *cluster_end_of(struct cluster *c, const char *xid)
 {
     static char status[40];
     char path[200];
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     snprintf(path, sizeof(path), "/transaction/status/%s", xid);
     for (;;) {
         json_t *data = cluster_must(c, "GET", path, NULL);
@@ -536,7 +555,7 @@ long long cluster_metric(const struct cluster_node *node, const char *name)
     curl_easy_setopt(easy, CURLOPT_URL, url);
     curl_easy_setopt(easy, CURLOPT_PROXY, "");
     curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, 5000L);
+    curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)PATIENCE_MS);
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_page);
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, page);
     if (node->https)

@@ -14,10 +14,11 @@
 #include <sys/types.h>
 
 #include "client/demo/demo.h"
+#include "patience.h"
 
 #define CLUSTER_NODES_MAX   8
 #define CLUSTER_SAID_BYTES  2000
-#define CLUSTER_PATIENCE_MS 60000 /* for anything that must happen; sanitizers and two cores are slow */
+#define CLUSTER_PATIENCE_MS PATIENCE_MS
 
 struct cluster_node {
     uint32_t id;
@@ -40,7 +41,12 @@ struct cluster {
     const char *name;         /* --cluster-name; NULL: the default */
     bool closed;              /* without --insecure: `flags` say who may come in */
     const char *const *flags; /* further flags of every node, NULL ends them; may be NULL */
-    bool grpc;                /* they serve gRPC too */
+    /* Elections are the subject: the nodes are the product's assentd, and replace a leader that is silent.
+     * Otherwise they replace only one that has disconnected (steady_leader.c). */
+    bool elections;
+    const char *program; /* for benchmarks: the path of an assentd that runs with its own defaults */
+    bool keep;           /* cluster_close() leaves the directory */
+    bool grpc;           /* they serve gRPC too */
 };
 
 /* Choose ports and a directory for `voters` nodes; starts nothing. */
@@ -57,11 +63,11 @@ void cluster_kill(struct cluster_node *node);
 /* SIGTERM; the exit status, -1 when it did not exit by itself. */
 int cluster_stop(struct cluster_node *node);
 /* Wait for a process that should end by itself; its exit status, -1
- * after CLUSTER_PATIENCE_MS. */
+ * after PATIENCE_MS. */
 int cluster_wait_exit(struct cluster_node *node);
 void cluster_wipe(struct cluster_node *node);
 
-/* The running node that leads and says so itself; NULL after CLUSTER_PATIENCE_MS. */
+/* The running node that leads and says so itself; NULL after PATIENCE_MS. */
 struct cluster_node *cluster_leader(struct cluster *c);
 /* `/cluster` as one node sees it; NULL: no answer.  The caller's. */
 json_t *cluster_view(const struct cluster_node *node);
@@ -73,9 +79,9 @@ void cluster_list(const struct cluster *c, bool native, char *out, size_t size);
 bool cluster_agrees(struct cluster *c);
 /* Does the node's log hold the text? */
 bool cluster_log_has(const struct cluster_node *node, const char *text);
-/* Wait until it does; false after CLUSTER_PATIENCE_MS. */
+/* Wait until it does; false after PATIENCE_MS. */
 bool cluster_log_gets(const struct cluster_node *node, const char *text);
-/* Wait until every node works at the newest feature level it knows; false after CLUSTER_PATIENCE_MS. */
+/* Wait until every node works at the newest feature level it knows; false after PATIENCE_MS. */
 bool cluster_upgraded(const struct cluster *c);
 
 /* One request to this node alone; `path` below /api/v1, `header` and `body` (borrowed) may
@@ -85,7 +91,7 @@ void cluster_ask(const struct cluster_node *node, const char *method, const char
 /* A request that must succeed, at any node; takes `body`, gives the answer's data.  Fails the
  * test else. */
 json_t *cluster_must(struct cluster *c, const char *method, const char *path, json_t *body);
-/* Wait until a transaction has ended; how.  The last status that was seen after CLUSTER_PATIENCE_MS.  Valid
+/* Wait until a transaction has ended; how.  The last status that was seen after PATIENCE_MS.  Valid
  * until the next call. */
 const char *cluster_end_of(struct cluster *c, const char *xid);
 /* `lamport/tick` of the default clock, at any node; its value. */

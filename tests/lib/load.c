@@ -15,8 +15,8 @@ static void *write_on(void *data)
     while (!atomic_load(w->stop) && w->wrong[0] == 0) {
         json_t *answer, *body = json_pack("{s:s}", "clock", w->clock);
         char error[512];
-        bool ok = cluster_call(&w->e, "POST", "/lamport/tick", body, CLUSTER_PATIENCE_MS, &answer, error,
-                               sizeof(error));
+        bool ok =
+            cluster_call(&w->e, "POST", "/lamport/tick", body, PATIENCE_MS, &answer, error, sizeof(error));
         json_decref(body);
         unsigned long long want = atomic_load(&w->acknowledged) + 1;
         json_int_t value = json_integer_value(json_object_get(answer, "value"));
@@ -58,7 +58,7 @@ void load_stop(struct load *l)
 bool load_goes_on(struct load *l, unsigned long long more)
 {
     unsigned long long from[LOAD_WRITERS];
-    int64_t until = monotonic_ms() + CLUSTER_PATIENCE_MS;
+    int64_t until = monotonic_ms() + PATIENCE_MS;
     for (uint32_t i = 0; i < LOAD_WRITERS; i++)
         from[i] = atomic_load(&l->writers[i].acknowledged);
     for (uint32_t i = 0; i < LOAD_WRITERS; i++)

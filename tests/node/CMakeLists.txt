@@ -8,3 +8,7 @@ file(GLOB parts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cmake)
 foreach(part ${parts})
     include(${part})
 endforeach()
+
+# ctest starts the tests with the highest COST, in seconds, first.
+assent_test_cost(120 test_at_mariadb test_at_mysql)
+assent_test_cost(40 test_databases_try_mysql test_at_postgresql test_node_large)

@@ -1,7 +1,7 @@
 # Calls to branches, against participants in the test's own process.
 add_library(executor_world STATIC ${CMAKE_CURRENT_SOURCE_DIR}/executor_world.c)
 target_include_directories(executor_world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(executor_world PUBLIC node_participant assent_executor sm_harness)
+target_link_libraries(executor_world PUBLIC node_participant assent_executor sm_harness virtual_clock)
 
 assent_test(test_executor executor/test_executor.c LIBS executor_world)
 assent_test(test_executor_report executor/test_executor_report.c LIBS executor_world)

@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "virtual_clock.h"
+
 /* A proposal on its way. */
 struct proposal {
     struct proposal *next;
@@ -94,17 +96,16 @@ static int64_t now_us(void *data)
 
 /* ---- the world ---- */
 
-static void on_guard(uv_timer_t *timer)
+static void on_step(uv_timer_t *timer)
 {
-    struct world *w = timer->data;
-    w->late = --w->guard_left == 0;
+    (void)timer;
 }
 
-void world_guard_start(struct world *w)
+void world_step(struct world *w)
 {
-    w->late = false;
-    w->guard_left = 12000; /* turns that wait end after 5 ms */
-    uv_timer_start(&w->guard, on_guard, 5, 5);
+    uv_timer_start(&w->step, on_step, 5, 5);
+    uv_run(&w->loop, UV_RUN_ONCE);
+    uv_timer_stop(&w->step);
 }
 
 void world_executor(struct world *w, struct executor_config config)
@@ -178,8 +179,10 @@ void world_log_start(struct world *w)
 
 void world_turns(struct world *w, int n)
 {
-    while (n-- > 0)
+    while (n-- > 0) {
+        virtual_clock_await_threads();
         uv_run(&w->loop, UV_RUN_NOWAIT);
+    }
 }
 
 struct executor_metrics world_metrics(struct world *w)
@@ -204,8 +207,8 @@ int world_setup(void **state)
     participant_open(&w->p, &w->loop);
     participant_open(&w->q, &w->loop);
     uv_timer_init(&w->loop, &w->log);
-    uv_timer_init(&w->loop, &w->guard);
-    w->log.data = w->guard.data = w;
+    uv_timer_init(&w->loop, &w->step);
+    w->log.data = w;
     w->last = &w->first;
     *state = w;
     return 0;
@@ -222,7 +225,7 @@ int world_teardown(void **state)
     participant_close(&w->p);
     participant_close(&w->q);
     uv_close((uv_handle_t *)&w->log, NULL);
-    uv_close((uv_handle_t *)&w->guard, NULL);
+    uv_close((uv_handle_t *)&w->step, NULL);
     uv_run(&w->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&w->loop), 0);
     sm_harness_close(&w->h);

@@ -1,10 +1,11 @@
 /* The world of an executor's test: a real state machine, two scripted participants, and a log
- * that applies what was proposed on the next turn of the loop. */
+ * that applies what was proposed on the next turn of the loop.  It runs on the clock of virtual_clock.h. */
 #ifndef TESTS_EXECUTOR_WORLD_H
 #define TESTS_EXECUTOR_WORLD_H
 
 #include "node/executor/executor.h"
 #include "participant.h"
+#include "patience.h"
 #include "sm_harness.h"
 
 struct world {
@@ -12,7 +13,7 @@ struct world {
     struct sm_harness h;
     struct executor *ex;
     struct participant p, q;
-    uv_timer_t log, guard;
+    uv_timer_t log, step;
     struct proposal *first, **last;
     bool log_stopped; /* keep proposals waiting */
     int refuse;       /* so many proposals are refused with BUSY */
@@ -20,8 +21,7 @@ struct world {
     uint32_t proposed, failures;
     struct executor_fault fault; /* the last one; its texts are gone */
     uint32_t faults;
-    bool closed, late;
-    int guard_left;
+    bool closed;
     char error[300]; /* of the last failed call */
     void *data;      /* the test's */
 };
@@ -49,17 +49,9 @@ void world_log_start(struct world *w);
 /* The callback for executor_close(); it sets `closed`. */
 void world_closed(void *data);
 
-void world_guard_start(struct world *w);
-
-/* Run the loop until `condition` holds; the guard ends it after many times what anything
- * here takes. */
-#define until(w, condition)                                                                                  \
-    do {                                                                                                     \
-        world_guard_start(w);                                                                                \
-        while (!(condition) && !(w)->late)                                                                   \
-            uv_run(&(w)->loop, UV_RUN_ONCE);                                                                 \
-        uv_timer_stop(&(w)->guard);                                                                          \
-        assert_true(condition);                                                                              \
-    } while (0)
+/* Turn the loop once, waiting at most 5 ms of virtual time. */
+void world_step(struct world *w);
+/* Run the loop until `condition` holds. */
+#define until(w, condition) step_until(world_step(w), condition)
 
 #endif /* TESTS_EXECUTOR_WORLD_H */

@@ -21,9 +21,11 @@
 #include "node/api/http/http.h"
 #include "node/api/rpc/rpc.h"
 
-/* Turns without news after which a test gives up; each waits STEP_MS at most. */
-#define PATIENCE 4000
-#define STEP_MS  5
+/* In virtual time. */
+#define STEP_MS    5
+#define PAUSE_MS   20
+#define SETTLE_MS  50
+#define SILENCE_MS 20000
 
 static void on_step(uv_timer_t *timer)
 {
@@ -50,6 +52,7 @@ static void turn(struct harness *h, uv_run_mode mode)
 void harness_step(struct harness *h)
 {
     uv_timer_t timer;
+    h->stepped = true;
     uv_timer_init(&h->loop, &timer);
     uv_timer_start(&timer, on_step, STEP_MS, 0);
     turn(h, UV_RUN_ONCE);
@@ -57,9 +60,22 @@ void harness_step(struct harness *h)
     turn(h, UV_RUN_NOWAIT);
 }
 
+static void run_for(struct harness *h, uint64_t ms)
+{
+    const uint64_t end_ns = uv_hrtime() + ms * 1000000;
+    step_until(harness_step(h), uv_hrtime() >= end_ns);
+}
+
 void harness_settle(struct harness *h)
 {
-    for (int i = 0; i < 10; i++)
+    run_for(h, SETTLE_MS);
+}
+
+void harness_pause(struct harness *h)
+{
+    if (h->stepped)
+        run_for(h, PAUSE_MS);
+    else
         harness_step(h);
 }
 
@@ -136,7 +152,7 @@ void client_open_at(struct client *c, struct harness *h, const char *address)
     int status = connect(c->fd, (struct sockaddr *)&in, sizeof in);
     assert(status == 0);
     fcntl(c->fd, F_SETFL, O_NONBLOCK);
-    /* Otherwise a second small write waits 40 ms for a delayed acknowledgement, as long as harness_settle(). */
+    /* Otherwise a second small write waits for a delayed acknowledgement, which takes real time. */
     status = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     assert(status == 0);
 }
@@ -190,7 +206,8 @@ void client_send(struct client *c, const void *bytes, size_t size)
 
 bool client_more(struct client *c)
 {
-    for (int i = 0; i < PATIENCE && !c->closed; i++) {
+    for (const uint64_t end_ns = uv_hrtime() + SILENCE_MS * UINT64_C(1000000);
+         uv_hrtime() < end_ns && !c->closed;) {
         if (client_read(c))
             return true;
         if (!c->closed)

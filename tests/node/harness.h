@@ -1,4 +1,5 @@
-/* Nodes over the fake log in one process, and a client whose waiting drives their loop. */
+/* Nodes over the fake log in one process, and a client whose waiting drives their loop.  They run on
+ * the clock of virtual_clock.h. */
 #ifndef TESTS_NODE_HARNESS_H
 #define TESTS_NODE_HARNESS_H
 
@@ -7,9 +8,9 @@
 
 #include "fake_raftlog.h"
 #include "node/node.h"
+#include "patience.h"
 
-#define HARNESS_NODES_MAX   3
-#define HARNESS_PATIENCE_NS 30000000000ull
+#define HARNESS_NODES_MAX 3
 
 struct harness {
     uv_loop_t loop;
@@ -18,23 +19,21 @@ struct harness {
     int n;
     char dir[HARNESS_NODES_MAX][64];
     uint64_t longest_us; /* processor time of the longest turn of the loop so far */
+    bool stepped;        /* set by harness_step() */
 };
 
 /* Start `n` nodes; further options of assentd for all of them, ended by NULL.  The first leads
  * term 1. */
 void harness_start(struct harness *h, int n, const char *const *options);
 void harness_stop(struct harness *h);
-/* Turn the loop until nothing moves for a moment. */
+/* A barrier: run the loop for 50 ms of virtual time, which passes only after all threads have done their work. */
 void harness_settle(struct harness *h);
-/* Turn the loop once, waiting at most a few milliseconds. */
+/* Turn the loop once, waiting at most 5 ms of virtual time. */
 void harness_step(struct harness *h);
 /* Turn it until `condition` holds; a test that waits for too long fails. */
-#define harness_until(h, condition)                                                                          \
-    do {                                                                                                     \
-        for (const uint64_t from_ = uv_hrtime(); !(condition); harness_step(h))                              \
-            if (uv_hrtime() - from_ > HARNESS_PATIENCE_NS)                                                   \
-                fail_msg("waited in vain: %s", #condition);                                                  \
-    } while (0)
+#define harness_until(h, condition) step_until(harness_pause(h), ((h)->stepped = false, (condition)))
+/* One step.  After a condition that made requests, 20 ms instead: their traffic would keep time from passing. */
+void harness_pause(struct harness *h);
 
 struct client {
     struct harness *h;
@@ -54,7 +53,7 @@ void client_send(struct client *c, const void *bytes, size_t size);
 /* One request; client_wait() takes its reply. */
 void client_ask(struct client *c, const char *method, const char *path, const char *headers,
                 const char *body);
-/* Turn the loop and read; false when `ms` of loop time passed without news. */
+/* Turn the loop and read; false when the connection is closed, or after 20 s of virtual time without news. */
 bool client_more(struct client *c);
 /* Turn the loop so often: does nothing come meanwhile, and is the connection still open? */
 bool client_hears_nothing(struct client *c, int turns);

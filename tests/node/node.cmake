@@ -1,7 +1,7 @@
 # Doors and process: units without a log, and whole nodes over a fake one.
 add_library(node_harness STATIC fake_raftlog.c harness.c nodes.c)
 target_include_directories(node_harness PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(node_harness PUBLIC assent_node node_participant PkgConfig::CMOCKA)
+target_link_libraries(node_harness PUBLIC assent_node node_participant virtual_clock PkgConfig::CMOCKA)
 
 assent_test(test_node_json base/test_json.c LIBS assent_node)
 assent_test(test_node_json_plain base/test_json_plain.c LIBS assent_json PkgConfig::JANSSON)
@@ -19,7 +19,7 @@ assent_test(test_node_business test_business.c LIBS node_harness)
 assent_test(test_node_alert telemetry/test_alert.c LIBS node_harness)
 assent_test(test_node_spans telemetry/test_spans.c LIBS node_harness)
 assent_test(test_node_outcomes telemetry/test_outcomes.c LIBS node_harness)
-assent_test(test_node_large api/http/test_large.c LIBS node_harness TIMEOUT 400 LABEL threads)
+assent_test(test_node_large api/http/test_large.c LIBS node_harness LABEL threads)
 assent_test(test_node_http api/http/test_http.c LIBS node_harness)
 assent_test(test_node_serves config/test_serves.c LIBS node_harness)
 assent_test(test_node_state_pages replica/test_state_pages.c LIBS assent_node LABEL threads)

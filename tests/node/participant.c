@@ -291,6 +291,7 @@ static void on_connection(uv_stream_t *server, int status)
     assert(rv == 0);
     rv = uv_accept(server, (uv_stream_t *)&l->tcp);
     assert(rv == 0);
+    (void)uv_tcp_nodelay(&l->tcp, 1); /* a delayed acknowledgement would take real time */
     rv = uv_read_start((uv_stream_t *)&l->tcp, on_alloc, on_read);
     assert(rv == 0);
 }

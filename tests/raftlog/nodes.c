@@ -13,11 +13,8 @@
 
 #include <cmocka.h>
 
-/* Half an election timeout, and more than any test lets an apply take. */
-#define CLOCK_GAP_MS (150 * SLOWNESS)
-
-#include "clamped_clock.h"
 #include "free_port.h"
+#include "virtual_clock.h"
 
 uv_loop_t loop;
 char root[64];
@@ -66,8 +63,11 @@ static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, 
     node->applies++;
     if (n > node->apply_commands)
         node->apply_commands = n;
-    if (node->apply_ms + node->command_us > 0)
-        usleep(node->apply_ms * 1000 + n * node->command_us);
+    if (node->apply_ms + node->command_us > 0) {
+        usleep(100); /* the log counts elapsed time only if the thread has slept */
+        virtual_clock_await_threads();
+        virtual_clock_advance_us(node->apply_ms * 1000 + n * node->command_us);
+    }
     if (node->apply_cpu_ms > 0)
         burn_cpu(node->apply_cpu_ms);
 }
@@ -174,7 +174,7 @@ void node_config(struct node *n, uint32_t i, uint32_t voters)
     n->config.servers_n = voters;
     n->config.join = voters == 0;
     n->config.heartbeat_ms = 30;
-    n->config.election_ms = 300 * SLOWNESS;
+    n->config.election_ms = 300;
     n->config.disk_map_bytes = 1 << 30; /* address space, not disk */
     n->config.disk_presize_bytes = 1 << 20;
     n->config.min_free_bytes = 1;
@@ -223,16 +223,7 @@ void join_open(uint32_t i)
     must_open(&nodes[i]);
 }
 
-bool late;
-uv_timer_t deadline;
-
-void on_deadline(uv_timer_t *timer)
-{
-    (void)timer;
-    late = true;
-}
-
-void dump_events(void)
+static void dump_events(void)
 {
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (nodes[i].log != NULL) {
@@ -245,6 +236,16 @@ void dump_events(void)
                     nodes[i].events);
         }
     }
+}
+
+bool run_once(int64_t end_ms)
+{
+    if (real_time_ms() > end_ms) {
+        dump_events();
+        return false;
+    }
+    uv_run(&loop, UV_RUN_ONCE);
+    return true;
 }
 
 void on_closed(void *data)
@@ -327,7 +328,6 @@ int nodes_set_up(void **state)
     snprintf(root, sizeof root, "%s/assent-XXXXXX", tmp != NULL && strlen(tmp) < 40 ? tmp : "/tmp");
     assert_non_null(mkdtemp(root));
     uv_loop_init(&loop);
-    uv_timer_init(&loop, &deadline);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         servers[i] = (struct raftlog_server){.id = i + 1, .voter = true};
         snprintf(servers[i].address, sizeof servers[i].address, "127.0.0.1:%u", free_port());
@@ -340,7 +340,6 @@ int nodes_tear_down(void **state)
     (void)state;
     for (uint32_t i = 0; i < NODES_MAX; i++)
         node_close(&nodes[i]);
-    uv_close((uv_handle_t *)&deadline, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
     wipe(root);
     return uv_loop_close(&loop); /* non-zero: a handle leaked */

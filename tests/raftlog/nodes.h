@@ -1,7 +1,7 @@
 /* Nodes of a log in one process, on loopback, with a toy application that chains hashes.
  *
- * Claims are waited for with until(), whose deadline is far beyond what they take; nothing
- * sleeps.  Every test runs between nodes_set_up() and nodes_tear_down(). */
+ * They run on the clock of virtual_clock.h, and claims are waited for with until().
+ * Every test runs between nodes_set_up() and nodes_tear_down(). */
 #ifndef TESTS_RAFTLOG_NODES_H
 #define TESTS_RAFTLOG_NODES_H
 
@@ -10,18 +10,10 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "patience.h"
 #include "raftlog/raftlog.h"
 
-/* The thread sanitizer makes a turn with megabytes in it outlast an ordinary
- * election timeout. */
-#ifdef __SANITIZE_THREAD__
-#define SLOWNESS 3
-#else
-#define SLOWNESS 1
-#endif
-
-#define DEADLINE_MS 30000
-#define NODES_MAX   5
+#define NODES_MAX 5
 
 struct state {
     uint64_t count, hash, index;
@@ -61,21 +53,14 @@ void wipe(const char *path);
 
 /* ---- waiting ---- */
 
-extern bool late;
-extern uv_timer_t deadline;
-void on_deadline(uv_timer_t *timer);
-void dump_events(void);
+/* Run the loop once.  Once real_time_ms() is beyond `end_ms`, print the events instead and return false. */
+bool run_once(int64_t end_ms);
 /* Run the loop until the condition holds; fail the test, with what the nodes told, when it never does. */
 #define until(condition)                                                                                     \
     do {                                                                                                     \
-        late = false;                                                                                        \
-        uv_timer_start(&deadline, on_deadline, DEADLINE_MS, 0);                                              \
-        while (!(condition) && !late)                                                                        \
-            uv_run(&loop, UV_RUN_ONCE);                                                                      \
-        uv_timer_stop(&deadline);                                                                            \
-        if (!(condition))                                                                                    \
-            dump_events();                                                                                   \
-        assert_true(condition);                                                                              \
+        for (const int64_t end_ = real_time_ms() + PATIENCE_MS; !(condition);)                               \
+            if (!run_once(end_))                                                                             \
+                fail_msg("timed out waiting for: %s", #condition);                                           \
     } while (0)
 
 /* ---- nodes ---- */

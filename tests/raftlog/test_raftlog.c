@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "nodes.h"
+#include "virtual_clock.h"
 
 /* ---- claims: agreement ---- */
 
@@ -111,46 +112,24 @@ static void a_follower_refuses_proposals(void **state)
     assert_int_equal(propose(leader(), &p, ""), ASSENT_TOO_LARGE);
 }
 
-/* Three at once; false: one of them met a change of leader. */
-static bool large_commands_are_taken(struct assent_bytes big)
-{
-    struct proposal p[3];
-    struct node *l = await_leader();
-    for (unsigned i = 0; i < 3; i++) {
-        p[i] = (struct proposal){.req.data = &p[i]};
-        int rv = raftlog_propose(l->log, &p[i].req, big, on_proposed);
-        p[i].done = rv != 0;
-        p[i].status = rv;
-    }
-    until(p[0].done && p[1].done && p[2].done);
-    for (unsigned i = 0; i < 3; i++)
-        assert_true(p[i].status == 0 || p[i].status == ASSENT_UNKNOWN_OUTCOME ||
-                    p[i].status == ASSENT_NOT_LEADER);
-    return (p[0].status | p[1].status | p[2].status) == 0;
-}
-
-/* A round that met a change of leader may have been committed too. */
-static bool all_applied_alike(uint64_t least)
-{
-    return nodes[0].state.count >= least && all_applied(nodes[0].state.count);
-}
-
 static void large_commands_pass(void **state)
 {
     (void)state;
-    for (uint32_t i = 0; i < 3; i++) {
-        node_config(&nodes[i], i, 3);
-        nodes[i].config.election_ms *= 6; /* one thread does the work of three nodes on each command */
-        must_open(&nodes[i]);
-    }
+    struct proposal p[3];
+    cluster_open(3);
+    struct node *l = await_leader();
     uint8_t *big = malloc(ASSENT_COMMAND_BYTES_MAX);
     memset(big, 'x', ASSENT_COMMAND_BYTES_MAX);
-    bool taken = false;
-    for (int rounds = 0; !taken && rounds < 10; rounds++) /* three nodes in one thread can be starved */
-        taken = large_commands_are_taken((struct assent_bytes){big, ASSENT_COMMAND_BYTES_MAX});
+    const struct assent_bytes command = {big, ASSENT_COMMAND_BYTES_MAX};
+    for (unsigned i = 0; i < 3; i++) {
+        p[i] = (struct proposal){.req.data = &p[i]};
+        assert_int_equal(raftlog_propose(l->log, &p[i].req, command, on_proposed), 0);
+    }
+    until(p[0].done && p[1].done && p[2].done);
     free(big);
-    assert_true(taken);
-    until(all_applied_alike(3));
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(p[i].status, 0);
+    until(all_applied(3));
 }
 
 static void the_queue_is_bounded(void **state)
@@ -215,6 +194,8 @@ static void entries_in_memory_are_bounded_while_snapshots_fail(void **state)
     for (int i = 0; i < 200 && rv == 0; i++) {
         rv = propose(l, &p, text);
         until(rv != 0 || p.done);
+        virtual_clock_await_threads(); /* the dump that fails */
+        virtual_clock_advance_us(10000);
         uv_run(&loop, UV_RUN_NOWAIT);
     }
     assert_int_equal(rv, ASSENT_NO_SPACE);

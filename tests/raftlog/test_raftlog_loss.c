@@ -11,7 +11,6 @@
 #include <cmocka.h>
 
 #include "nodes.h"
-#include "skip.h"
 
 /* ---- claims: losing nodes ---- */
 
@@ -149,21 +148,17 @@ static void a_failed_disk_stops_the_node_loudly(void **state)
 
 /* ---- claims: a node that is behind ---- */
 
-/* Large commands, so that a restarted node has much to apply again.  False: a busy machine cost the node its
- * office meanwhile. */
-static bool write_backlog(struct node *n, uint32_t count)
+/* Large commands, so that a restarted node has much to apply again. */
+static void write_backlog(struct node *n, uint32_t count)
 {
     static char text[60 * 1024];
     memset(text, 'x', sizeof text - 1);
     for (uint32_t i = 0; i < count; i++) {
         struct proposal p;
-        if (propose(n, &p, text) != 0)
-            return false;
+        assert_int_equal(propose(n, &p, text), 0);
         until(p.done);
-        if (p.status != 0)
-            return false;
+        assert_int_equal(p.status, 0);
     }
-    return true;
 }
 
 static struct raftlog_status status_of(const struct node *n)
@@ -177,24 +172,16 @@ static struct raftlog_status status_of(const struct node *n)
  * committed what the node does not hold. */
 static struct node *restart_slow_follower(struct node **l, uint32_t backlog, uint32_t ms)
 {
-    for (int tries = 0; tries < 5; tries++) {
-        *l = await_leader();
-        if (!write_backlog(*l, backlog))
-            continue;
-        until(follower() != NULL && follower()->state.count == (*l)->state.count);
-        struct node *slow = follower();
-        node_close(slow);
-        const bool in_office = write_backlog(*l, 1);
-        if (in_office) {
-            slow->apply_ms = ms;
-            slow->applies = 0;
-        }
-        must_open(slow);
-        if (in_office)
-            return slow;
-    }
-    fail_msg("no leader stays in office");
-    return NULL;
+    *l = await_leader();
+    write_backlog(*l, backlog);
+    until(follower() != NULL && follower()->state.count == (*l)->state.count);
+    struct node *slow = follower();
+    node_close(slow);
+    write_backlog(*l, 1);
+    slow->apply_ms = ms;
+    slow->applies = 0;
+    must_open(slow);
+    return slow;
 }
 
 static void a_node_that_replays_its_log_is_not_current(void **state)
@@ -215,37 +202,19 @@ static void a_node_that_replays_its_log_is_not_current(void **state)
     assert_true(status_of(l).current);
 }
 
-/* Let the leader end while another node replays its log.  False: the replay was over before there was a new
- * leader, which shows nothing. */
-static bool others_lead_meanwhile(void)
-{
-    struct node *l, *slow = restart_slow_follower(&l, 800, 30 * SLOWNESS);
-    until(!l->ready || (slow->leader == l->id && status_of(slow).last_index == status_of(l).last_index));
-    if (!l->ready) { /* a busy machine caused an election first */
-        slow->apply_ms = 0;
-        return false;
-    }
-    node_close(l);
-    struct node *next = await_leader();
-    const bool shown = slow->state.count < next->state.count;
-    if (shown)
-        assert_ptr_not_equal(next, slow);
-    slow->apply_ms = 0;
-    must_open(l);
-    return shown;
-}
-
 static void a_node_that_replays_its_log_lets_others_lead(void **state)
 {
     (void)state;
     cluster_open(3);
-    for (int tries = 0; !others_lead_meanwhile(); tries++) {
-#ifdef __SANITIZE_THREAD__ /* elections take so long here that it may never be seen */
-        if (tries == 4)
-            skip_because("the thread sanitizer slows elections too much for this case");
-#endif
-        assert_true(tries < 4);
-    }
+    struct node *l, *slow = restart_slow_follower(&l, 800, 30);
+    until(slow->leader == l->id && status_of(slow).last_index == status_of(l).last_index);
+    struct node *other = &nodes[3 - (l - nodes) - (slow - nodes)];
+    node_close(l);
+    until(other->role == RAFTLOG_LEADER || slow->role == RAFTLOG_LEADER);
+    assert_true(slow->state.count < other->state.count); /* it is still replaying */
+    assert_int_equal(other->role, RAFTLOG_LEADER);
+    slow->apply_ms = 0;
+    must_open(l);
 }
 
 static void a_node_without_a_leader_is_not_current(void **state)
@@ -334,7 +303,7 @@ static void what_stays_behind_a_snapshot_is_bounded_in_bytes(void **state)
     nodes[0].config.snapshot_log_bytes = 4 << 20;
     must_open(&nodes[0]);
     struct node *n = await_leader();
-    assert_true(write_backlog(n, 100)); /* 6 MB: far fewer entries than may trail */
+    write_backlog(n, 100); /* 6 MB: far fewer entries than may trail */
     until(n->dumps > 0 && status_of(n).first_index > 1);
     struct raftlog_status s = status_of(n);
     assert_true(s.snapshot_index - s.first_index + 1 <= (1 << 20) / (60 * 1024));

@@ -11,7 +11,6 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
-#include "idle_clock.h"
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
 
@@ -190,7 +189,7 @@ static void run(enum sm_outcome *outcome)
 static void wait_for(const enum sm_outcome *outcome)
 {
     while (*outcome == 0)
-        run_turn(&loop);
+        uv_run(&loop, UV_RUN_ONCE);
     assert_int_equal(*outcome, SM_OUTCOME_SUCCESS);
 }
 
@@ -214,10 +213,10 @@ static void requests_above_the_pool_wait_in_line(void **state)
     for (int i = 0; i < 4; i++)
         run(&outcome[i]);
     while (n_running < 2)
-        run_turn(&loop);
+        uv_run(&loop, UV_RUN_ONCE);
     for (uint32_t i = 0; i < 4; i++) {
         while (n_running == i)
-            run_turn(&loop);
+            uv_run(&loop, UV_RUN_ONCE);
         assert_int_equal(outcome[i], 0);
         fake_answer(running[i]);
         wait_for(&outcome[i]);
@@ -268,7 +267,7 @@ static void a_server_that_falls_silent_loses_all_its_connections(void **state)
     outcome[0] = 0;
     databases_run(db, bytes_of("bank"), &sql, 1, NULL, 0, 1, 20, on_answer, &outcome[0]);
     while (outcome[0] == 0)
-        run_turn(&loop);
+        uv_run(&loop, UV_RUN_ONCE);
     databases_metrics(db, &metrics);
     assert_int_equal(metrics.connections, 0);
 }

@@ -15,6 +15,7 @@
 #include "executor_world.h"
 #include "node/executor/transport/caller.h"
 #include "node/executor/transport/networks.h"
+#include "virtual_clock.h"
 
 /* ---- the resolver ---- */
 
@@ -54,9 +55,8 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
         return next(name != NULL && strcmp(name, "bank.test") == 0 ? "127.0.0.1" : name, service, hints,
                     list);
     }
-    struct timespec end;
-    clock_gettime(CLOCK_MONOTONIC, &end);
-    end.tv_sec += 20; /* a loop that waits for the answer goes on then, and the test has failed */
+    /* A loop that waits for the answer goes on then, and the test has failed. */
+    const struct timespec end = {.tv_sec = (real_time_ms() + PATIENCE_MS) / 1000};
     pthread_mutex_lock(&resolver.lock);
     resolver.asked++;
     resolver.waiting++;
@@ -181,15 +181,14 @@ static void an_old_connection_is_not_used_again(void **state)
     char url[60];
     open_caller(w, (struct caller_config){.connection_s = 1});
     snprintf(url, sizeof(url), "http://127.0.0.1:%u/ok", w->p.port);
-    world_guard_start(w);
-    while (w->p.connections < 2 && !w->late) {
+    for (const int64_t end_ms = real_time_ms() + PATIENCE_MS;
+         w->p.connections < 2 && real_time_ms() < end_ms;) {
         uint32_t calls = o.calls;
         start(&call, &o, url, 5000);
-        while (o.calls == calls && !w->late)
-            uv_run(&w->loop, UV_RUN_ONCE);
+        until(w, o.calls > calls);
         assert_int_equal(o.status, 200);
+        virtual_clock_advance_us(50000);
     }
-    uv_timer_stop(&w->guard);
     assert_int_equal(w->p.connections, 2);
     assert_true(o.calls > 2);
 }

@@ -13,6 +13,7 @@
 #include "executor_world.h"
 #include "node/executor/transport/networks.h"
 #include "text_file.h"
+#include "virtual_clock.h"
 
 /* A transaction of one branch in the given style, decided; the op is confirm. */
 static void confirm(struct world *w, const char *xid, int style, const char *path, const char *more)
@@ -434,10 +435,15 @@ static void pieces_of_an_answer(void **state)
         participant_drip(&w->p, (char[]){*c, 0});
     }
     assert_int_equal(outcome(w, "t"), SM_OUTCOME_FAILURE);
-    action(w, "u", SM_STYLE_NATIVE, "/drip", ",'timeoutMs':2500"); /* the request must leave before */
+    action(w, "u", SM_STYLE_NATIVE, "/drip", ",'timeoutMs':2500");
     until(w, w->p.requests == 2);
     uint32_t failures = w->failures;
-    until(w, (participant_drip(&w->p, "x"), w->failures > failures));
+    for (int i = 0; i < 100 && w->failures == failures; i++) {
+        participant_drip(&w->p, "x");
+        virtual_clock_advance_us(50000);
+        world_turns(w, 5);
+    }
+    assert_true(w->failures > failures);
     assert_non_null(strstr(w->error, "timed out"));
 }
 
@@ -449,7 +455,7 @@ static void the_time_limit_of_dtm_is_three_seconds(void **state)
     uint64_t from_ms = uv_now(&w->loop);
     until(w, w->failures == 1);
     uint64_t took_ms = uv_now(&w->loop) - from_ms;
-    assert_true(took_ms >= 2900 && took_ms < 10000);
+    assert_true(took_ms >= 2900 && took_ms < 3500);
 }
 
 /* ---- what follows waits for what came before ---- */

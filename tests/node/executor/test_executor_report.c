@@ -11,6 +11,7 @@
 
 #include "common/codec/bytes.h"
 #include "executor_world.h"
+#include "virtual_clock.h"
 
 #define FOREVER_MS 3600000u /* no report becomes due by time */
 
@@ -73,7 +74,7 @@ static void reports_of_one_turn_share_a_command(void **state)
     }
     until(w, w->p.held == 8);
     participant_release(&w->p);
-    usleep(100 * 1000); /* mostly the I/O thread then has all answers when the loop looks */
+    virtual_clock_await_threads(); /* the I/O thread then has all answers when the loop looks */
     uint64_t ended = 0, turns = 0;
     until(w, (turns += world_metrics(w).calls > ended, ended = world_metrics(w).calls) == 8);
     until(w, world_metrics(w).reporting == 0);

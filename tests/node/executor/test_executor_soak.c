@@ -74,6 +74,13 @@ static void begin(struct soak *s)
     }
 }
 
+/* Unlike world_turns(), this races with the I/O thread. */
+static void spin(struct world *w, uint32_t turns)
+{
+    while (turns-- > 0)
+        uv_run(&w->loop, UV_RUN_NOWAIT);
+}
+
 static void step(struct soak *s)
 {
     struct world *w = s->w;
@@ -87,7 +94,7 @@ static void step(struct soak *s)
         break;
     case 2: /* another leader, for a moment */
         executor_stop(w->ex);
-        world_turns(w, (int)below(s, 5));
+        spin(w, below(s, 5));
         executor_start(w->ex);
         break;
     case 3:
@@ -110,7 +117,7 @@ static void step(struct soak *s)
     default:
         begin(s);
     }
-    world_turns(w, (int)below(s, 20));
+    spin(w, below(s, 20));
 }
 
 static bool all_ended(struct soak *s)

@@ -10,7 +10,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
 #include "common/codec/bytes.h"
 #include "node/databases/at_upgrade.h"
 #include "node/databases/databases.h"

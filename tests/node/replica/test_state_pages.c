@@ -17,13 +17,13 @@
 #include <unistd.h>
 
 #include "node/replica/state_pages.h"
+#include "patience.h"
 
 #ifndef SYS_cachestat /* of Linux 6.5 */
 #define SYS_cachestat 451
 #endif
 
-#define FILE_BYTES  (8u * 1024 * 1024)
-#define PATIENCE_MS 20000
+#define FILE_BYTES (8u * 1024 * 1024)
 
 /* As the kernel has them. */
 struct range {
@@ -74,10 +74,7 @@ static uint64_t dirty(void)
 
 static void wait_for_clean(void)
 {
-    const struct timespec pause = {.tv_nsec = 10 * 1000 * 1000};
-    for (uint32_t waited_ms = 0; dirty() > 0 && waited_ms < PATIENCE_MS; waited_ms += 10)
-        (void)nanosleep(&pause, NULL);
-    assert_int_equal(dirty(), 0);
+    wait_until(dirty() == 0);
 }
 
 static void need_a_disk(void)

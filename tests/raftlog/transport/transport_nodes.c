@@ -7,8 +7,7 @@
 #include <unistd.h>
 
 #include "assent/error.h"
-
-#define DEADLINE_MS 10000
+#include "patience.h"
 
 uv_loop_t loop;
 struct tls_identity *nodes_tls;
@@ -193,7 +192,7 @@ bool turn(void)
 {
     if (!uv_is_active((uv_handle_t *)&deadline)) {
         late = false;
-        uv_timer_start(&deadline, on_deadline, DEADLINE_MS, 0);
+        uv_timer_start(&deadline, on_deadline, PATIENCE_MS, 0);
     }
     uv_run(&loop, UV_RUN_ONCE);
     return !late;

@@ -11,11 +11,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
-
-/* After so long a test gives up. */
-#define PATIENCE_NS 20000000000ull
-
 uint16_t branch_port;
 
 char *with_gid(const char *body, const char *gid)
@@ -100,7 +95,7 @@ void expect_statuses(const char *gid, const char *want)
 void await_statuses(const char *gid, const char *want)
 {
     char have[128] = "";
-    for (uint64_t end = uv_hrtime() + PATIENCE_NS; uv_hrtime() < end; harness_step(&h)) {
+    for (int64_t end = real_time_ms() + PATIENCE_MS; real_time_ms() < end; harness_settle(&h)) {
         statuses(gid, have);
         if (strcmp(have, want) == 0)
             return;

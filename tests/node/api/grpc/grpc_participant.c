@@ -186,6 +186,7 @@ static void on_connection(uv_stream_t *server, int status)
     rv |= uv_tcp_init(p->loop, &peer->tcp);
     peer->tcp.data = peer;
     rv |= uv_accept(server, (uv_stream_t *)&peer->tcp);
+    rv |= uv_tcp_nodelay(&peer->tcp, 1);
     rv |= uv_read_start((uv_stream_t *)&peer->tcp, on_alloc, on_read);
     assert(rv == 0);
     flush(peer);

@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
 #include "common/codec/bytes.h"
 #include "grpc_client.h"
 #include "health.pb-c.h"

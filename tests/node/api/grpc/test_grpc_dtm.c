@@ -10,7 +10,6 @@
 #include <cmocka.h>
 #include <jansson.h>
 
-#include "clamped_clock.h"
 #include "dtmgimp.pb-c.h"
 #include "grpc_client.h"
 #include "grpc_participant.h"
@@ -21,8 +20,6 @@
 #define NODES 3
 /* No text, no JSON. */
 #define BYTES "\x0a\x02\xff\xfe\x00\x01"
-/* After so long a test gives up. */
-#define PATIENCE_NS 20000000000ull
 
 static struct harness h;
 static struct grpc_participant p;
@@ -109,14 +106,14 @@ static json_t *query(const char *gid)
 /* Wait for a status of the transaction; what is shown of it then, the caller's. */
 static json_t *becomes(const char *gid, const char *want)
 {
-    for (uint64_t end = uv_hrtime() + PATIENCE_NS; uv_hrtime() < end;) {
+    for (int64_t end = real_time_ms() + PATIENCE_MS; real_time_ms() < end;) {
         json_t *root = query(gid);
         const char *status =
             json_string_value(json_object_get(json_object_get(root, "transaction"), "status"));
         if (status != NULL && strcmp(status, want) == 0)
             return root;
         json_decref(root);
-        harness_step(&h);
+        harness_settle(&h);
     }
     fail_msg("%s does not become %s", gid, want);
     return NULL;

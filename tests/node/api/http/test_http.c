@@ -9,7 +9,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
 #include "common/codec/bytes.h"
 #include "node/api/http/http.h"
 #include "node/api/http/routes.h"

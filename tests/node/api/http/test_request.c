@@ -9,7 +9,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
 #include "node/api/http/request_http.h"
 #include "node/leader/forward.h"
 #include "nodes.h"

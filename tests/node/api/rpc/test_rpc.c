@@ -10,7 +10,6 @@
 
 #include <cmocka.h>
 
-#include "clamped_clock.h"
 #include "common/codec/frame.h"
 #include "node/api/rpc/rpc.h"
 #include "node/seal/seal.h"

@@ -11,7 +11,6 @@
 #include <cmocka.h>
 #include <zlib.h>
 
-#include "clamped_clock.h"
 #include "common/codec/bytes.h"
 #include "node/api/seata/seata.h"
 #include "node/api/seata/seata_pack.h"
