@@ -339,27 +339,27 @@ static void run_load(struct bench_options *o, const char *what, bool native,
     static struct bench_result r;
     struct bench_cluster *c = NULL;
     if (o->endpoints == NULL) {
-        c = cluster_start(o);
+        c = bench_cluster_start(o);
         o->endpoints = native ? c->native_list : c->http_list;
     }
     load(o, &r);
     char name[64];
     snprintf(name, sizeof name, "%s %s", what, o->op != NULL ? o->op : "");
     bench_print(o, name, &r);
-    cluster_stop(c);
+    bench_cluster_stop(c);
 }
 
 static int run_txn(struct bench_options *o)
 {
     static struct txn_result t;
     o->op = o->op != NULL ? o->op : "saga";
-    struct bench_cluster *c = o->endpoints == NULL ? cluster_start(o) : NULL;
+    struct bench_cluster *c = o->endpoints == NULL ? bench_cluster_start(o) : NULL;
     struct participant *p = participant_new();
     participant_up(p);
     bench_txn(o, c, p, &t);
     bench_txn_print(o, &t);
     participant_free(p);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     double entries, commands;
     bench_txn_limits(o->op, &entries, &commands);
     bool shared = o->connections < 64 || (t.entries <= entries && t.commands <= commands);
@@ -369,7 +369,7 @@ static int run_txn(struct bench_options *o)
 static int run_backlog(struct bench_options *o)
 {
     static struct backlog_result b;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     o->transactions = o->transactions != 0 ? o->transactions : 100000;
     bench_backlog(o, c, &b);
     bench_print(o, "beside it, down", &b.beside_down);
@@ -382,7 +382,7 @@ static int run_backlog(struct bench_options *o)
                  "bytes resident, %llu of them not mapped from files; %llu left\n",
            o->transactions, b.accepted_per_second, b.worked_off_s, (unsigned long long)b.resident,
            (unsigned long long)b.anonymous, (unsigned long long)b.left);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return b.left == 0 && b.beside_down.errors + b.beside_back.errors == 0 ? 0 : 1;
 }
 
@@ -390,36 +390,36 @@ static int run_listing(struct bench_options *o)
 {
     static struct txn_result filled;
     double worst_ms;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     o->transactions = o->transactions != 0 ? o->transactions : 1000000;
     double ms = bench_listing(o, c, &filled, &worst_ms);
     printf(o->json ? "{\"bench\":\"listing\",\"transactions\":%u,\"pageMs\":%.3f,\"worstMs\":%.3f,"
                      "\"filledPerSecond\":%.0f}\n"
                    : "listing among %u finished: %.3f ms a page, %.3f ms the worst; filled at %.0f/s\n",
            o->transactions, ms, worst_ms, filled.r.per_second);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return ms > 0 ? 0 : 1;
 }
 
 static int run_failover(const struct bench_options *o)
 {
     static struct bench_result r;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     bench_failover(o, c, &r);
     bench_print(o, "failover", &r);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return r.errors == 0 ? 0 : 1;
 }
 
 static int run_idle(const struct bench_options *o)
 {
     uint64_t anonymous;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     uint64_t resident = bench_idle(o, c, &anonymous);
     printf(o->json ? "{\"bench\":\"idle\",\"residentBytes\":%llu,\"anonymousBytes\":%llu}\n"
                    : "idle: %llu bytes resident in the largest node, %llu of them not mapped from files\n",
            (unsigned long long)resident, (unsigned long long)anonymous);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return 0;
 }
 

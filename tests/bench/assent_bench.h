@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "cluster.h"
+
 #define BENCH_ENDPOINTS_MAX   16
 #define BENCH_CONNECTIONS_MAX 4096
 #define BENCH_PIPELINE_MAX    65536
@@ -128,27 +130,24 @@ bool bench_leader(const struct bench_address *endpoints, uint32_t n, uint32_t wa
 /* ---- a cluster of our own ---- */
 
 struct bench_cluster {
+    struct cluster cluster;
     struct {
-        pid_t pid; /* 0: not running */
         struct bench_address raft, http, native;
     } nodes[BENCH_NODES];
-    char dir[128];
     char http_list[256], native_list[256];
 };
 /* Start and wait until all three answer and agree on a leader; dies when they do not within
  * 30 s. */
-struct bench_cluster *cluster_start(const struct bench_options *o);
-void cluster_stop(struct bench_cluster *c);
+struct bench_cluster *bench_cluster_start(const struct bench_options *o);
+void bench_cluster_stop(struct bench_cluster *c);
 /* Place of the leader in `nodes`; waits up to `wait_ms`; -1: none. */
-int cluster_leader(struct bench_cluster *c, uint32_t wait_ms);
+int bench_cluster_leader(struct bench_cluster *c, uint32_t wait_ms);
 /* Send a request to the leader and repeat it while the cluster cannot serve it yet; dies unless it succeeds.
  * The response is valid until the next call. */
 const char *cluster_request(struct bench_cluster *c, const char *method, const char *path,
                             const char *content);
 /* The first number of that name in a JSON text; 0: there is none. */
 uint64_t bench_json_number(const char *text, const char *name);
-void cluster_kill(struct bench_cluster *c, int node); /* SIGKILL, and wait for its end */
-void cluster_restart(struct bench_cluster *c, int node);
 /* Wait until the node is ready (leader known, log near the leader's). */
 bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms);
 /* Resident memory of a node in bytes, all and without mapped files. */

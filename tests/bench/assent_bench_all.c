@@ -52,7 +52,7 @@ static uint64_t clock_value(struct bench_cluster *c)
 {
     char body[1024];
     unsigned long long value = 0;
-    int leader = cluster_leader(c, 10000);
+    int leader = bench_cluster_leader(c, 10000);
     if (leader >= 0 && bench_request(c->nodes[leader].http.text, "GET", "/api/v1/lamport/current?clock=bench",
                                      "", 10000, body, sizeof body) == 200) {
         const char *at = strstr(body, "\"value\":");
@@ -181,9 +181,9 @@ static bool run_backlog_rows(const struct bench_options *o)
     struct bench_options load = *o;
     char what[64];
     load.transactions = o->transactions != 0 ? o->transactions : 100000;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     bench_backlog(&load, c, &b);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     bool good = true;
     snprintf(what, sizeof what, "beside %u due, participant down", load.transactions);
     good &= bench_row(o, what, value_of(&b.beside_down, P99_MS), 200, true, "ms p99", b.beside_down.errors);
@@ -201,9 +201,9 @@ static bool run_listing_rows(const struct bench_options *o)
     char what[64];
     double worst_ms;
     load.transactions = o->transactions != 0 ? o->transactions : 1000000;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     double ms = bench_listing(&load, c, &filled, &worst_ms);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     snprintf(what, sizeof what, "page by status of %u", load.transactions);
     return bench_row(o, what, ms, 50, true, "ms p50", filled.r.errors);
 }
@@ -266,9 +266,9 @@ static bool run_many_rows(const struct bench_options *o)
 bool bench_transactions(const struct bench_options *o)
 {
     bench_head(o, how);
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     bool good = run_txn_rows(o, c);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return good & run_many_rows(o);
 }
 
@@ -276,7 +276,7 @@ bool bench_all(const struct bench_options *o)
 {
     static struct bench_result failover;
     uint64_t anonymous;
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     uint64_t idle = bench_idle(o, c, &anonymous);
     bench_head(o, how);
     bool good = run_rows(o, c);
@@ -288,7 +288,7 @@ bool bench_all(const struct bench_options *o)
                           1.5, true, "s p99", failover.errors);
         good &= bench_row(o, "idle node, resident", (double)idle / 1e6, 30, true, "MB", 0);
     }
-    cluster_stop(c);
+    bench_cluster_stop(c);
     good &= run_many_rows(o);
     if (!bench_stopped())
         good &= bench_databases(o);

@@ -3,17 +3,14 @@
 #include "assent_bench.h"
 
 #include <arpa/inet.h>
-#include <fcntl.h>
 #include <ftw.h>
 #include <jansson.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -160,55 +157,15 @@ bool bench_leader(const struct bench_address *endpoints, uint32_t n, uint32_t wa
 
 /* ---- processes ---- */
 
-/* Bind a free port below the range from which the kernel takes ports of outgoing connections (a
- * node's own link to a peer would else now and then hold the port of the next node).  The
- * caller keeps the socket until all are chosen. */
-static int free_address(struct bench_address *out)
+static void set_address(struct bench_address *out, uint16_t port)
 {
-    static uint32_t next;
-    for (int tries = 0; tries < 5000; tries++) {
-        uint32_t port = 20000 + ((uint32_t)getpid() * 16 + next++) % 12000;
-        struct sockaddr_in a = {.sin_family = AF_INET,
-                                .sin_port = htons((uint16_t)port),
-                                .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (fd < 0)
-            break;
-        if (bind(fd, (struct sockaddr *)&a, sizeof a) == 0) {
-            snprintf(out->text, sizeof out->text, "127.0.0.1:%u", port);
-            return fd;
-        }
-        close(fd);
-    }
-    bench_die("no free port on loopback");
+    snprintf(out->text, sizeof out->text, "127.0.0.1:%u", port);
 }
 
 void bench_free_addresses(struct bench_address *out, int n)
 {
-    int fds[16];
-    if (n > 16)
-        bench_die("at most 16 addresses at once");
     for (int i = 0; i < n; i++)
-        fds[i] = free_address(&out[i]);
-    for (int i = 0; i < n; i++)
-        close(fds[i]);
-}
-
-static void choose_addresses(struct bench_cluster *c)
-{
-    int fds[3 * BENCH_NODES];
-    for (int i = 0; i < BENCH_NODES; i++) {
-        fds[3 * i] = free_address(&c->nodes[i].raft);
-        fds[3 * i + 1] = free_address(&c->nodes[i].http);
-        fds[3 * i + 2] = free_address(&c->nodes[i].native);
-        size_t http = strlen(c->http_list), native = strlen(c->native_list);
-        snprintf(c->http_list + http, sizeof c->http_list - http, "%s%s", i > 0 ? "," : "",
-                 c->nodes[i].http.text);
-        snprintf(c->native_list + native, sizeof c->native_list - native, "%s%s", i > 0 ? "," : "",
-                 c->nodes[i].native.text);
-    }
-    for (int i = 0; i < 3 * BENCH_NODES; i++)
-        close(fds[i]);
+        set_address(&out[i], cluster_ports(1));
 }
 
 static void find_assentd(char *path, size_t size)
@@ -231,65 +188,6 @@ static void find_assentd(char *path, size_t size)
     bench_die("no assentd beside this program; name it with --assentd");
 }
 
-static void exec_node(const struct bench_cluster *c, int i, const char *assentd)
-{
-    char id[16], name[32], data[192], log[192], peers[256];
-    snprintf(id, sizeof id, "%d", i + 1);
-    snprintf(name, sizeof name, "node-%d", i + 1);
-    snprintf(data, sizeof data, "%s/%d", c->dir, i + 1);
-    snprintf(log, sizeof log, "%s/%d.log", c->dir, i + 1);
-    snprintf(peers, sizeof peers, "1=%s,2=%s,3=%s", c->nodes[0].raft.text, c->nodes[1].raft.text,
-             c->nodes[2].raft.text);
-    if (running_options->restore != NULL)
-        peers[strcspn(peers, ",")] = '\0';
-    int fd = open(log, O_WRONLY | O_CREAT | O_APPEND, 0600);
-    dup2(fd, 1);
-    dup2(fd, 2);
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* not even kill -9 of the bench leaves a node behind */
-    const char *argv[32] = {assentd,
-                            "--id",
-                            id,
-                            "--name",
-                            name,
-                            "--data",
-                            data,
-                            "--cluster",
-                            peers,
-                            "--http",
-                            c->nodes[i].http.text,
-                            "--rpc",
-                            c->nodes[i].native.text,
-                            "--log-level",
-                            "warning"};
-    uint32_t n = 15 + bench_tls_flags(argv + 15);
-    if (running_options->ca_file != NULL)
-        argv[n++] = "--tls-ca-file", argv[n] = running_options->ca_file;
-    execv(assentd, (char **)(uintptr_t)argv);
-    perror(assentd);
-    _exit(127);
-}
-
-void cluster_restart(struct bench_cluster *c, int node)
-{
-    char assentd[600];
-    find_assentd(assentd, sizeof assentd);
-    pid_t pid = fork();
-    if (pid == 0)
-        exec_node(c, node, assentd);
-    if (pid < 0)
-        bench_die("fork failed");
-    c->nodes[node].pid = pid;
-}
-
-void cluster_kill(struct bench_cluster *c, int node)
-{
-    if (c->nodes[node].pid > 0) {
-        kill(c->nodes[node].pid, SIGKILL);
-        waitpid(c->nodes[node].pid, NULL, 0);
-        c->nodes[node].pid = 0;
-    }
-}
-
 static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
 {
     (void)st, (void)kind, (void)where;
@@ -301,33 +199,20 @@ void bench_remove(const char *dir)
     nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Ask them to end, and insist after five seconds. */
 static void stop_running(void)
 {
     struct bench_cluster *c = running;
     if (c == NULL)
         return;
     running = NULL;
-    for (int i = 0; i < BENCH_NODES; i++)
-        if (c->nodes[i].pid > 0)
-            kill(c->nodes[i].pid, SIGTERM);
-    uint64_t until = bench_now() + 5000000000u;
-    for (int i = 0; i < BENCH_NODES; i++) {
-        while (c->nodes[i].pid > 0 && bench_now() < until) {
-            if (waitpid(c->nodes[i].pid, NULL, WNOHANG) != 0)
-                c->nodes[i].pid = 0;
-            usleep(10000);
-        }
-        cluster_kill(c, i);
-    }
-    if (running_options->keep)
-        fprintf(stderr, "assent-bench: kept %s\n", c->dir);
-    else
-        bench_remove(c->dir);
+    c->cluster.keep = running_options->keep;
+    if (c->cluster.keep)
+        fprintf(stderr, "assent-bench: kept %s\n", c->cluster.dir);
+    cluster_close(&c->cluster, false);
     free(c);
 }
 
-void cluster_stop(struct bench_cluster *c)
+void bench_cluster_stop(struct bench_cluster *c)
 {
     if (c != NULL)
         stop_running();
@@ -340,8 +225,8 @@ bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms)
     while (bench_now() < until && !bench_stopped()) {
         if (bench_request(c->nodes[node].http.text, "GET", "/readyz", "", 500, body, sizeof body) == 200)
             return true;
-        if (waitpid(c->nodes[node].pid, NULL, WNOHANG) != 0) {
-            c->nodes[node].pid = 0; /* it ended by itself */
+        if (waitpid(c->cluster.nodes[node].pid, NULL, WNOHANG) != 0) {
+            c->cluster.nodes[node].pid = 0; /* it ended by itself */
             return false;
         }
         bench_sleep_ms(20);
@@ -349,15 +234,15 @@ bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms)
     return false;
 }
 
-int cluster_leader(struct bench_cluster *c, uint32_t wait_ms)
+int bench_cluster_leader(struct bench_cluster *c, uint32_t wait_ms)
 {
     uint64_t until = bench_now() + wait_ms * 1000000ull;
     while (bench_now() < until && !bench_stopped()) {
         for (int i = 0; i < BENCH_NODES; i++) {
             struct bench_address http;
             uint64_t id;
-            if (c->nodes[i].pid > 0 && ask_leader(c->nodes[i].http.text, &id, &http) && id <= BENCH_NODES &&
-                c->nodes[id - 1].pid > 0)
+            if (c->cluster.nodes[i].pid > 0 && ask_leader(c->nodes[i].http.text, &id, &http) &&
+                id <= BENCH_NODES && c->cluster.nodes[id - 1].pid > 0)
                 return (int)id - 1;
         }
         bench_sleep_ms(20);
@@ -371,7 +256,7 @@ const char *cluster_request(struct bench_cluster *c, const char *method, const c
     static char body[16384];
     const uint64_t until = bench_now() + REQUEST_MS_MAX * 1000000ull;
     for (;;) {
-        const int leader = cluster_leader(c, START_MS_MAX);
+        const int leader = bench_cluster_leader(c, START_MS_MAX);
         if (leader < 0)
             bench_die("%s %s: %s", method, path, bench_stopped() ? "interrupted" : "there is no leader");
         const int status = bench_request(c->nodes[leader].http.text, method, path, content, REQUEST_MS_MAX,
@@ -393,36 +278,43 @@ uint64_t bench_json_number(const char *text, const char *name)
     return at != NULL ? strtoull(at + strlen(field), NULL, 10) : 0;
 }
 
-struct bench_cluster *cluster_start(const struct bench_options *o)
+struct bench_cluster *bench_cluster_start(const struct bench_options *o)
 {
     static bool registered;
-    struct bench_cluster *c = calloc(1, sizeof *c);
-    const char *base = getenv("TMPDIR");
+    static char assentd[600];
+    static const char *flags[24] = {"--log-level", "warning"};
+    const int start_ms = o->restore != NULL ? REQUEST_MS_MAX : START_MS_MAX;
+    const int nodes = o->restore != NULL ? 1 : BENCH_NODES;
+    uint32_t n = 2 + bench_tls_flags(flags + 2);
+    if (o->ca_file != NULL)
+        flags[n++] = "--tls-ca-file", flags[n++] = o->ca_file;
+    flags[n] = NULL;
     running_options = o;
-    snprintf(c->dir, sizeof c->dir, "%s/assent-bench-cluster-XXXXXX",
-             base != NULL && base[0] != '\0' ? base : "/tmp");
-    if (mkdtemp(c->dir) == NULL)
-        bench_die("no directory %s", c->dir);
+    find_assentd(assentd, sizeof assentd);
+    struct bench_cluster *c = calloc(1, sizeof *c);
+    cluster_init(&c->cluster, (uint32_t)nodes, flags);
+    c->cluster.program = assentd;
+    c->cluster.closed = true; /* the flags say whether it is */
     running = c;
     if (!registered) {
         atexit(stop_running);
         registered = true;
     }
-    choose_addresses(c);
-    const int start_ms = o->restore != NULL ? REQUEST_MS_MAX : START_MS_MAX;
-    const int nodes = o->restore != NULL ? 1 : BENCH_NODES;
-    if (o->restore != NULL) {
-        char assentd[600];
-        find_assentd(assentd, sizeof assentd);
-        o->restore(o, c, assentd);
+    for (int i = 0; i < nodes; i++) {
+        set_address(&c->nodes[i].raft, c->cluster.nodes[i].raft);
+        set_address(&c->nodes[i].http, c->cluster.nodes[i].http);
+        set_address(&c->nodes[i].native, c->cluster.nodes[i].rpc);
     }
-    for (int i = 0; i < nodes; i++)
-        cluster_restart(c, i);
+    cluster_list(&c->cluster, false, c->http_list, sizeof c->http_list);
+    cluster_list(&c->cluster, true, c->native_list, sizeof c->native_list);
+    if (o->restore != NULL)
+        o->restore(o, c, assentd);
+    cluster_start_all(&c->cluster);
     for (int i = 0; i < nodes; i++) {
         if (!cluster_wait_ready(c, i, (uint32_t)start_ms)) {
             running_options = &keep_options;
-            bench_die("node %d ended or was not ready within %d s; its log is %s/%d.log", i + 1,
-                      start_ms / 1000, c->dir, i + 1);
+            bench_die("node %d ended or was not ready within %d s; its log is %s", i + 1, start_ms / 1000,
+                      c->cluster.nodes[i].log);
         }
     }
     return c;
@@ -433,7 +325,7 @@ uint64_t cluster_resident(const struct bench_cluster *c, int node, uint64_t *ano
     char path[64], line[256];
     uint64_t resident = 0;
     *anonymous = 0;
-    snprintf(path, sizeof path, "/proc/%d/status", (int)c->nodes[node].pid);
+    snprintf(path, sizeof path, "/proc/%d/status", (int)c->cluster.nodes[node].pid);
     FILE *f = fopen(path, "r");
     while (f != NULL && fgets(line, sizeof line, f) != NULL) {
         unsigned long long kib;

@@ -102,7 +102,7 @@ void bench_cost_now(struct bench_cluster *c, int leader, const char *mode, pid_t
     char committed[128];
     *out = (struct bench_cost){.load_us = used_us(getpid()), .participant_us = used_us(participant)};
     for (int i = 0; i < BENCH_NODES; i++)
-        *(i == leader ? &out->leader_us : &out->followers_us) += used_us(c->nodes[i].pid);
+        *(i == leader ? &out->leader_us : &out->followers_us) += used_us(c->cluster.nodes[i].pid);
     const char *page = bench_fetch_metrics(c->nodes[leader].http.text);
     snprintf(committed, sizeof committed, "assent_transactions{mode=\"%s\",status=\"COMMITTED\"}", mode);
     take_machine(out);

@@ -128,8 +128,8 @@ static void type_put(const char *name, const char *mode, const char *table)
 static void cluster_prepare(const struct bench_options *o)
 {
     char body[512];
-    bank.cluster = cluster_start(o);
-    bank.leader = cluster_leader(bank.cluster, 10000);
+    bank.cluster = bench_cluster_start(o);
+    bank.leader = bench_cluster_leader(bank.cluster, 10000);
     if (bank.leader < 0)
         bench_die("no leader");
     snprintf(body, sizeof body,
@@ -341,7 +341,7 @@ bool bench_databases(const struct bench_options *o)
         good &= at_run(&load, GUARD_SERVER_POSTGRESQL, "PostgreSQL");
         good &= at_run(&load, GUARD_SERVER_MARIADB, "MariaDB");
     }
-    cluster_stop(bank.cluster);
+    bench_cluster_stop(bank.cluster);
     bank_stop();
     return good;
 }

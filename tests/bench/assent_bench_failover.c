@@ -61,7 +61,7 @@ void bench_failover(const struct bench_options *o, struct bench_cluster *c, stru
     memset(r, 0, sizeof *r);
     uint64_t total = 0;
     for (uint32_t n = 0; n < o->kills && !bench_stopped(); n++) {
-        int leader = cluster_leader(c, FAILOVER_MS_MAX);
+        int leader = bench_cluster_leader(c, FAILOVER_MS_MAX);
         if (leader < 0)
             bench_die("no leader before kill %u", n + 1);
         /* The leader is at work when it dies: a write through each of the others has just
@@ -69,7 +69,7 @@ void bench_failover(const struct bench_options *o, struct bench_cluster *c, stru
         if (!bench_first_write(c, leader, bench_now() + FAILOVER_MS_MAX * 1000000ull))
             bench_die("no write went through before kill %u", n + 1);
         uint64_t start = bench_now();
-        cluster_kill(c, leader);
+        cluster_kill(&c->cluster.nodes[leader]);
         if (bench_first_write(c, leader, start + FAILOVER_MS_MAX * 1000000ull)) {
             uint64_t took = bench_now() - start;
             histogram_add(&r->latency, took);
@@ -80,7 +80,7 @@ void bench_failover(const struct bench_options *o, struct bench_cluster *c, stru
         } else {
             r->errors += !bench_stopped();
         }
-        cluster_restart(c, leader);
+        cluster_start(&c->cluster, &c->cluster.nodes[leader]);
         if (!cluster_wait_ready(c, leader, 30000) && !bench_stopped())
             bench_die("node %d did not come back", leader + 1);
     }

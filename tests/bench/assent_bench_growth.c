@@ -62,9 +62,9 @@ static bool restart_rows(const struct bench_options *o, struct bench_cluster *c)
 {
     uint64_t before = term_of(c), start = bench_now();
     for (int i = 0; i < BENCH_NODES; i++)
-        cluster_kill(c, i);
+        cluster_kill(&c->cluster.nodes[i]);
     for (int i = 0; i < BENCH_NODES; i++)
-        cluster_restart(c, i);
+        cluster_start(&c->cluster, &c->cluster.nodes[i]);
     bool back = bench_first_write(c, -1, start + RESTART_S * 1000000000ull);
     double seconds = (double)(bench_now() - start) / 1e9;
     bool good = bench_row(o, "kill -9 of all to the next write", seconds, 5, true, "s", !back);
@@ -76,11 +76,11 @@ static bool retention_rows(const struct bench_options *o, struct bench_cluster *
 {
     static struct bench_result r;
     for (int i = 0; i < BENCH_NODES; i++)
-        kill(c->nodes[i].pid, SIGSTOP);
+        kill(c->cluster.nodes[i].pid, SIGSTOP);
     while (bench_now() < filled + (RETENTION_MS + 1000) * 1000000ull && !bench_stopped())
         bench_sleep_ms(100);
     for (int i = 0; i < BENCH_NODES; i++)
-        kill(c->nodes[i].pid, SIGCONT);
+        kill(c->cluster.nodes[i].pid, SIGCONT);
     /* who led before may say so for a moment */
     if (!bench_first_write(c, -1, bench_now() + RESTART_S * 1000000000ull) || bench_stopped())
         return false;
@@ -164,7 +164,7 @@ static void fill_with(const struct bench_options *options, struct bench_cluster 
 static struct bench_cluster *fill(const struct bench_options *options, const char *settings, uint32_t n,
                                   uint32_t open)
 {
-    struct bench_cluster *c = cluster_start(options);
+    struct bench_cluster *c = bench_cluster_start(options);
     if (settings != NULL)
         cluster_request(c, "POST", "/api/v1/settings", settings);
     fill_with(options, c, "saga-typed", n);
@@ -180,7 +180,7 @@ bool bench_growth(const struct bench_options *options)
     struct bench_cluster *c = fill(options, NULL, SMALL, 0);
     if (!bench_stopped())
         measure(&o, c, small);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     if (bench_stopped())
         return false;
     c = fill(options, NULL, o.transactions, o.open);
@@ -190,13 +190,13 @@ bool bench_growth(const struct bench_options *options)
     if (!bench_stopped())
         measure(&o, c, large);
     good &= !bench_stopped() && compare_rows(&o, small, large);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     if (bench_stopped())
         return false;
     /* None of these may end while the others are written. */
     c = fill(options, "{\"by\":\"bench\",\"reason\":\"growth\",\"retentionMs\":60000}",
              o.transactions < RETAINED_MAX ? o.transactions : RETAINED_MAX, 0);
     good &= !bench_stopped() && retention_rows(&o, c, bench_now());
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return good;
 }

@@ -17,7 +17,7 @@ static uint64_t count_of(struct bench_cluster *c, const char *status)
 {
     static char page[256 * 1024];
     char line[128];
-    int leader = cluster_leader(c, 10000);
+    int leader = bench_cluster_leader(c, 10000);
     if (leader < 0 ||
         bench_request(c->nodes[leader].http.text, "GET", "/metrics", "", 10000, page, sizeof page) != 200)
         bench_die("the leader gives no metrics");
@@ -29,7 +29,7 @@ static uint64_t count_of(struct bench_cluster *c, const char *status)
 static void take_resident(struct bench_cluster *c, struct backlog_result *out)
 {
     uint64_t anonymous, resident;
-    int leader = cluster_leader(c, 10000);
+    int leader = bench_cluster_leader(c, 10000);
     if (leader < 0)
         return;
     resident = cluster_resident(c, leader, &anonymous);
@@ -100,7 +100,7 @@ double bench_pages(struct bench_cluster *c, const char *status, uint32_t want, d
     static char body[BODY_BYTES];
     char path[128];
     double ms[PAGE_RUNS] = {0};
-    int leader = cluster_leader(c, 10000);
+    int leader = bench_cluster_leader(c, 10000);
     snprintf(path, sizeof path, "/api/v1/transactions?status=%s&limit=%d", status, PAGE_ROWS);
     for (int i = 0; i < PAGE_RUNS && leader >= 0 && !bench_stopped(); i++) {
         uint32_t rows = 0;

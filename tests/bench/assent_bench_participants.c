@@ -34,8 +34,8 @@ static void start_run(struct run *r, const struct bench_options *o, const char *
     r->options.assentd = assentd;
     r->options.ca_file = service_ca_file();
     service_start(&r->service);
-    r->cluster = cluster_start(&r->options);
-    r->leader = cluster_leader(r->cluster, 10000);
+    r->cluster = bench_cluster_start(&r->options);
+    r->leader = bench_cluster_leader(r->cluster, 10000);
     if (r->leader < 0)
         bench_die("no leader");
     r->address = r->cluster->nodes[r->leader].http.text;
@@ -44,7 +44,7 @@ static void start_run(struct run *r, const struct bench_options *o, const char *
 static void stop_run(struct run *r)
 {
     service_stop(&r->service);
-    cluster_stop(r->cluster);
+    bench_cluster_stop(r->cluster);
 }
 
 static double read_metric(const struct run *r, const char *name)

@@ -27,14 +27,14 @@ static void spend(const struct bench_options *o, const char *assentd, const char
     struct bench_options load = *o;
     load.assentd = assentd;
     load.op = op;
-    struct bench_cluster *c = cluster_start(&load);
+    struct bench_cluster *c = bench_cluster_start(&load);
     struct participant *p = participant_new();
     participant_up(p);
     bench_txn(&load, c, p, &t);
     if (o->verbose)
         bench_txn_print(&load, &t);
     participant_free(p);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     out->leader[run] = t.leader_us;
     out->all[run] = t.leader_us + t.followers_us;
     out->errors += t.r.errors;
@@ -217,7 +217,7 @@ static void shares_begin(const struct bench_options *o, const struct bench_clust
     atexit(shares_end);
     bench_share_begin(&shares[0], "assent", o->share);
     for (int i = 0; i < BENCH_NODES; i++)
-        bench_share_take(&shares[0], c->nodes[i].pid);
+        bench_share_take(&shares[0], c->cluster.nodes[i].pid);
     for (uint32_t i = 0; i < o->dtms; i++) {
         snprintf(name, sizeof name, "dtm-%u", i + 1);
         if (o->dtm[i].n == 0)
@@ -276,7 +276,7 @@ bool bench_peers(const struct bench_options *o)
     if (!wanted(o, "etcd") && !wanted(o, "dtm"))
         bench_die("the peers are etcd and dtm, not '%s'", o->op);
     expect_peers(o);
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     if (wanted(o, "etcd") && !etcd_installed()) {
         fprintf(stderr, "no etcd here to compare with (Debian: etcd-server)\n");
     } else if (wanted(o, "etcd")) {
@@ -287,6 +287,6 @@ bool bench_peers(const struct bench_options *o)
         fprintf(stderr, "no server of DTM to compare with: start one, and name it with --dtm host:port\n");
     else if (wanted(o, "dtm"))
         good &= !bench_stopped() && dtm_rows(o, c);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     return good;
 }

@@ -215,7 +215,7 @@ static double add_cpu_rows(const struct steady_run *run, struct window w)
 static double measure_baseline(const struct bench_options *o, struct window w)
 {
     struct steady_run run = {.seconds = w.to_s};
-    cluster_stop(steady_run_execute(o, &run));
+    bench_cluster_stop(steady_run_execute(o, &run));
     const double leader_us = add_cpu_rows(&run, w);
     add_row("  in the state, whole", run.state_bytes, "bytes", NO_TARGET);
     add_row("  in a snapshot, whole", run.snapshot_bytes, "bytes", NO_TARGET);
@@ -318,12 +318,12 @@ static void measure_with_archive(const struct bench_options *o, const bool parts
     add_archive_rows(&run);
     if (parts[PART_LOOKUPS])
         measure_lookups(c, run.load->acknowledged, o->transactions);
-    cluster_stop(c);
+    bench_cluster_stop(c);
     steady_archive_stop();
     steady_run_free(&run);
     if (parts[PART_CPU] && !serves_cpu) {
         run = (struct steady_run){.seconds = w.to_s, .archive = true};
-        cluster_stop(steady_run_execute(o, &run));
+        bench_cluster_stop(steady_run_execute(o, &run));
         steady_archive_stop();
         add_cpu_comparison(&run, w, baseline_us);
         steady_run_free(&run);

@@ -39,9 +39,9 @@ static struct steady_sample take_sample(struct bench_cluster *c, int leader, con
         s.anonymous_bytes = MAX(s.anonymous_bytes, (double)anonymous);
         s.mapped_bytes = MAX(s.mapped_bytes, (double)(resident - anonymous));
         if (i == leader)
-            s.leader_us = bench_used_us(c->nodes[i].pid);
+            s.leader_us = bench_used_us(c->cluster.nodes[i].pid);
         else
-            s.follower_us += bench_used_us(c->nodes[i].pid) / (BENCH_NODES - 1);
+            s.follower_us += bench_used_us(c->cluster.nodes[i].pid) / (BENCH_NODES - 1);
     }
     if (run->archive) {
         s.postgresql_us = steady_archive_cpu_us();
@@ -138,7 +138,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
 {
     char settings[128];
     const uint32_t keep_ms = (uint32_t)MAX(1000, MIN(KEEP_MS_MAX, run->seconds * 1000 / 4));
-    struct bench_cluster *c = cluster_start(o);
+    struct bench_cluster *c = bench_cluster_start(o);
     struct participant *p = participant_new();
     participant_up(p);
     snprintf(settings, sizeof settings,
@@ -151,7 +151,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
     } else {
         steady_report_progress("%g s without an archive", run->seconds);
     }
-    const int leader = cluster_leader(c, 30000);
+    const int leader = bench_cluster_leader(c, 30000);
     if (leader < 0)
         bench_die("there is no leader");
     const char *address = c->nodes[leader].http.text;

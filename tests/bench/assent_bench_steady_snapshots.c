@@ -21,7 +21,7 @@
 
 static const char *fetch_leader_metrics(struct bench_cluster *c)
 {
-    const int leader = cluster_leader(c, 30000);
+    const int leader = bench_cluster_leader(c, 30000);
     if (leader < 0)
         bench_die(bench_stopped() ? "interrupted" : "there is no leader");
     return bench_fetch_metrics(c->nodes[leader].http.text);
@@ -65,11 +65,11 @@ static void restore_node(const struct bench_options *o, const struct bench_clust
     snprintf(path, sizeof path, "%s/bench_state", dirname(self));
     snprintf(sagas, sizeof sagas, "%u", o->transactions);
     steady_report_progress("generating %s small sagas", sagas);
-    run_program((const char *[]){path, c->dir, sagas, "0", "1", PAYLOAD_DIGITS, NULL});
-    snprintf(path, sizeof path, "%s/*.snap", c->dir);
+    run_program((const char *[]){path, c->cluster.dir, sagas, "0", "1", PAYLOAD_DIGITS, NULL});
+    snprintf(path, sizeof path, "%s/*.snap", c->cluster.dir);
     if (glob(path, 0, NULL, &snapshot) != 0)
         bench_die("bench_state has left no snapshot");
-    snprintf(path, sizeof path, "%s/1", c->dir);
+    snprintf(path, sizeof path, "%s", c->cluster.nodes[0].dir);
     snprintf(members, sizeof members, "1=%s", c->nodes[0].raft.text);
     steady_report_progress("restoring a single node from them");
     run_program((const char *[]){assentd, "restore", snapshot.gl_pathv[0], "--id", "1", "--data", path,
@@ -127,11 +127,11 @@ void steady_measure_snapshot(const struct bench_options *o, uint32_t stored, str
     restored = *o;
     restored.transactions = stored;
     restored.restore = restore_node;
-    struct bench_cluster *c = cluster_start(&restored);
+    struct bench_cluster *c = bench_cluster_start(&restored);
     steady_report_progress("its snapshot has %.0f MB; adding whole sagas until the next one",
                            steady_take_snapshot(c) / 1e6);
     const struct steady_load_options load = {
         .address = c->nodes[0].http.text, .count = SAGAS_MAX, .payload_bytes = o->payload_bytes};
     await_snapshot(c, &load, out);
-    cluster_stop(c);
+    bench_cluster_stop(c);
 }

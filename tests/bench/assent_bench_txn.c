@@ -24,7 +24,7 @@
 #define REQUEST_BYTES_MAX 2048
 #define POLL_FIRST_MS     6 /* after the last call; its report takes a while to be applied */
 #define POLL_MS           3
-#define PATIENCE_MS       1000 /* without its calls a transaction is asked for so often */
+#define FALLBACK_MS       1000 /* without its calls a transaction is asked for so often */
 #define STUCK_MS          60000
 
 /* %s: where the participant is, %u: the client.  A begin's xid goes into the requests
@@ -253,7 +253,7 @@ static void client_answered(struct load *l, struct client *c, const char *body)
         return;
     }
     c->phase = CALLS;
-    c->due = bench_now() + PATIENCE_MS * 1000000ull;
+    c->due = bench_now() + FALLBACK_MS * 1000000ull;
 }
 
 /* False: the connection is of no more use. */
@@ -292,7 +292,7 @@ static void client_look(struct load *l, struct client *c, uint64_t now)
         return;
     if (now - c->started > STUCK_MS * 1000000ull)
         bench_die("transaction %s is not finished after %d s", c->xid, STUCK_MS / 1000);
-    c->due = now + PATIENCE_MS * 1000000ull;
+    c->due = now + FALLBACK_MS * 1000000ull;
     l->questions++;
     snprintf(path, sizeof path, "/api/v1/transaction/status/%s?stale=true", c->xid);
     client_ask(l, c, request, (size_t)request_print(l, request, "GET", path, ""));
@@ -361,7 +361,7 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
                      .gid = bench_now(),
                      .gids = o->types};
     l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "open") == 0;
-    int leader = c != NULL ? cluster_leader(c, 10000) : 0;
+    int leader = c != NULL ? bench_cluster_leader(c, 10000) : 0;
     if (leader < 0)
         bench_die("no leader");
     memset(out, 0, sizeof *out);
