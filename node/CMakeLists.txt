@@ -147,6 +147,7 @@ add_library(assent_node STATIC
     api/http/http_metrics.c
     api/http/http_response.c
     api/http/http_send.c
+    api/http/integers.c
     api/http/local.c
     api/http/openapi.c
     api/http/openapi_first.c

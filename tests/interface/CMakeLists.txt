@@ -37,3 +37,7 @@ set_tests_properties(interface_slow_snapshot PROPERTIES TIMEOUT 300 LABELS clust
 add_test(NAME interface_discovery
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/discovery.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_discovery PROPERTIES TIMEOUT 300 LABELS integration SKIP_RETURN_CODE 77)
+
+# 64-bit values reach a JavaScript client intact.
+add_test(NAME interface_integers COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/integers.py ${CMAKE_BINARY_DIR})
+set_tests_properties(interface_integers PROPERTIES TIMEOUT 300 LABELS integration SKIP_RETURN_CODE 77)

@@ -5,6 +5,8 @@
 
 BUILD holds node/assentd and assentctl.  The node, and a participant that agrees to everything, run on loopback and end with the
 test.  What a node answers is held against its own document (client.py); a route that no call below reaches fails."""
+import functools
+import json
 import os
 import subprocess
 import sys
@@ -261,8 +263,31 @@ def a_wrong_answer_is_seen(c):
         raise Mismatch(f"this passes for an answer as the document says: {data}")
 
 
+def repeat_reads_with_quoted_integers(c):
+    """Every later GET is sent again with X-Assent-Integers, and must fit the document with strings for its integers."""
+    document = fetch(c.address + "/api/v1/openapi.json")
+    schemas = json.dumps(document["components"]["schemas"])
+    schemas = schemas.replace('"type": "integer"', '"type": "string", "pattern": "^-?[0-9]+$"')
+    document["components"]["schemas"] = json.loads(schemas)
+    quoted, send = Client(document, c.address), c.send
+
+    def send_twice(method, path, data, headers):
+        c.quoted = send(method, path, data, {**headers, "X-Assent-Integers": "string"}) if method == "GET" else None
+        return send(method, path, data, headers)
+
+    def judge_both(name, judge, answer, expect):
+        judge(answer, expect)
+        if c.quoted is not None and c.quoted.status == 200:
+            quoted.operations[name].judge(c.quoted, (200,))
+
+    c.send = send_twice
+    for name, operation in c.operations.items():
+        operation.judge = functools.partial(judge_both, name, operation.judge)
+
+
 def run(c, url, spare):
     a_wrong_answer_is_seen(c)
+    repeat_reads_with_quoted_integers(c)
     transactions(c, url)
     catalogue(c, url)
     databases(c)

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/value.h"
@@ -32,6 +33,16 @@ static json_t *load(struct arguments *a, struct json_room *room, struct assent_b
     return a->reals ? load_as(room, text, JSON_DECODE_INT_AS_REAL, error) : v;
 }
 
+static bool parse_quoted_integer(const json_t *v, uint64_t *out)
+{
+    const char *text = json_string_value(v);
+    const size_t size = json_string_length(v);
+    if (size == 0 || strspn(text, "0123456789") != size)
+        return false;
+    *out = strtoull(text, NULL, 10); /* UINT64_MAX if it overflows */
+    return *out <= INT64_MAX;
+}
+
 /* A whole number, 0 or more; also one that load() took for another. */
 static bool whole_number(const struct arguments *a, const json_t *v, uint64_t *out)
 {
@@ -42,7 +53,7 @@ static bool whole_number(const struct arguments *a, const json_t *v, uint64_t *o
              (double)(uint64_t)real == real)
         *out = (uint64_t)real;
     else
-        return false;
+        return a->quoted_integers && parse_quoted_integer(v, out);
     return true;
 }
 
@@ -253,6 +264,7 @@ int arguments_read(struct arguments *a, const struct field *fields, const struct
     a->fields = fields;
     a->n = 0;
     a->stale = false;
+    a->quoted_integers = source->quoted_integers;
     a->wait_ms = 0;
     a->decoded_size = 0;
     a->why[0] = 0;

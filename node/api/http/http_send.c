@@ -2,6 +2,7 @@
 #include "common/codec/bytes.h"
 #include "node/api/http/http_metrics.h"
 #include "node/api/http/http_private.h"
+#include "node/api/http/integers.h"
 #include "node/replica/context.h"
 
 /* RFC 6585, 4; with Retry-After. */
@@ -82,11 +83,21 @@ enum MHD_Result http_send_quota(struct exchange *ex)
     return send_refusal(ex, ASSENT_BUSY, HTTP_TOO_MANY, ex->quota);
 }
 
+static bool wants_quoted_integers(const struct exchange *ex)
+{
+    const struct request *r = &ex->request;
+    return r->route != NULL && r->response.file == NULL && r->response.stream == NULL &&
+           integers_parse_header(MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, INTEGERS_HEADER)) ==
+               INTEGERS_STRING;
+}
+
 /* A large answer is in memory until its reader has taken it, so it is counted like a body.  What has
  * changed something is answered in any case. */
 enum MHD_Result http_send_answer(struct exchange *ex)
 {
     struct response *r = &ex->request.response;
+    if (wants_quoted_integers(ex))
+        integers_quote_response(&r->body, ex->request.route);
     const uint64_t size = r->file == NULL && r->stream == NULL ? r->body.size : 0;
     if (!ex->reads)
         return send_response(ex);

@@ -378,8 +378,14 @@ static void put_errors(struct text *out, const struct statuses *errors)
 
 void routes_openapi(struct text *out, const char *version)
 {
-    text_printf(out, "{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"assent\",\"version\":\"%s\"},\"paths\":{",
-                version);
+    text_printf(
+        out,
+        "{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"assent\",\"version\":\"%s\","
+        "\"description\":\"Integers have up to 64 bits, which JavaScript's numbers round. With the request "
+        "header `X-Assent-Integers: string`, every integer field of a response is a decimal string, and "
+        "requests may write integer fields as such strings. Free-form values are not converted.\"},"
+        "\"paths\":{",
+        version);
     const struct statuses errors = error_statuses();
     put_paths(out, &errors);
     /* a token, or none where the cluster asks for none */

@@ -6,6 +6,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/codec/trace.h"
+#include "node/api/http/integers.h"
 #include "node/api/http/request_decode.h"
 #include "node/api/http/stream.h"
 #include "node/api/http/wait.h"
@@ -217,12 +218,19 @@ int request_decode(struct request *r, const struct request_input *input)
                            input->ns != NULL ? bytes_of(input->ns) : nothing, a->why, sizeof a->why);
     if (status != ASSENT_OK)
         return status;
+    const enum integers_form integers =
+        integers_parse_header(input->header != NULL ? input->header(input->headers, INTEGERS_HEADER) : NULL);
+    if (integers == INTEGERS_INVALID) {
+        snprintf(a->why, sizeof a->why, "header " INTEGERS_HEADER " takes number or string");
+        return ASSENT_INVALID;
+    }
     if (r->route->kind == ROUTE_LOCAL || r->route->kind == ROUTE_PLAIN)
         return capture_number(&match, &r->captured) ? ASSENT_OK : ASSENT_INVALID;
     const struct assent_bytes body = skip_byte_order_mark(input->body);
     route_choose(&match, body);
     r->route = match.route;
-    struct argument_source source = {body, query, match.capture, match.captures, route_has_body(r->route)};
+    struct argument_source source = {
+        body, query, match.capture, match.captures, route_has_body(r->route), integers == INTEGERS_STRING};
     status = arguments_read(a, route_fields(r->route), &source);
     if (status != ASSENT_OK)
         return status;
