@@ -118,16 +118,23 @@ void virtual_clock_advance_us(uint64_t us)
 
 /* ---- other threads ---- */
 
+/* The files are used by system calls, because the thread sanitizer does not see a descriptor begin in openat()
+ * and would report a race with the last user of its number. */
+static int open_at(int directory, const char *path)
+{
+    return (int)syscall(SYS_openat, directory, path, O_RDONLY | O_CLOEXEC);
+}
+
 /* Is the thread running, ready to run or waiting for the disk? */
 static bool is_working(int tasks, const char *thread)
 {
     char path[300], line[64];
     (void)snprintf(path, sizeof path, "%s/stat", thread);
-    const int fd = openat(tasks, path, O_RDONLY | O_CLOEXEC);
+    const int fd = open_at(tasks, path);
     if (fd < 0)
         return false;
-    const ssize_t n = read(fd, line, sizeof line - 1);
-    close(fd);
+    const ssize_t n = syscall(SYS_read, fd, line, sizeof line - 1);
+    (void)syscall(SYS_close, fd);
     line[n > 0 ? n : 0] = '\0';
     const char *name_end = strrchr(line, ')');
     return name_end != NULL && (name_end[2] == 'R' || name_end[2] == 'D');
@@ -136,7 +143,7 @@ static bool is_working(int tasks, const char *thread)
 static bool others_sleep(void)
 {
     _Alignas(struct dirent64) char entries[8192];
-    const int tasks = open("/proc/self/task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int tasks = open_at(AT_FDCWD, "/proc/self/task");
     if (tasks < 0) { /* the test has used up its descriptors, so real time decides */
         (void)usleep(STEP_US);
         return true;
@@ -150,7 +157,7 @@ static bool others_sleep(void)
         working = thread != 0 && thread != self && is_working(tasks, entry->d_name);
         at += entry->d_reclen;
     }
-    close(tasks);
+    (void)syscall(SYS_close, tasks);
     return !working;
 }
 
