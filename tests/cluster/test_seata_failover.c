@@ -14,10 +14,12 @@
 
 #include <cmocka.h>
 
-#include "cluster_case.h"
 #include "common/codec/bytes.h"
 #include "node/api/seata/seata_body.h"
 #include "node/api/seata/seata_frame.h"
+
+/* Last, because the headers above have parameters named `c`. */
+#include "cluster_case.h"
 
 #define CLIENTS   6
 #define DEATHS    3
