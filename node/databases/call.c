@@ -81,11 +81,25 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
     }
 }
 
+#define AT_TIMEOUT_MS_MAX 3600000u
+
+/* AT mode carries out a decision in one local transaction, which takes as long as the branch is large.  An
+ * attempt that times out leaves nothing done, so each one gets twice the time of the last. */
+static uint32_t extend_timeout(uint32_t timeout_ms, uint32_t attempt)
+{
+    const uint64_t doubled_ms = (uint64_t)timeout_ms << (attempt < 32 ? attempt : 32);
+    if (timeout_ms >= AT_TIMEOUT_MS_MAX)
+        return timeout_ms;
+    return doubled_ms < AT_TIMEOUT_MS_MAX ? (uint32_t)doubled_ms : AT_TIMEOUT_MS_MAX;
+}
+
 static struct databases_request *create_call(struct databases *db, const struct sm_work *work, bool inspects,
                                              uint32_t timeout_ms, databases_cb cb, void *data)
 {
     struct assent_bytes resource = {NULL, 0};
     bool at = false, known = url_split(work->url, &at, &resource);
+    if (at && !inspects && (work->op == SM_OP_CONFIRM || work->op == SM_OP_CANCEL))
+        timeout_ms = extend_timeout(timeout_ms, work->attempt);
     struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
     if (r == NULL)
         return NULL;

@@ -1,7 +1,7 @@
 /* Branches in AT mode: they commit at once, and triggers have kept what the rows were
  * (at/at.h).
  *
- *   try      BEGIN -> begin() -> statements (call_try.c) -> COMMIT
+ *   try      BEGIN -> begin() -> statements (call_try.c) -> check that they are recorded -> COMMIT
  *   confirm  clear() (call_clear.c)
  *   cancel   restore(); if that fails, an upgrade of AT mode in the database (at_upgrade.h), then once more
  *
@@ -11,6 +11,7 @@
 
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
@@ -29,6 +30,36 @@ void call_at_run(struct databases_request *r, const char *sql, const struct conn
     const struct conn_statement statement = {
         .sql = bytes_of(sql), .prepared = true, .values = values, .n = n, .rows_max = rows_max};
     task_run(r, &statement, 1, next);
+}
+
+/* One message is one transaction, and so the settings reach the call also behind a pooler. */
+#define POSTGRESQL_UNLIMITED                                                                                 \
+    "set transaction isolation level read committed; set local statement_timeout = 0; "                      \
+    "select set_config('transaction_timeout', '0', true) "                                                   \
+    "where current_setting('transaction_timeout', true) is not null; "
+
+/* Such a message has no parameters.  The values are names of branches, which have neither quotes nor
+ * backslashes (prepared.h).  On MariaDB the call itself lifts the limit. */
+void call_at_finish(struct databases_request *r, const char *sql, const struct conn_value *values, uint32_t n,
+                    uint32_t rows_max, task_step next)
+{
+    if (r->slot->kind != DIALECT_POSTGRESQL) {
+        call_at_run(r, sql, values, n, rows_max, next);
+        return;
+    }
+    struct text *out = &r->script.text;
+    script_reset(&r->script);
+    text_cstr(out, POSTGRESQL_UNLIMITED);
+    text_put(out, sql, strcspn(sql, "$"));
+    for (uint32_t i = 0; i < n; i++) {
+        assert(memchr(values[i].text.base, '\'', values[i].text.size) == NULL);
+        text_cstr(out, i == 0 ? "'" : ", '");
+        text_put(out, (const char *)values[i].text.base, values[i].text.size);
+        text_char(out, '\'');
+    }
+    text_char(out, ')');
+    script_add(&r->script, &(struct conn_statement){.rows_max = rows_max});
+    task_script(r, next);
 }
 
 /* The two parts of the branch's name. */
@@ -73,6 +104,8 @@ static void try(struct databases_request *r)
 {
     char token[24];
     snprintf(token, sizeof token, "%llu", (unsigned long long)r->call.token);
+    r->dirty = true;
+    r->call.may_commit = call_may_commit(r);
     script_reset(&r->script);
     task_write(r, DIALECT_AT_BEGIN);
     text_cstr(&r->script.text, texts(r)->begin);
@@ -81,6 +114,65 @@ static void try(struct databases_request *r)
     script_add(&r->script, &(struct conn_statement){.prepared = true});
     if (!whole || !call_statements(r, on_noted))
         call_refuse(r);
+}
+
+bool call_at_write_check(struct databases_request *r)
+{
+    struct assent_bytes left = r->call.statements, sql;
+    bool any;
+    if (texts(r)->check_try == NULL)
+        return true;
+    char *all = malloc(left.size + 1), *end = all; /* each statement has a header there */
+    if (all == NULL)
+        return false;
+    while (sm_work_statement(&left, &sql, &any)) {
+        task_copy(&end, sql);
+        *end++ = ';';
+    }
+    text_cstr(&r->script.text, texts(r)->check_try);
+    const bool kept =
+        script_value(&r->script, (struct conn_value){CONN_TEXT, {(uint8_t *)all, (size_t)(end - all)}});
+    script_add(&r->script, &(struct conn_statement){.prepared = true});
+    return kept;
+}
+
+static void on_reset_for_try(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE)
+        task_fail(r, a);
+    else
+        try(r);
+}
+
+/* The next attempt finds the routine. */
+static void on_upgraded_for_try(struct databases_request *r, enum at_upgrade_result result)
+{
+    if (result != AT_UPGRADE_FAILED)
+        task_say(r, "AT mode is being upgraded in this database");
+    task_end(r, SM_OUTCOME_ERROR);
+}
+
+static void on_reset_for_upgrade(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE)
+        task_fail(r, a);
+    else
+        at_upgrade_run(r, on_upgraded_for_try);
+}
+
+void call_at_reject(struct databases_request *r, const struct conn_answer *a)
+{
+    if (strcmp(a->sqlstate, "ZA005") == 0 && !r->call.retried) { /* the writes may be of earlier requests */
+        r->call.retried = true;
+        task_reset(r, on_reset_for_try);
+    } else if (a->class == CONN_NO_TABLE) {
+        task_reset(r, on_reset_for_upgrade);
+    } else if (a->class == CONN_REFUSED) {
+        task_say(r, "%s", a->error);
+        call_refuse(r);
+    } else {
+        call_again(r, a);
+    }
 }
 
 /* ---- confirm and cancel ---- */
@@ -98,10 +190,16 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
     } else if (*result == 0) {
         task_say(r, "AT mode gave no answer");
         task_end(r, SM_OUTCOME_ERROR);
+    } else if (strcmp(result, "UNRECORDED") == 0) {
+        r->answer.heuristic = DATABASES_WITHOUT_TRACE;
+        task_say(r, "the branch has recorded no change, and an enrolled table has lost its triggers: see "
+                    "assentctl at verify");
+        task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;
         task_say(r, "the branch %s, against the decision",
-                 !confirm                          ? "was cleared before and cannot be restored"
+                 strcmp(result, "RELEASED") == 0   ? "was released without being restored"
+                 : !confirm                        ? "was cleared before and cannot be restored"
                  : strcmp(result, "NO_TRACE") == 0 ? "never committed in the database"
                                                    : "was restored before");
         task_end(r, SM_OUTCOME_SUCCESS);
@@ -137,16 +235,15 @@ static void on_restored(struct databases_request *r, const struct conn_answer *a
 static void restore(struct databases_request *r)
 {
     const struct conn_value values[] = {xid_value(r), branch_value(r)};
-    call_at_run(r, texts(r)->restore, values, 2, 1, on_restored);
+    r->dirty |= texts(r)->check_try != NULL; /* which would take its records for those of the next try */
+    call_at_finish(r, texts(r)->restore, values, 2, 1, on_restored);
 }
 
 void call_at(struct databases_request *r, const struct conn_answer *a)
 {
     assert(a == NULL);
-    if (r->patient) {
-        r->dirty = true;
+    if (r->patient)
         try(r);
-    } else {
+    else
         restore(r);
-    }
 }

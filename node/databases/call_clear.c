@@ -177,5 +177,5 @@ void call_clear(struct databases_request *r, const struct conn_answer *a)
     }
     snprintf(list + size, sizeof list - (size_t)size, "]");
     const struct conn_value value = {CONN_TEXT, bytes_of(list)};
-    call_at_run(r, at_sql(bytes_of(dialects[r->slot->kind].name))->clear, &value, 1, n, on_cleared);
+    call_at_finish(r, at_sql(bytes_of(dialects[r->slot->kind].name))->clear, &value, 1, n, on_cleared);
 }

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "assent/guard.h"
 #include "node/databases/named.h"
@@ -55,7 +56,8 @@ static void seen_keep(struct pool *pool, const char *seen)
 
 static void on_prepared(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a->class == CONN_REFUSED) { /* a constraint that is checked at the end */
+    /* a constraint that is checked at the end, or the check of AT mode */
+    if (a->class == CONN_REFUSED || strcmp(a->sqlstate, "ZA004") == 0) {
         task_say(r, "%s", a->error);
         call_leave(r, SM_OUTCOME_FAILURE);
     } else if (a->class != CONN_DONE) {
@@ -90,9 +92,49 @@ static void say_why(struct databases_request *r, const char *why)
     task_say(r, "statement %u: %s", r->call.number, line);
 }
 
+#define ENDS_TRANSACTION "a procedure may not begin or end a transaction, because it is a part of the branch"
+
+/* A procedure may catch the server's refusal to end the transaction, and return without having done its work.  The
+ * session's counters show the attempt all the same.  MySQL has them only in SHOW STATUS. */
+#define ADD_ENDINGS(sign)                                                                                    \
+    "show session status where if(variable_name in ('Com_begin', 'Com_commit', 'Com_rollback'), "            \
+    "@assent_endings := @assent_endings " sign " value, null) = 0.5"
+#define ENDINGS_BEFORE "set @assent_endings = 0; " ADD_ENDINGS("-")
+#define ENDINGS_AFTER  ADD_ENDINGS("+") "; select 1 from dual where @assent_endings = 0"
+
+/* Triggers and functions cannot end a transaction. */
+static bool is_plain_statement(struct assent_bytes sql)
+{
+    static const char *const verbs[] = {"select", "insert", "update", "delete", "replace", "with", "set @"};
+    while (sql.size > 0 && *sql.base <= ' ') {
+        sql.base++;
+        sql.size--;
+    }
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++)
+        if (sql.size > strlen(verbs[i]) &&
+            strncasecmp((const char *)sql.base, verbs[i], strlen(verbs[i])) == 0)
+            return true;
+    return false;
+}
+
+bool call_may_commit(const struct databases_request *r)
+{
+    struct assent_bytes left = r->call.statements, sql;
+    bool any;
+    while (r->slot->kind != DIALECT_POSTGRESQL && sm_work_statement(&left, &sql, &any))
+        if (!is_plain_statement(sql))
+            return true;
+    return false;
+}
+
 static void on_statement(struct databases_request *r, const struct conn_answer *a)
 {
-    r->call.number = a->at - r->call.opening + 1;
+    r->call.number = a->at - r->call.opening - r->call.may_commit + 1;
+    if (strcmp(a->sqlstate, "2D000") == 0 || strcmp(a->sqlstate, "XAE07") == 0) {
+        say_why(r, "it would end the transaction; " ENDS_TRANSACTION);
+        call_refuse(r);
+        return;
+    }
     if (a->class == CONN_LOST || a->class == CONN_AGAIN || a->class == CONN_FAULT) {
         call_again(r, a);
         return;
@@ -101,14 +143,37 @@ static void on_statement(struct databases_request *r, const struct conn_answer *
     call_refuse(r);
 }
 
+static void on_endings_counted(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE) {
+        call_again(r, a);
+        return;
+    }
+    task_say(r, "a statement has tried to end the transaction; " ENDS_TRANSACTION);
+    call_refuse(r);
+}
+
 static void on_list(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a->at < r->call.opening)
-        r->call.opened(r, a);
-    else if (a->at + 1 < r->script.n)
+    const struct task_call *c = &r->call;
+    if (a->at < c->opening)
+        c->opened(r, a);
+    else if (c->may_commit && (a->at == c->opening || a->at == c->closing))
+        on_endings_counted(r, a);
+    else if (a->at < c->closing)
         on_statement(r, a);
+    else if (a->at + 1 < r->script.n)
+        call_at_reject(r, a);
     else
         on_prepared(r, a);
+}
+
+static void write_endings_count(struct databases_request *r, bool before)
+{
+    if (!r->call.may_commit)
+        return;
+    text_cstr(&r->script.text, before ? ENDINGS_BEFORE : ENDINGS_AFTER);
+    script_add(&r->script, &(struct conn_statement){.must_change = !before});
 }
 
 /* Write one with its parameters.  NULL, or why not. */
@@ -139,10 +204,16 @@ bool call_statements(struct databases_request *r, task_step opened)
     r->call.opening = r->script.n;
     r->call.opened = opened;
     r->call.number = 0;
+    r->call.may_commit = call_may_commit(r);
+    write_endings_count(r, true);
     while (error == NULL && sm_work_statement(&left, &sql, &any)) {
         r->call.number++;
         error = statement_write(r, sql, any);
     }
+    r->call.closing = r->script.n;
+    write_endings_count(r, false);
+    if (r->call.at && !call_at_write_check(r) && error == NULL)
+        error = "no memory";
     task_write(r, r->call.at ? DIALECT_AT_COMMIT : DIALECT_PREPARE);
     if (error == NULL && script_list(&r->script) == NULL)
         error = "it is too long";

@@ -116,6 +116,8 @@ struct task_call {
     uint32_t number;      /* of a statement, from 1 */
     uint32_t pauses;      /* so often it has waited for another session to end */
     uint32_t opening;     /* so many statements of the list come before those of the branch */
+    uint32_t closing;     /* the position of the first one that follows them */
+    bool may_commit;      /* MariaDB: one of the branch's statements could end a transaction */
     task_step opened;     /* gets the answer if one of these ended the list */
     struct prepared_name name;
     struct prepared_name alias;      /* the name without the incarnation, if a program may have used it */
@@ -235,6 +237,12 @@ void call_try(struct databases_request *r, const struct conn_answer *a);
  * commits it, and run all.  `opened` gets the answer if something before the statements went wrong.  False:
  * they cannot be written; nothing runs, and the error says why. */
 bool call_statements(struct databases_request *r, task_step opened);
+/* Could one of the branch's statements end a transaction, as a procedure can on MariaDB? */
+bool call_may_commit(const struct databases_request *r);
+/* Append the statement that checks an AT try before its commit, if the server needs one.  False: no memory. */
+bool call_at_write_check(struct databases_request *r);
+/* That check has failed. */
+void call_at_reject(struct databases_request *r, const struct conn_answer *a);
 /* That why, as the end of the try. */
 void call_refuse(struct databases_request *r);
 /* Roll back what is open, then answer. */
@@ -246,6 +254,9 @@ void call_at(struct databases_request *r, const struct conn_answer *a);
 /* Run one of the calls of AT mode. */
 void call_at_run(struct databases_request *r, const char *sql, const struct conn_value *values, uint32_t n,
                  uint32_t rows_max, task_step next);
+/* The same for one that carries out a decision, which no time limit of the account may interrupt. */
+void call_at_finish(struct databases_request *r, const char *sql, const struct conn_value *values, uint32_t n,
+                    uint32_t rows_max, task_step next);
 /* Answer by its result; "": it gave none. */
 void call_at_ended(struct databases_request *r, const struct conn_answer *a, const char *result);
 void call_clear(struct databases_request *r, const struct conn_answer *a);

@@ -99,9 +99,9 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
     /* Nobody would hear what at/postgresql.sql watches for. */
     [DIALECT_AT_BEGIN] = {"begin isolation level read committed\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",
-                          MARIADB_SET "set {seen}; start transaction"},
+                          MARIADB_SET "set {seen}; {start}"},
     [DIALECT_AT_COMMIT] = {"commit; discard temp" POSTGRESQL_CLEAN,
-                           "commit; select concat(@assent_at_second, @assent_at_seen)"},
+                           "{commit}; select concat(@assent_at_second, @assent_at_seen)"},
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
     [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid in ({spellings})", "xa recover"},
@@ -211,6 +211,22 @@ static void seen_put(struct text *out, const char *seen)
         text_cstr(out, "@assent_at_seen = null");
 }
 
+/* Within an XA transaction the server refuses whatever would commit it early. */
+static void put_local_transaction(struct text *out, bool start, const struct dialect_branch *b)
+{
+    if (!b->may_commit) {
+        text_cstr(out, start ? "start transaction" : "commit");
+        return;
+    }
+    text_cstr(out, start ? "xa start " : "xa end ");
+    name_put(out, DIALECT_MARIADB, b->name, PREPARED_AS_GIVEN);
+    if (start)
+        return;
+    text_cstr(out, "; xa commit ");
+    name_put(out, DIALECT_MARIADB, b->name, PREPARED_AS_GIVEN);
+    text_cstr(out, " one phase");
+}
+
 static bool key_is(const char *key, size_t size, const char *name)
 {
     return strlen(name) == size && memcmp(key, name, size) == 0;
@@ -246,6 +262,8 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
         }
     if (key_is(key, size, "seen"))
         seen_put(out, b->seen);
+    else if (key_is(key, size, "start") || key_is(key, size, "commit"))
+        put_local_transaction(out, *key == 's', b);
     else if (key_is(key, size, "reset"))
         text_cstr(out, b->pooled ? "" : POSTGRESQL_RESET);
     else if (key_is(key, size, "name"))

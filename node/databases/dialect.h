@@ -72,6 +72,7 @@ struct dialect_branch {
     uint32_t wait_ms;        /* for a lock */
     uint32_t limit_ms;       /* of a statement, where the server has such a limit */
     uint32_t rows_max;       /* of a scan */
+    bool may_commit;         /* MariaDB: a statement of the try could end a transaction */
     bool pooled;             /* as in struct conn */
 };
 /* Write a text to the script, each of its lines a statement like `like`. */

@@ -265,6 +265,7 @@ void task_write(struct databases_request *r, enum dialect_text text)
                                           .token = r->call.token,
                                           .table = r->call.table,
                                           .seen = r->pool->at_seen,
+                                          .may_commit = r->call.may_commit,
                                           .pooled = r->slot->conn->pooled,
                                           .transaction = r->call.transaction,
                                           .wait_ms = r->patient || wait < WAIT_MS_MAX ? wait : WAIT_MS_MAX,

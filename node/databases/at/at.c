@@ -35,6 +35,7 @@ static const struct at_sql postgresql = {
     .renew = "select * from assent_at.renew()",
     .begin = "select assent_at.begin($1, $2, $3::bigint)",
     .end = "select assent_at.end()",
+    .release = "select assent_at.release_rows($1)",
     .clear = "select * from assent_at.clear($1)",
     .restore = "select * from assent_at.restore_exactly($1, $2)",
     .scan = "select * from assent_at.scan($1::integer)",
@@ -45,8 +46,9 @@ static const struct at_sql postgresql = {
     .tables = postgresql_tables,
 };
 
-/* MySQL has the same routines as MariaDB. */
-#define MARIADB_SQL(kind)                                                                                    \
+/* MySQL has the same routines as MariaDB.  `unlimited` lifts the account's time limit, which on MySQL applies to no
+ * procedure. */
+#define MARIADB_SQL(kind, unlimited)                                                                         \
     {                                                                                                        \
         INSTALL(at_install_##kind),                                                                          \
             .present = "select 1 from assent_at_enrolled limit 1",                                           \
@@ -58,12 +60,14 @@ static const struct at_sql postgresql = {
             " and max(last_altered) = "                                                                      \
             "max(if(routine_name = 'assent_at_installed', last_altered, null))",                             \
             .begin = "call assent_at_enter(?, ?, ?)", .end = "call assent_at_end()",                         \
-            .clear = "call assent_at_clear(?)", .restore = "call assent_at_restore_exactly(?, ?)",           \
-            .scan = "call assent_at_scan(?)", .free = "call assent_at_free(?)",                              \
-            .enrol = "call assent_at_enrol(?)", .drop = "call assent_at_drop(?)",                            \
-            .verify = "call assent_at_verify()", .tables = mariadb_tables,                                   \
+            .check_try = "call assent_at_check_try(?)", .release = "call assent_at_release_rows(?)",         \
+            .clear = unlimited "call assent_at_clear(?)",                                                    \
+            .restore = unlimited "call assent_at_restore_exactly(?, ?)", .scan = "call assent_at_scan(?)",   \
+            .free = "call assent_at_free(?)", .enrol = "call assent_at_enrol(?)",                            \
+            .drop = "call assent_at_drop(?)", .verify = "call assent_at_verify()", .tables = mariadb_tables, \
     }
-static const struct at_sql mariadb = MARIADB_SQL(mariadb), mysql = MARIADB_SQL(mysql);
+static const struct at_sql mariadb = MARIADB_SQL(mariadb, "set statement max_statement_time = 0 for "),
+                           mysql = MARIADB_SQL(mysql, "");
 
 const struct at_sql *at_sql(struct assent_bytes kind)
 {

@@ -22,7 +22,8 @@
  *   ZA002  begin: the branch has been rolled back, or barred before it began
  *   ZA003  restore: a row was changed since, or cannot be written back; the message names it, and nothing
  *          is restored
- *   ZA004  it cannot be done; the message says why and what to do */
+ *   ZA004  it cannot be done; the message says why and what to do
+ *   ZA005  check_try: the session has changed rows since its reset, and the branch has recorded none */
 #ifndef NODE_DATABASES_AT_H
 #define NODE_DATABASES_AT_H
 
@@ -51,6 +52,9 @@ struct at_sql {
      * whole name, its last part the branch.  A branch is one transaction, and begins once.  After that
      * transaction reset the session, or call `end`, before anybody else uses it. */
     const char *begin, *end;
+    /* (text of the branch's statements) before the commit: fails if a rollback would not undo them.  NULL: the
+     * commit itself fails then, with ZA004. */
+    const char *check_try;
 
     /* The next two commit by themselves: call them outside a transaction.  They wait at most about
      * 2 s for a lock, and may be repeated. */
@@ -63,8 +67,12 @@ struct at_sql {
     /* (xid, branch): the decision is rollback.  Restores all branches of the transaction in this
      * database.  One row (xid, branch, result):
      *   DONE         restored, now or before; or it never committed, and now it cannot any more
-     *   COMMITTED    it had been cleared before */
+     *   COMMITTED    it had been cleared before
+     *   RELEASED     its rows were released instead
+     *   UNRECORDED   it had no records, and an enrolled table has lost its triggers */
     const char *restore;
+    /* (name of a branch): give up the rollback of its transaction, and let go of the rows as they are. */
+    const char *release;
 
     /* (number): committed branches that wait for the decision, the oldest first, at most so many.
      * Rows (name, age in ms, owner, database), as databases_scan() gives for prepared branches. */

@@ -33,7 +33,7 @@ begin not atomic
 create or replace procedure assent_at_check_release() reads sql data
 begin
 --end
-    if (select max(number) from assent_at_release) > 4 then
+    if (select max(number) from assent_at_release) > 5 then
         signal sqlstate 'ZA004' set message_text = 'a newer version of assent has installed its procedures here';
     end if;
 end
@@ -42,7 +42,8 @@ end
 call assent_at_check_release()
 --end
 --//
--- Columns and states are those of the guard row (include/assent/guard.h).
+-- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see assent_at_release_rows();
+-- state 8: see assent_at_restore_exactly().
 create table if not exists assent_at_branch (
     xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null,
     calls int not null default 1, create_time datetime(6) not null default now(6),
@@ -62,6 +63,9 @@ create table if not exists assent_at_undo (
     shape bigint unsigned not null, op char(1) not null, old_key text, new_key text, old longtext, new longtext,
     primary key (xid, seq), key (seq))
 engine=InnoDB default charset=utf8mb4 collate=utf8mb4_nopad_bin
+--//
+-- The records of transactions that assent_at_release_rows() has given up, for whoever repairs their rows.
+create table if not exists assent_at_released like assent_at_undo
 --//
 -- A held row is known by a hash of its table and key, see assent_at_hash().  Writers that belong to
 -- no branch look here with a locking read, because their snapshot may be older than the lock.
@@ -103,6 +107,48 @@ create trigger if not exists assent_at_undo_seq before insert on assent_at_undo 
     set new.seq = if(new.seq = 0, next value for assent_at_seq, new.seq)
 --//
 --end
+-- Has the table with this name the triggers of the enrolled table `n`?  They follow a table that is renamed.
+create or replace function assent_at_has_triggers(t varchar(64) charset utf8mb4, n int) returns bool reads sql data
+    return (select count(distinct event_manipulation) >= if(max(action_statement like '%assent\_at\_logged%'), 2, 3)
+            from information_schema.triggers where event_object_schema = database() and event_object_table = t
+            and action_timing = 'AFTER' and trigger_name like concat('assent\_at\_', n, '\_%'))
+--//
+-- The coordinator calls this before it commits a try that has run `statements`.  It refuses a branch that a rollback
+-- would not undo: one that writes a table that has replaced an enrolled one (ZA004), or that has recorded nothing but
+-- changed rows (ZA005).  The counters and the last value of the sequence are those since the session was reset.
+create or replace procedure assent_at_check_try(statements longtext charset utf8mb4) reads sql data
+begin
+    declare said text charset utf8mb4;
+    declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
+    declare recorded bool;
+    declare writes bigint default 0;
+--if mariadb
+    select lastval(assent_at_seq) is not null into recorded;
+    if not recorded then
+        select sum(variable_value) into writes from information_schema.session_status
+--else
+    select exists (select 1 from assent_at_undo where xid = x and branch = @assent_at_branch) into recorded;
+    -- The counters include the temporary tables of queries.
+    if not recorded and lower(statements) regexp '\\b(insert|update|delete|replace|call|load)\\b' then
+        select sum(variable_value) into writes from performance_schema.session_status
+--end
+            where variable_name in ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE');
+    end if;
+    select min(e.tbl) into said from assent_at_enrolled e where case
+        when not locate(lower(e.tbl), lower(statements) collate utf8mb4_nopad_bin) then false
+        when exists (select 1 from assent_at_lock l force index (xid) where l.xid = x and l.tbl = e.id) then false
+        when lower(statements) collate utf8mb4_nopad_bin regexp concat('\\b(update|into|delete)\\b[^,=(;]*\\b\\Q', lower(e.tbl), '\\E\\b')
+            then not assent_at_has_triggers(e.tbl, e.id) end;
+    if said is not null then
+        set said = concat('table ', said, ' has lost its triggers of AT mode: enrol it again');
+        signal sqlstate 'ZA004' set message_text = said;
+    end if;
+    if writes > 1 then -- one is the row of the branch
+        signal sqlstate 'ZA005' set message_text =
+            'the branch has changed rows, but no trigger has recorded them for a rollback: enrol its tables (assentctl at enrol)';
+    end if;
+end
+--//
 create or replace function assent_at_hash(t int, k text charset utf8mb4) returns binary(16) deterministic
     return unhex(md5(concat(t, ' ', k)))
 --//
@@ -382,7 +428,7 @@ begin
     end while;
     commit;
     set innodb_lock_wait_timeout = wait_s;
-    select g.xid, g.branch, case state when 2 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end as result
+    select g.xid, g.branch, case state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end as result
         from json_table(list, '$[*]' columns (x varchar(128) charset utf8mb4 path '$[0]',
                                               b varchar(128) charset utf8mb4 path '$[1]')) j
             straight_join assent_at_branch g force index (primary) on g.xid = j.x and g.branch = j.b;

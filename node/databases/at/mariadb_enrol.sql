@@ -339,12 +339,32 @@ begin
                          ') references ', assent_at_quote(t), ' (', k, ')) engine=InnoDB'), 'do 0');
 end
 --//
+-- The SQL that removes what has followed the enrolled table `n` to another name, when a new table has taken its place.
+create or replace function assent_at_drop_strays(t varchar(64) charset utf8mb4, n int) returns text charset utf8mb4
+reads sql data
+    return concat_ws('; ', 'do 0',
+        (select group_concat('drop trigger if exists ', trigger_name separator '; ') from information_schema.triggers
+         where trigger_schema = database() and trigger_name like concat('assent\_at\_', n, '\_%') and binary event_object_table <> t),
+        (select concat('drop table if exists assent_at_hold_', n) from information_schema.referential_constraints
+         where constraint_schema = database() and table_name = concat('assent_at_hold_', n) and binary referenced_table_name <> t))
+--//
+--if mysql
+-- Triggers of release 4 hashed with MD5, which MySQL 9.6 lacks.  This is the SQL that gives their records today's shape,
+-- and the rows that they hold today's locks.
+create or replace function assent_at_rehash(t varchar(64) charset utf8mb4, n int) returns text charset utf8mb4 reads sql data
+    return ifnull((select concat('update assent_at_undo set shape = ', assent_at_shape(t), ' where tbl = ', n, ' and shape = ', shape,
+            '; insert ignore into assent_at_lock (hash, tbl, xid) select unhex(md5(concat(tbl, '' '', k))), tbl, xid from (',
+            'select tbl, xid, old_key k from assent_at_undo union select tbl, xid, new_key from assent_at_undo) u ',
+            'where k is not null and tbl = ', n) from assent_at_enrolled where id = n and number = 3), 'do 0')
+--//
+--end
 -- The statements that give the enrolled table `n` its triggers, one a row.
 create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int) reads sql data
 begin
     declare cascades, outdated longtext charset utf8mb4;
     call assent_at_plan_cascades(t, 0, cascades, outdated);
     select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
+    union all select assent_at_drop_strays(t, n)
     union all select assent_at_holder(t, n)
     union all select cascades
     union all select assent_at_trigger(t, n, 'insert')
@@ -352,19 +372,26 @@ begin
     union all select assent_at_trigger(t, n, 'delete')
     union all select assent_at_pin(t, n, 'insert')
     union all select assent_at_pin(t, n, 'update')
+--if mariadb
     union all select concat('update assent_at_enrolled set number = 3, shape = ', assent_at_shape(t), ' where id = ', n)
+--else
+    union all select assent_at_rehash(t, n)
+    union all select concat('update assent_at_enrolled set number = 4, shape = ', assent_at_shape(t), ' where id = ', n)
+--end
     union all select 'set sql_mode = default';
 end
 --//
 -- The statements that renew one table that needs it; no rows: none does.  Such a table was enrolled by an earlier release,
--- or has a new BEFORE trigger.  One that was altered has to be enrolled again.  The checks of cascades come last.
+-- was altered, or has a new BEFORE trigger.  One that was replaced has to be enrolled again.  The checks of cascades come last.
 create or replace procedure assent_at_renew() modifies sql data
 begin
     declare t varchar(64) charset utf8mb4;
     declare cascades, outdated longtext charset utf8mb4;
     start transaction;
-    set t = (select tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and shape = assent_at_shape(tbl)
-             and (number < 3 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')) order by rand() limit 1);
+    set t = (select tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and case
+                 when shape <> assent_at_shape(tbl) then assent_at_has_triggers(tbl, id) and assent_at_obstacle(tbl) is null
+                 when number < 3 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')
+                     then assent_at_has_triggers(tbl, id) end order by rand() limit 1);
     if t is not null then
 --if mariadb
         execute immediate concat('do (select 1 from `', replace(t, '`', '``'), '` limit 0)'); -- see assent_at_enrol()
@@ -448,17 +475,16 @@ begin
         union all select tbl, 'it was altered: enrol it again' from assent_at_enrolled
             where shape <> assent_at_shape(tbl)
         union all select tbl, 'its triggers are missing or of another version: enrol it again' from assent_at_enrolled e
-            where number not in (1, 2, 3) or if(assent_at_is_log(tbl), 2, 3) > (select count(distinct event_manipulation)
-                from information_schema.triggers where trigger_schema = database() and action_timing = 'AFTER'
-                and trigger_name like concat('assent\_at\_', e.id, '\_%'))
+            where number not in (1, 2, 3, 4) or not assent_at_has_triggers(tbl, id)
         union all select outdated, 'its cascading foreign keys have changed: enrol it, or the tables that refer to it, again'
             from dual where outdated is not null
         union all select distinct e.tbl, concat('it was altered while ', u.xid,
-            ' could still be rolled back: only by hand now') from (select xid, tbl, shape from assent_at_undo
+            ' could still be rolled back: only by hand now') from (
+                select xid, tbl, shape, min(ifnull(old, new)) image from assent_at_undo group by xid, tbl, shape
 --if mariadb
-                union select xid, tbl, shape from assent_at_lock where seq is not null
+                union all select xid, tbl, shape, min(ifnull(old, new)) from assent_at_lock where seq is not null group by xid, tbl, shape
 --end
                 ) u join assent_at_enrolled e on e.id = u.tbl
-            where u.shape <> assent_at_shape(e.tbl)) p
+            where if(u.shape = assent_at_shape(e.tbl), false, assent_at_added_columns(e.tbl, u.shape, u.image) is null)) p
     where problem is not null order by tbl;
 end

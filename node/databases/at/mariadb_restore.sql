@@ -217,22 +217,103 @@ begin
     until differing = 0 or stalled = 10 end repeat;
 end
 --//
+-- `image` with the columns that only `wider` has, and their values.  The columns that both have are in the same order.
+create or replace function assent_at_merge_images(image longtext charset utf8mb4, wider longtext charset utf8mb4)
+returns longtext charset utf8mb4 deterministic
+begin
+    declare result, name, cell longtext charset utf8mb4;
+    while wider <> '' do
+        set name = regexp_substr(wider, '^`(?:[^`]|``)*`=');
+        set cell = substring_index(substring(wider, char_length(name) + 1), ',', 1); -- no literal contains a comma
+        set wider = substring(wider, char_length(name) + char_length(cell) + 2);
+        if binary left(image, char_length(name)) = name then
+            set cell = substring_index(substring(image, char_length(name) + 1), ',', 1);
+            set image = substring(image, char_length(name) + char_length(cell) + 2);
+        end if;
+        set result = concat_ws(',', result, concat(name, cell));
+    end while;
+    return result;
+end
+--//
+-- The expression for the values of the columns that were added to a table since a trigger wrote `image` and `shape`;
+-- NULL if that is not the only difference, or if one of them is generated or belongs to the primary key.
+create or replace function assent_at_added_columns(t varchar(64) charset utf8mb4, shape bigint unsigned,
+    image longtext charset utf8mb4) returns longtext charset utf8mb4 reads sql data
+begin
+    set group_concat_max_len = 16777216;
+    return (select if(bit_xor(if(added, cast(0 as unsigned), cast(conv(left(md5(concat_ws('|', place, description)), 16), 16, 10) as unsigned))) = shape
+                      and not max(added and is_key),
+                      concat('concat_ws('','', ', group_concat(if(added, literal, null)), ')'), null)
+        from (select c.*, row_number() over (partition by added order by ordinal_position) place from (
+            select ordinal_position, column_key = 'PRI' is_key,
+                   concat_ws('|', column_name, column_type, ifnull(collation_name, ''), column_key = 'PRI', is_generated) description,
+                   assent_at_literal(assent_at_quote(column_name), data_type, character_set_name) literal,
+                   is_generated = 'NEVER' and not locate(binary concat(',', assent_at_quote(column_name), '='), binary concat(',', image)) added
+            from information_schema.columns where table_schema = database() and table_name = t) c) c);
+end
+--//
+-- Give the images that `x` has of the altered table `n` the columns that were added, or fail.  Held rows cannot be
+-- written, so a row that still exists has the values that the migration gave it.  The values of a deleted row are
+-- known only if all rows agree.
+create or replace procedure assent_at_widen_images(x varchar(128) charset utf8mb4, n int) modifies sql data
+begin
+    declare t varchar(64) charset utf8mb4 default (select tbl from assent_at_enrolled where id = n);
+    declare said text charset utf8mb4 default concat('table ', t, ' was altered after ', x, ' had changed it: take its rows back by hand');
+    declare added, query, sample, image, row_key longtext charset utf8mb4;
+    declare first_shape, record bigint unsigned;
+    declare needs_sample, done bool default false;
+    declare records cursor for select seq, ifnull(old_key, new_key) from assent_at_undo where xid = x and tbl = n;
+    declare continue handler for not found set done = true;
+    select shape, ifnull(old, new) into first_shape, image from assent_at_undo where xid = x and tbl = n limit 1;
+    set added = assent_at_added_columns(t, first_shape, image);
+    if added is null or exists (select 1 from assent_at_undo where xid = x and tbl = n and shape <> first_shape) then
+        signal sqlstate 'ZA004' set message_text = said;
+    end if;
+    set query = concat('select ', assent_at_image(t, '', false), ' into @assent_at_found from ', assent_at_quote(t)), @assent_at_found = null;
+    execute immediate concat(query, ' limit 1');
+    set sample = @assent_at_found;
+    open records;
+    each_record: loop
+        set done = false;
+        fetch records into record, row_key;
+        if done then
+            leave each_record;
+        end if;
+        set @assent_at_found = null;
+        execute immediate concat(query, ' where ', row_key, ' for update');
+        set needs_sample = needs_sample or @assent_at_found is null, image = ifnull(@assent_at_found, sample);
+        update assent_at_undo set old = if(old is null, null, assent_at_merge_images(old, image)),
+            new = if(new is null, null, assent_at_merge_images(new, image)) where xid = x and seq = record;
+    end loop;
+    if needs_sample then
+        set query = concat('select count(*) into @assent_at_count from (select distinct md5(', added, ') from ', assent_at_quote(t), ' limit 2) v');
+        execute immediate query;
+        if @assent_at_count <> 1 then
+            signal sqlstate 'ZA004' set message_text = said;
+        end if;
+    end if;
+    set first_shape = assent_at_shape(t);
+    update assent_at_undo set shape = first_shape where xid = x and tbl = n;
+end
+--//
 -- A trigger that copies rows into another table fails if the copy has been restored first.  Then `causes` changes from
 -- empty to the tables with such triggers, and the caller tries again, so that these undo their own work.
 create or replace procedure assent_at_restore_rows_once(x varchar(128) charset utf8mb4, inout causes text charset utf8mb4,
     out again bool) modifies sql data
 begin
     declare said text charset utf8mb4;
-    declare differing int;
+    declare differing, altered int;
 --if mariadb
     call assent_at_collect_changes(x);
 --end
-    set said = (select min(e.tbl) from (select distinct tbl, shape from assent_at_undo where xid = x) u
-                left join assent_at_enrolled e on e.id = u.tbl where not u.shape <=> assent_at_shape(e.tbl));
-    if said is not null then
-        set said = concat('table ', said, ' was altered after ', x, ' had changed it: take its rows back by hand');
-        signal sqlstate 'ZA004' set message_text = said;
-    end if;
+    each_altered: loop
+        set altered = (select min(e.id) from (select distinct tbl, shape from assent_at_undo where xid = x) u
+                       join assent_at_enrolled e on e.id = u.tbl where not u.shape <=> assent_at_shape(e.tbl));
+        if altered is null then
+            leave each_altered;
+        end if;
+        call assent_at_widen_images(x, altered);
+    end loop;
     call assent_at_compare_rows(x, true, differing, said);
     call assent_at_replay_changes(x, causes, said);
     set again = false;
@@ -252,6 +333,9 @@ end
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
+--
+-- No trigger runs when an application commits a branch.  If there are no records and an enrolled table has lost its
+-- triggers, changes may have gone unrecorded: the branches get state 8.
 create or replace procedure assent_at_restore_exactly(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
 modifies sql data
 begin
@@ -286,13 +370,45 @@ begin
     if s = 1 then
         delete from assent_at_branch where xid = x and branch = '';
         delete from assent_at_undo where xid = x;
+        if row_count() = 0 then
+            if exists (select 1 from assent_at_enrolled where number > 0 and not assent_at_has_triggers(tbl, id)) then
+                set s = 8;
+                update assent_at_branch set state = 8 where xid = x and state = 3;
+            end if;
+        end if;
         delete from assent_at_lock where xid = x;
         call assent_at_no_newcomer(x);
     end if;
     commit;
     set @assent_at_restoring = null, @assent_at_xid = null, innodb_lock_wait_timeout = wait_s, time_zone = zone,
         foreign_key_checks = checks;
-    select x as xid, b as branch, if(s = 2, 'COMMITTED', 'DONE') as result;
+    select x as xid, b as branch, case s when 2 then 'COMMITTED' when 7 then 'RELEASED' when 8 then 'UNRECORDED' else 'DONE' end as result;
+end
+--//
+-- Give up the rollback of a transaction: its rows stay as they are and are no longer held.  `name`: that of one of its
+-- branches, as assent_at_scan() gives it.
+create or replace procedure assent_at_release_rows(name varchar(300) charset utf8mb4) modifies sql data
+begin
+    declare x varchar(128) charset utf8mb4 default left(name, char_length(name) - char_length(substring_index(name, ':', -1)) - 1);
+    declare exit handler for sqlexception begin
+        rollback;
+        resignal;
+    end;
+    set transaction isolation level read committed;
+    start transaction;
+    update assent_at_branch set state = 7, update_time = now(6) where xid = x and state = 1;
+    if row_count() > 0 then
+--if mariadb
+        call assent_at_collect_changes(x);
+--end
+        insert ignore into assent_at_released select * from assent_at_undo where xid = x;
+        delete from assent_at_undo where xid = x;
+        delete from assent_at_lock where xid = x;
+        call assent_at_no_newcomer(x);
+    elseif not exists (select 1 from assent_at_branch where xid = x and state = 7) then
+        signal sqlstate 'ZA004' set message_text = 'no branch of that transaction holds rows in this database';
+    end if;
+    commit;
 end
 --//
 --if mariadb
@@ -311,4 +427,4 @@ drop procedure if exists assent_at_put
 drop procedure if exists assent_at_restore_rows
 --//
 --end
-insert ignore into assent_at_release (number) values (4)
+insert ignore into assent_at_release (number) values (5)

@@ -110,4 +110,9 @@ create or replace procedure assent_at_enrol_log(t varchar(64) charset utf8mb4, n
     union all select concat('update assent_at_enrolled set number = 3, shape = ', assent_at_shape(t), ' where id = ', n)
     union all select 'set sql_mode = default'
 --//
+--if mysql
+-- The triggers of a log do not depend on its shape, which release 4 hashed with MD5.
+update assent_at_enrolled set shape = assent_at_shape(tbl) where number = 3 and assent_at_is_log(tbl)
+--//
+--end
 set sql_mode = default

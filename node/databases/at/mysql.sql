@@ -3,6 +3,8 @@
 -- MySQL has no sequences, so every change is a row of `assent_at_undo`, and locks hold none.  A session cannot count
 -- its transactions, but the Performance Schema numbers them.  An error message has at most 128 characters.
 --
+-- MySQL 9.6 has no MD5.  embed.cmake replaces each call of it by the first half of SHA-256.
+--
 -- Sessions share the compiled triggers, and MySQL 8.4 keeps two things from the session before: the result of
 -- ps_current_thread_id(), and a pointer to a user variable that is the DEFAULT of several variables in one DECLARE.
 -- The second crashes the server.  Use neither.
@@ -97,7 +99,7 @@ begin
     declare second varchar(64) charset utf8mb4 default concat(name, '_2');
     if (select group_concat(trigger_name) = name from information_schema.triggers
         where trigger_schema = database() and trigger_name in (name, second)) then
-        return concat('create trigger ', second, ' ', definition, '; drop trigger ', name);
+        return concat('create trigger ', second, ' ', definition, '; drop trigger if exists ', name);
     end if;
     return concat('drop trigger if exists ', name, '; create trigger ', name, ' ', definition, '; drop trigger if exists ', second);
 end

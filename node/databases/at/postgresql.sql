@@ -17,7 +17,7 @@
 -- of a table stay as they are until it is enrolled again.  A line of `--//` separates the statements.
 do $$ begin
     if to_regclass('assent_at.release') is not null then
-        if (select max(number) from assent_at.release) > 4 then
+        if (select max(number) from assent_at.release) > 5 then
             raise exception 'a newer version of assent has installed its functions here' using errcode = 'ZA004';
         end if;
     end if;
@@ -27,7 +27,7 @@ create schema if not exists assent_at
 --//
 grant usage on schema assent_at to public
 --//
--- Columns and states are those of the guard row (include/assent/guard.h).
+-- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see release_rows().
 create table if not exists assent_at.branch (
     xid varchar(128), branch varchar(128), state smallint not null, token bigint not null,
     calls integer not null default 1, create_time timestamp with time zone not null default now(),
@@ -38,12 +38,28 @@ create table if not exists assent_at.enrolled (
     id integer generated always as identity primary key, tbl regclass not null unique, pk text not null,
     number integer not null)
 --//
+-- The qualified name under which a table was enrolled.  Triggers follow a table that is renamed, but statements do not.
+create table if not exists assent_at.enrolled_name (id integer primary key, name text not null)
+--//
+insert into assent_at.enrolled_name select e.id, format('%s.%I', c.relnamespace::regnamespace, c.relname)
+    from assent_at.enrolled e join pg_catalog.pg_class c on c.oid = e.tbl where e.pk <> '' on conflict do nothing
+--//
+-- The enrolled tables whose name now belongs to another table, as after a migration that renames a copy over them.
+create or replace function assent_at.replaced_tables() returns table (tbl regclass, successor regclass)
+language sql stable as $$
+    select e.tbl, pg_catalog.to_regclass(n.name) from assent_at.enrolled e join assent_at.enrolled_name n using (id)
+    where case when pg_catalog.to_regclass(n.name) <> e.tbl then
+        (select relkind in ('r', 'p') from pg_catalog.pg_class where oid = pg_catalog.to_regclass(n.name)) end $$
+--//
 -- op: I, U or D.  A key is the record of the key's columns as text, see assent_at.key().  rel: the
 -- table, or the partition the row is in.  shape: the columns of rel when the row was written.
 create table if not exists assent_at.undo (
     xid text not null, seq bigint generated always as identity, branch text not null, tbl integer not null,
     rel regclass not null, shape bigint not null, op "char" not null, old_key text, new_key text, old text, new text,
     primary key (xid, seq))
+--//
+-- The records of transactions that release_rows() has given up, for whoever repairs their rows.
+create table if not exists assent_at.released (like assent_at.undo, primary key (xid, seq))
 --//
 -- With a `seq` it also has the first change of the row, if that kept its key: columns of `undo`.
 -- A key that begins with `~` stands for all keys that the primary key treats as equal, see key_class().
@@ -91,7 +107,18 @@ begin
     return coalesce(shape = assent_at.hash_columns(rel, false) or shape = assent_at.hash_columns(rel, true), false);
 end $$
 --//
--- The same for a constant `rel`, which the planner computes once: name `rel` in the same expression,
+-- The columns that were added to a table since it had this shape; NULL if that is not the only difference, or if one
+-- of them is generated or belongs to the primary key.
+create or replace function assent_at.added_columns(rel oid, shape bigint) returns name[] language sql stable as $$
+    with c as (
+        select attnum, attname, attgenerated, hashtextextended(string_agg(attname || ' ' ||
+                   case when atttypid < 16384 then atttypid else 0 end || ' ' || atttypmod, ',') over (order by attnum), 0) so_far
+        from pg_catalog.pg_attribute where attrelid = rel and attnum > 0 and not attisdropped)
+    select array_agg(attname order by attnum) from c where attnum > (select attnum from c where so_far = shape)
+    having bool_and(attgenerated = '' and not exists (
+        select from pg_catalog.pg_index where indrelid = rel and indisprimary and attnum = any (indkey))) $$
+--//
+-- The same as shape() for a constant `rel`, which the planner computes once: name `rel` in the same expression,
 -- and the plan is made anew when the table is altered.  NULL where the snapshot may be older than that.
 create or replace function assent_at.shape_known(rel oid) returns bigint language plpgsql immutable as $$
 begin
@@ -149,6 +176,12 @@ begin
     raise exception 'branch % of % has been rolled back', branch, xid using errcode = 'ZA002';
 end $$
 --//
+-- Is the client's current message nothing but a call of begin()?
+create or replace function assent_at.is_lone_begin() returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+    return current_query() ~* '^\s*select\s[^;(]*assent_at"?\."?begin[^;]*;?\s*$';
+end $$
+--//
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  An empty `branch`: `xid` is the whole name of the branch, and its last part is the branch.
 create or replace function assent_at.enter(xid text, branch text default '', token bigint default 0)
@@ -164,12 +197,8 @@ begin
        or coalesce(nullif(pg_catalog.current_setting('assent_at.xid', true), ''), xid) operator(pg_catalog.<>) xid then
         perform assent_at.cannot_begin(xid, branch);
     end if;
-    if pg_catalog.set_config('assent_at.xid', xid, true) operator(pg_catalog.<>) ''
-       and pg_catalog.set_config('assent_at.branch', branch, true) operator(pg_catalog.<>) ''
-       and coalesce(pg_catalog.current_setting('assent_at.watched', true), '')
-           operator(pg_catalog.<>) pg_catalog.left(pg_catalog.now()::pg_catalog.text, 19) then
-        perform assent_at.watch(xid, branch);
-    end if;
+    perform pg_catalog.set_config('assent_at.xid', xid, true), pg_catalog.set_config('assent_at.branch', branch, true),
+            pg_catalog.set_config('assent_at.lone_begin', assent_at.is_lone_begin()::pg_catalog.text, true);
 end $$
 --//
 -- The name that applications call.  psql 14 and later count the words BEGIN, CASE and END in CREATE FUNCTION
@@ -186,41 +215,53 @@ end $do$
 -- Only MariaDB has something to do here.
 create or replace function assent_at.end() returns void language sql as $$ $$
 --//
--- A branch that changed nothing in an enrolled table cannot be taken back: most often a table was
--- forgotten, or begin() ran in a transaction of its own because the connection commits every
--- statement.  To look takes time, so each session does it once a second.  The row is gone when the branch
--- commits.
-create table if not exists assent_at.watched (xid text not null, branch text not null)
---//
-create or replace function assent_at.branch_commits() returns trigger language plpgsql security definer
+-- The tables that the open transaction has written and whose changes no trigger records.  The counters alone would
+-- not do, because they include the session's earlier transactions until it reports them.
+create or replace function assent_at.unrecorded_writes() returns setof regclass language plpgsql
 set search_path = pg_catalog, pg_temp as $$
 begin
-    delete from assent_at.watched w where w.xid = new.xid and w.branch = new.branch;
-    if coalesce(current_setting('assent_at.worked', true), '') = ''
-       and not exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
-       and not exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch) then
+    return query select c.oid::regclass from pg_locks l join pg_class c on c.oid = l.relation
+        where l.pid = pg_backend_pid() and l.locktype = 'relation' and l.mode = 'RowExclusiveLock'
+        and c.relkind in ('r', 'f') and c.relpersistence <> 't' and c.relname <> 'assent_branch'
+        and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
+        and (c.relkind = 'f' or not current_setting('track_counts')::boolean or pg_stat_get_xact_tuples_inserted(c.oid)
+             + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
+        and not exists (select from pg_trigger t where t.tgrelid = c.oid and t.tgenabled in ('O', 'A')
+                        and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged'));
+end $$
+--//
+-- Runs when a branch commits, and refuses one that a rollback would not undo:
+--   - it has recorded nothing, but changed rows: most often a table was never enrolled;
+--   - it has written a table that has replaced an enrolled one;
+--   - begin() was all of its transaction, because the connection commits every statement.
+-- Any other branch without a record gets a warning, once a second in each session.
+create or replace function assent_at.check_commit() returns trigger language plpgsql security definer
+set search_path = pg_catalog, pg_temp as $$
+declare
+    recorded boolean := coalesce(current_setting('assent_at.worked', true), '') <> '';
+    rel regclass;
+begin
+    recorded := recorded or exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
+        or exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch);
+    if recorded and not exists (select from assent_at.replaced_tables() r
+                                where r.successor not in (select e.tbl from assent_at.enrolled e)) then
+        return null;
+    end if;
+    select w into rel from assent_at.unrecorded_writes() w where not recorded
+        or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) limit 1;
+    if found then
+        raise exception 'the branch has changed %, which has no triggers of AT mode, so it could not be rolled back: '
+            'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004';
+    elsif recorded then
+        return null;
+    elsif current_setting('assent_at.lone_begin', true) = 'true' and assent_at.is_lone_begin() is not false then
+        raise exception 'begin a transaction first: a branch is one transaction' using errcode = 'ZA004';
+    elsif coalesce(current_setting('assent_at.watched', true), '') not in ('never', left(now()::text, 19)) then
+        perform set_config('assent_at.watched', left(now()::text, 19), false);
         raise warning 'branch % of % commits without a change in an enrolled table', new.branch, new.xid
             using hint = 'Call assent_at.begin() inside the transaction that does the work.';
     end if;
     return null;
-end $$
---//
-create or replace function assent_at.watch(xid text, branch text) returns void language plpgsql
-set search_path = pg_catalog, pg_temp as $$
-begin
-    perform set_config('assent_at.watched', left(now()::text, 19), false);
-    insert into assent_at.watched (xid, branch) values (xid, branch);
-end $$
---//
-do $$ declare t name; begin
-    for t in select tgname from pg_catalog.pg_trigger where tgrelid = 'assent_at.branch'::regclass
-             and tgname in ('branch_commits', 'branch_watched') loop -- even a condition that is false takes time
-        execute format('drop trigger %I on assent_at.branch', t);
-    end loop;
-    if not exists (select from pg_catalog.pg_trigger where tgrelid = 'assent_at.watched'::regclass) then
-        create constraint trigger branch_commits after insert on assent_at.watched
-            deferrable initially deferred for each row execute function assent_at.branch_commits();
-    end if;
 end $$
 --//
 -- TRUNCATE cannot be taken back, and an old snapshot does not see the newest locks.
@@ -420,7 +461,7 @@ begin
     delete from assent_at.undo u using assent_at.branch b, jsonb_array_elements(list::jsonb) i
         where b.xid = i->>0 and b.branch = i->>1 and b.state = 2 and u.xid = b.xid and u.branch = b.branch;
     return query select b.xid::text, b.branch::text,
-               case b.state when 2 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end
+               case b.state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end
         from jsonb_array_elements(list::jsonb) with ordinality i (pair, n)
         join assent_at.branch b on b.xid = i.pair->>0 and b.branch = i.pair->>1 order by i.n;
 end $$

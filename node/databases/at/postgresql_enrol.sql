@@ -15,7 +15,7 @@ end $$
 create or replace function assent_at.filters(rel regclass) returns setof text language sql stable as $$
     select format('row security of %s applies to %I: give that role BYPASSRLS', rel, current_user)
         where pg_catalog.row_security_active(rel)
-    union all select format('the rule %I replaces %s on %s', rulename,
+    union all select format('the rule %I replaces %s on %s: drop the rule', rulename,
                             case ev_type when '2' then 'UPDATE' when '3' then 'INSERT' else 'DELETE' end, rel)
         from pg_catalog.pg_rewrite where ev_class = rel and is_instead and ev_type <> '1' and ev_enabled in ('O', 'A') $$
 --//
@@ -36,16 +36,18 @@ begin
         return next format('it is a partition: enrol %s', (select inhparent::regclass from pg_catalog.pg_inherits
                                                           where inhrelid = rel));
     elsif c.relkind = 'r' and exists (select from pg_catalog.pg_inherits where inhparent = rel) then
-        return next 'other tables inherit from it, and its triggers do not see their rows';
+        return next 'other tables inherit from it, and its triggers do not see their rows: make it a partitioned table '
+            '(PARTITION BY, then ATTACH PARTITION), or enrol those tables and write to them directly';
     end if;
     if c.relpersistence <> 'p' then
         return next 'it is temporary or unlogged, so a crash empties it';
     end if;
     return query select format('its partition %s is unlogged, so a crash empties it', p)
         from assent_at.leaves(rel) p join pg_catalog.pg_class k on k.oid = p where p <> rel and k.relpersistence <> 'p';
-    return query select f from assent_at.leaves(rel) p, assent_at.filters(p) f where not assent_at.is_log(rel);
+    return query select f from assent_at.leaves(rel) p, assent_at.filters(p) f where not assent_at.is_log(rel) limit 8;
     if not exists (select from pg_catalog.pg_index where indrelid = rel and indisprimary) and not assent_at.is_log(rel) then
-        return next 'it has no primary key';
+        return next format('it has no primary key: add one with ALTER TABLE %s ADD PRIMARY KEY', rel) || coalesce(
+            ', and include the columns of its partition key, ' || pg_catalog.pg_get_partkeydef(rel), '');
     end if;
     return query
         select format('column %I has the type %s, whose values cannot be written back', attname, format_type(atttypid, null))
@@ -218,6 +220,16 @@ end $body$ $f$, n, old_key, new_key, settings,
         ' classes := pg_catalog.array_cat(classes, array(select ' || new_class || ' from new_rows new));');
 end $$
 --//
+-- A statement fires the statement triggers only of the table that it names.  So the rows of a partitioned table, and of
+-- a table that inherits from another, have to be checked one by one.
+create or replace function assent_at.needs_row_checks(rel regclass) returns boolean language sql stable as $$
+    select relkind = 'p' or exists (select from pg_catalog.pg_inherits where inhrelid = rel)
+    from pg_catalog.pg_class where oid = rel $$
+--//
+create or replace function assent_at.lacks_row_checks(rel regclass) returns boolean language sql stable as $$
+    select assent_at.needs_row_checks(rel) and exists (select from pg_catalog.pg_trigger where tgrelid = rel
+                                                       and tgname = 'RI_assent_at_check_update' and tgtype & 1 = 0) $$
+--//
 -- Triggers fire in the order of their names.  These come after those of foreign keys, so that
 -- the rows of a cascade are taken back after the row that caused it, and before the user's own.
 create or replace function assent_at.create_triggers(rel regclass, n integer) returns void language plpgsql as $$
@@ -232,7 +244,7 @@ begin
                        ('update', 'old table as old_rows new table as new_rows')) v loop
         execute format('create trigger "RI_assent_at_check_%s" after %1$s on %s %s '
                        'execute function assent_at.check_%s()', event, rel, case
-                       when (select relkind from pg_catalog.pg_class where oid = rel) = 'p' then 'for each row'
+                       when assent_at.needs_row_checks(rel) then 'for each row'
                        else 'referencing ' || rows || ' for each statement' end, n);
     end loop;
     perform assent_at.add_truncate_check(rel);
@@ -345,7 +357,7 @@ declare
 begin
     select * into strict e from assent_at.enrolled r where r.id = renew_table.id for update;
     perform assent_at.write_functions(e.tbl, e.id);
-    if e.number < 2 then
+    if e.number < 2 or assent_at.lacks_row_checks(e.tbl) then
         perform assent_at.create_triggers(e.tbl, e.id);
     end if;
     perform assent_at.add_truncate_check(p) from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p);
@@ -354,10 +366,11 @@ begin
 end $$
 --//
 -- The statement that renews one table that needs it; no row: none does.  Such a table was enrolled by an earlier
--- release, has a new partition or foreign key, or has another OID than its functions know, as after the restore of a dump.
+-- release, has a new partition, parent or foreign key, or has another OID than its functions know, as after the restore of a dump.
 create or replace function assent_at.renew() returns setof text language sql as $$
     select format('select assent_at.renew_table(%s)', e.id) from assent_at.enrolled e
     where e.pk = assent_at.key_columns(e.tbl, '') and (e.number < 3 or assent_at.has_wrong_cascade_check(e.tbl)
+        or assent_at.lacks_row_checks(e.tbl)
         or exists (select from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p))
         or not exists (select from pg_catalog.pg_proc f where f.oid = to_regproc('assent_at.capture_' || e.id)
                        and strpos(f.prosrc, 'shape_known(' || e.tbl::oid || '::') > 0))
@@ -386,6 +399,8 @@ begin
     insert into assent_at.enrolled as e (tbl, pk, number) values (rel, assent_at.key_columns(rel, ''), 3)
         on conflict on constraint enrolled_tbl_key do update set pk = excluded.pk, number = excluded.number
         returning e.id into n;
+    insert into assent_at.enrolled_name select n, format('%s.%I', relnamespace::regnamespace, relname)
+        from pg_catalog.pg_class where oid = rel on conflict (id) do update set name = excluded.name;
     perform assent_at.write_functions(rel, n);
     perform assent_at.create_triggers(rel, n);
     perform assent_at.add_truncate_check(p) from assent_at.leaves(rel) p where assent_at.lacks_truncate_check(p);
@@ -416,6 +431,7 @@ begin
     execute format('drop function if exists assent_at.capture_%s()', e.id);
     execute format('drop function if exists assent_at.check_%s()', e.id);
     delete from assent_at.enrolled r where r.id = e.id;
+    delete from assent_at.enrolled_name r where r.id = e.id;
     perform assent_at.correct_cascade_checks(e.tbl);
 end $$
 --//
@@ -445,13 +461,22 @@ begin
             problem := 'its cascading foreign keys have changed: enrol it again';
             return next;
         end if;
+        if assent_at.lacks_row_checks(e.tbl) then
+            problem := 'a write through the table that it inherits from can change held rows: enrol it again';
+            return next;
+        end if;
         if e.number not in (1, 2, 3) then
             problem := 'its triggers are of another version: enrol it again';
             return next;
         end if;
     end loop;
     return query
+        select r.successor::text, case when r.successor in (select s.tbl from assent_at.enrolled s)
+            then format('it has replaced %s, whose changes can no longer be rolled back: take that out of AT mode, or enrol it again', r.tbl)
+            else format('it has replaced the enrolled table %s and has no triggers: enrol it', r.tbl) end
+        from assent_at.replaced_tables() r;
+    return query
         select u.rel::text, format('it was altered while %s could still be rolled back: only by hand now', u.xid)
         from (select xid, rel, shape from assent_at.undo union select xid, rel, shape from assent_at.lock where seq is not null) u
-        where not assent_at.has_shape(u.rel, u.shape) group by u.rel, u.xid;
+        where not assent_at.has_shape(u.rel, u.shape) and assent_at.added_columns(u.rel, u.shape) is null group by u.rel, u.xid;
 end $$

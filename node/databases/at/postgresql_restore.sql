@@ -205,18 +205,63 @@ begin
     end if;
 end $$
 --//
+-- Append the columns `added` to the images that `xid` has of a table.  Held rows cannot be written, so a row that still
+-- exists has the values that the migration gave it.  The values of a deleted row are known only if all rows agree.
+create or replace function assent_at.widen_images(xid text, rel regclass, added name[]) returns void language plpgsql
+set search_path = pg_catalog, pg_temp set datestyle = 'ISO, YMD' set intervalstyle = postgres
+set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content set timezone = 'UTC' as $$
+declare
+    -- The added cells of the row t as the end of a record's text.
+    tail text := format(''','' || substr(row(%s)::text, 2)', (select string_agg('t.' || quote_ident(c), ', ') from unnest(added) c));
+    sample text;
+    widened text;
+    incomplete bigint;
+    varies boolean;
+begin
+    execute format('select %s from only %s t limit 1', tail, rel) into sample;
+    -- %1$s is the image.  The sample makes it a valid row, whose key can be read.
+    widened := format('left(u.%%1$s, -1) || (select %s from only %s t, (select (left(u.%%1$s, -1) || $3)::%s as w) v where %s)',
+        replace(tail, '%', '%%'), replace(rel::text, '%', '%%'), replace(assent_at.row_type(rel)::text, '%', '%%'),
+        replace(assent_at.equal_keys(rel), '%', '%%'));
+    execute format('with w as materialized (select u.seq, %s as old, %s as new from assent_at.undo u where u.xid = $1 and u.rel = $2), '
+        'done as (update assent_at.undo u set shape = assent_at.shape($2), old = coalesce(w.old, left(u.old, -1) || $3), '
+        'new = coalesce(w.new, left(u.new, -1) || $3) from w where u.xid = $1 and u.seq = w.seq '
+        'returning u.op <> ''I'' and w.old is null as guessed) select count(*) filter (where guessed) from done',
+        format(widened, 'old'), format(widened, 'new')) into incomplete using xid, rel, sample;
+    if incomplete > 0 then
+        execute format('select exists (select from only %s t where (%s) collate "C" <> $1)', rel, tail) into varies using sample;
+    end if;
+    if sample is null or varies then
+        raise exception 'table % was altered after % had changed it, and the values of % are unknown for the rows that are gone: '
+            'take its rows back by hand', rel, xid, array_to_string(added, ', ') using errcode = 'ZA004';
+    end if;
+end $$
+--//
 -- Fail unless a rollback can begin in this table.
 create or replace function assent_at.check_restorable(xid text, rel regclass, shapes bigint[]) returns void language plpgsql as $$
 declare
     key text;
+    added name[];
+    successor regclass := (select r.successor from assent_at.replaced_tables() r
+                           where r.tbl = coalesce(pg_catalog.pg_partition_root(rel), rel));
 begin
+    if successor is not null then
+        raise exception 'table % was replaced after % had changed it: take its rows back by hand', successor, xid
+            using errcode = 'ZA004';
+    end if;
     if exists (select from unnest(shapes) s where not assent_at.has_shape(rel, s)) then
-        raise exception 'table % was altered after % had changed it: take its rows back by hand', rel, xid using errcode = 'ZA004';
+        added := case when cardinality(shapes) = 1 then assent_at.added_columns(rel, shapes[1]) end;
+        if added is null then
+            raise exception 'table % was altered after % had changed it: take its rows back by hand', rel, xid using errcode = 'ZA004';
+        end if;
     end if;
     if not exists (select from pg_catalog.pg_index where indrelid = rel and indisprimary)
        or not exists (select from pg_catalog.pg_trigger where tgrelid = rel
                       and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A')) then
         raise exception 'table % has lost its primary key or its triggers: enrol it again', rel using errcode = 'ZA004';
+    end if;
+    if added is not null then
+        perform assent_at.widen_images(xid, rel, added);
     end if;
     key := assent_at.find_dirty_row(xid, rel);
     if key is not null then
@@ -270,7 +315,25 @@ begin
         delete from assent_at.undo u where u.xid = x;
         perform assent_at.no_newcomer(x);
     end if;
-    return query select x, b, case s when 2 then 'COMMITTED' else 'DONE' end;
+    return query select x, b, case s when 2 then 'COMMITTED' when 7 then 'RELEASED' else 'DONE' end;
+end $$
+--//
+-- Give up the rollback of a transaction: its rows stay as they are and are no longer held.  `name`: that of one of its
+-- branches, as scan() gives it.
+create or replace function assent_at.release_rows(name text) returns void language plpgsql set lock_timeout = '2s' as $$
+declare
+    x text := regexp_replace(name, ':[^:]*$', '');
+begin
+    update assent_at.branch g set state = 7, update_time = now() where g.xid = x and g.state = 1;
+    if found then
+        perform assent_at.collect_changes(x);
+        insert into assent_at.released select * from assent_at.undo u where u.xid = x on conflict do nothing;
+        delete from assent_at.undo u where u.xid = x;
+        delete from assent_at.lock l where l.xid = x;
+        perform assent_at.no_newcomer(x);
+    elsif not exists (select from assent_at.branch g where g.xid = x and g.state = 7) then
+        raise exception 'no branch of % holds rows in this database', x using errcode = 'ZA004';
+    end if;
 end $$
 --//
 -- The name that nodes of earlier releases call.  Newer nodes do not, because in a database that is not upgraded yet it
@@ -291,4 +354,20 @@ end $$
 --//
 drop function if exists assent_at.replay_changes(text)
 --//
-insert into assent_at.release (number) values (4) on conflict do nothing
+-- These wait for open branches, so they come after all that a rollback needs.  Releases up to 4 checked only one
+-- commit a second, by means of the table `watched`, which had no key.
+do $$ begin
+    perform set_config('lock_timeout', '1s', true);
+    if not exists (select from pg_catalog.pg_trigger where tgrelid = 'assent_at.branch'::regclass and tgname = 'check_commit') then
+        create constraint trigger check_commit after insert on assent_at.branch deferrable initially deferred for each row
+            when (new.state = 1 and new.branch <> '') execute function assent_at.check_commit();
+    end if;
+end $$
+--//
+do $$ begin
+    perform set_config('lock_timeout', '1s', true);
+    drop table if exists assent_at.watched;
+    drop function if exists assent_at.watch, assent_at.branch_commits cascade;
+end $$
+--//
+insert into assent_at.release (number) values (5) on conflict do nothing

@@ -458,9 +458,8 @@ static void a_table_is_dropped_when_nobody_needs_it(void **state)
     at_call_fails(conn, at_texts->drop, "gone", NULL, NULL, "55P03");
     at_call(conn, at_texts->clear, "[[\"x:gone\", \"b\"]]", NULL, NULL);
     at_drop(conn, "gone");
-    at_begin(conn, "x:after");
-    at_do(conn, "update gone set v = 2");
-    at_do(conn, "commit");
+    at_accounts(conn);
+    AT_BRANCH(conn, "x:after", "b", "update gone set v = 2", "update acc set v = 0 where id = 1");
     at_call(conn, at_texts->restore, "x:after", "b", NULL);
     assert_string_equal(at_do(conn, "select v from gone"), "2\n");
     at_do(conn, "drop table gone");
@@ -476,11 +475,11 @@ static void an_altered_table_is_not_restored_blindly(void **state)
     at_begin(conn, "x:altered");
     at_do(conn, "update altered set v = 2");
     at_do(conn, "commit");
-    at_do(conn, "alter table altered add column w int");
+    at_do(conn, "alter table altered rename column v to u");
     assert_non_null(strstr(at_do(conn, at_texts->verify), "x:altered"));
     assert_non_null(
         strstr(at_call_fails(conn, at_texts->restore, "x:altered", "b", NULL, "ZA004"), "altered"));
-    at_do(conn, "alter table altered drop column w");
+    at_do(conn, "alter table altered rename column u to v");
     at_call(conn, at_texts->restore, "x:altered", "b", NULL);
     assert_string_equal(at_do(conn, "select * from altered"), "1|1\n");
     at_do(conn, "alter table altered add column w int");
@@ -533,11 +532,17 @@ int at_claims_run(void)
 int at_claims_all(int (*own)(void))
 {
     /* The first leaves nothing behind, and the second enrols acc before any other table. */
-    int (*const groups[])(void) = {at_claims_released_run, at_claims_run,
-                                   at_claims_dump_run,     at_claims_writers_run,
-                                   at_claims_random_run,   at_claims_seata_run,
-                                   at_claims_exact_run,    at_claims_schema_run,
-                                   at_claims_property_run, own};
+    int (*const groups[])(void) = {at_claims_released_run,
+                                   at_claims_run,
+                                   at_claims_dump_run,
+                                   at_claims_writers_run,
+                                   at_claims_random_run,
+                                   at_claims_seata_run,
+                                   at_claims_exact_run,
+                                   at_claims_schema_run,
+                                   at_claims_migration_run,
+                                   at_claims_property_run,
+                                   own};
     int failures = 0;
     if (getenv("ASSENT_AT_SEEDS") != NULL)
         return at_claims_property_run();

@@ -99,6 +99,7 @@ int at_claims_random_run(void);
 int at_claims_seata_run(void);
 int at_claims_exact_run(void);
 int at_claims_schema_run(void);
+int at_claims_migration_run(void);
 int at_claims_dump_run(void);
 int at_claims_property_run(void);
 int at_claims_postgresql_run(void);

@@ -2,6 +2,8 @@
  * triggers, and take these at any time. */
 #include "at_claims.h"
 
+#include <string.h>
+
 #include "at_released.h"
 
 static unsigned release; /* under test */
@@ -9,7 +11,8 @@ static unsigned release; /* under test */
 static void released_install(void *conn)
 {
     size_t n;
-    const char *const *sql = at_released_statements(release, at_is_postgresql(), &n);
+    const char *const *sql = at_is_mysql() ? at_released_mysql_statements(&n)
+                                           : at_released_statements(release, at_is_postgresql(), &n);
     for (size_t i = 0; i < n; i++)
         at_do(conn, sql[i]);
     at_do(conn, "create table parent (id int primary key, v int)");
@@ -117,11 +120,57 @@ static void open_transactions_get_the_corrections(void **state)
         assert_string_equal(at_table(conn, tables[i]), before[i]);
 }
 
+/* MySQL 9.6 has no md5(), so the upgrade must leave none behind. */
+static void open_transactions_survive_the_change_of_the_hash(void **state)
+{
+    void *conn = *state;
+    released_install(conn);
+    const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
+    AT_BRANCH(conn, "x:hash", "b", "update parent set v = 1 where id = 1", "delete from child where id = 2");
+    at_upgrade(conn);
+    assert_string_equal(at_do(conn, at_texts->verify), "");
+    assert_string_equal(at_do(conn,
+                              "select trigger_name from information_schema.triggers where trigger_schema = "
+                              "database() and action_statement like '%md5(%' union all select routine_name "
+                              "from information_schema.routines where routine_schema = database() and "
+                              "routine_definition like '%md5(%'"),
+                        "");
+    at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
+    at_fails(conn, "insert into child values (2, 1)", "55P03");
+    at_restore(conn, "x:hash");
+    both_are(conn, parents, children);
+}
+
+/* A published table without a key refuses deletes. */
+static void an_upgrade_leaves_no_table_without_a_key(void **state)
+{
+    void *conn = *state;
+    released_install(conn);
+    at_do(conn, "create publication capture for all tables");
+    at_upgrade(conn);
+    assert_string_equal(at_do(conn,
+                              "select relname from pg_class c where relnamespace = 'assent_at'::regnamespace "
+                              "and relkind = 'r' and not exists (select from pg_index where indrelid = c.oid "
+                              "and indisprimary)"),
+                        "");
+    AT_BRANCH(conn, "x:published", "b", "update parent set v = 1 where id = 1");
+    at_restore(conn, "x:published");
+    at_do(conn, "drop publication capture");
+}
+
 static int remove_all(void **state)
 {
     for (const char *const *sql = at_db->anew; *sql != NULL; sql++)
         at_do(*state, *sql);
     return 0;
+}
+
+static const char *read_version(void)
+{
+    void *conn = at_db->connect();
+    const char *version = at_do(conn, "select version()");
+    at_db->disconnect(conn);
+    return version;
 }
 
 int at_claims_released_run(void)
@@ -132,8 +181,17 @@ int at_claims_released_run(void)
         cmocka_unit_test_teardown(a_table_of_an_older_version_is_dropped, remove_all),
         cmocka_unit_test_teardown(open_transactions_get_the_corrections, remove_all),
     };
+    const struct CMUnitTest mysql[] = {
+        cmocka_unit_test_teardown(open_transactions_survive_the_change_of_the_hash, remove_all)};
+    const struct CMUnitTest postgresql[] = {
+        cmocka_unit_test_teardown(an_upgrade_leaves_no_table_without_a_key, remove_all)};
     int failures = 0;
     for (release = 1; release <= AT_RELEASED_NEWEST && !at_is_mysql(); release++) /* it had no AT mode */
         failures += at_run(at_format("at: enrolled by release %u", release), tests);
+    release = 4;
+    if (at_is_postgresql())
+        failures += at_run("at: publications", postgresql);
+    if (at_is_mysql() && strverscmp(read_version(), "9.6") < 0)
+        failures += at_run("at: hashes of release 4", mysql);
     return failures;
 }

@@ -5,9 +5,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define AT_RELEASED_NEWEST 3
+#define AT_RELEASED_NEWEST 4
 
 /* `*n` statements, static.  `release`: from 1. */
 const char *const *at_released_statements(unsigned release, bool postgresql, size_t *n);
+/* Those of release 4, the first for MySQL. */
+const char *const *at_released_mysql_statements(size_t *n);
 
 #endif /* AT_RELEASED_H */

@@ -243,6 +243,7 @@ struct databases_request *world_start(enum sm_op op, const struct branch *b, uin
                                  .branch = bytes_of(b->branch),
                                  .op = op,
                                  .token = 7,
+                                 .attempt = b->attempt,
                                  .incarnation = b->incarnation,
                                  .prepared_id = bytes_of(b->found != NULL ? b->found : ""),
                                  .url = bytes_of(b->at ? "at://bank" : "xa://bank"),

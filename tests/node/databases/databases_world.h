@@ -83,6 +83,7 @@ struct branch {
         *statements; /* with ';' between them; one that begins with '?' may change nothing; NULL: none */
     bool at;         /* at://, else xa:// */
     struct incarnation incarnation;
+    uint32_t attempt;
     const char *found; /* the name that a scan has listed; NULL: none */
 };
 struct databases_request *world_start(enum sm_op op, const struct branch *b, uint32_t timeout_ms,

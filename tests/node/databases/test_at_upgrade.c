@@ -82,6 +82,22 @@ static void an_unfinished_first_installation_is_left_to_the_enrolment(void **sta
     assert_int_equal(world_run(texts->installed)->rows, 0);
 }
 
+/* On MariaDB it needs a routine that earlier releases lack.  That one stays for the tests that follow. */
+static void a_try_is_not_committed_unchecked(void **state)
+{
+    (void)state;
+    struct branch b = debit("first", "{\"id\": 0}");
+    install_release_2();
+    if (!world_postgresql) {
+        world_exec("drop procedure if exists assent_at_check_try");
+        assert_int_equal(world_call(SM_OP_TRY, &b)->outcome, SM_OUTCOME_ERROR);
+        expect_original_rows();
+    }
+    expect_success(world_call(SM_OP_TRY, &b));
+    expect_success(world_call(SM_OP_CANCEL, &b));
+    expect_original_rows();
+}
+
 /* One of the rollbacks upgrades.  The others may have to be repeated, as the executor does. */
 static void rollbacks_upgrade_the_database_first(void **state)
 {
@@ -231,6 +247,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_database_without_at_mode_is_left_alone),
         cmocka_unit_test(an_unfinished_first_installation_is_left_to_the_enrolment),
+        cmocka_unit_test(a_try_is_not_committed_unchecked),
         cmocka_unit_test(rollbacks_upgrade_the_database_first),
         cmocka_unit_test(an_upgrade_that_would_wait_gives_up_and_says_so),
         cmocka_unit_test(missing_routines_do_not_mean_that_nothing_is_to_restore),

@@ -221,6 +221,86 @@ static void a_rollback_installs_missing_routines(void **state)
     balance_is("7.00");
 }
 
+/* The last one catches the server's refusal, and so returns without its work. */
+static void a_procedure_may_not_end_the_transaction(void **state)
+{
+    (void)state;
+    static const char *const calls[] = {"?call ends()", "?call hides()"};
+#define DEBIT "update account set balance = balance - 1 where id = 'anna';"
+    world_exec("%s", PG("create procedure ends() language plpgsql as $$ begin commit; " DEBIT " end $$",
+                        "create procedure ends() begin start transaction; " DEBIT " commit; end"));
+    world_exec("%s", PG("create procedure plain() language plpgsql as $$ begin " DEBIT " end $$",
+                        "create procedure plain() begin " DEBIT " end"));
+    if (!world_postgresql)
+        world_exec("create procedure hides() begin declare exit handler for sqlexception begin end; "
+                   "start transaction; " DEBIT " commit; end");
+    for (int at = 0; at < 2; at++) {
+        struct branch b = {.xid = "procedure", .branch = "debit", .at = at};
+        for (int i = 0; i < (world_postgresql ? 2 : 4); i++) { /* a repetition finds no guard row */
+            b.statements = calls[i / 2];
+            expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE, "may not begin or end a transaction");
+        }
+        b.statements = "?call plain()";
+        expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+        balance_is(at ? "6.00" : "7.00");
+        assert_int_equal(world_finish(SM_OP_CANCEL, &b)->outcome, SM_OUTCOME_SUCCESS);
+        balance_is("7.00");
+    }
+}
+
+static void a_try_that_cannot_be_rolled_back_is_refused(void **state)
+{
+    (void)state;
+    struct branch b = {.xid = "unrecorded", .branch = "debit", .at = true};
+    struct branch sibling = {.xid = "unrecorded",
+                             .branch = "sibling",
+                             .at = true,
+                             .statements = "insert into account values ('s', 1)"};
+    world_exec("create table fee (id int primary key, v int)");
+    world_exec("insert into fee values (1, 1)");
+    expect(world_call(SM_OP_TRY, &sibling), SM_OUTCOME_SUCCESS, "");
+    b.statements = "?update fee set v = 2";
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE, "assentctl at enrol");
+
+    world_enrol_table("fee");
+    world_exec("create table copy (id int primary key, v int); insert into copy select * from fee; "
+               "alter table fee rename to former; alter table copy rename to fee");
+    b.statements = "update account set balance = 0 where id = 'anna';update fee set v = 2";
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_FAILURE,
+           PG("fee, which has no triggers", "fee has lost its triggers"));
+    assert_int_equal(world_number("select v from fee"), 1);
+    balance_is("7.00");
+    world_enrol_table("fee");
+
+    expect(world_call(SM_OP_CONFIRM, &sibling), SM_OUTCOME_SUCCESS, ""); /* it leaves writes in the session */
+    b.statements = "?update account set balance = 0 where id = 'nobody';?select id from account group by "
+                   "balance + 1, id";
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+}
+
+/* The trigger takes longer than the first attempt may, and longer than the account's own limit. */
+static void a_slow_rollback_ends(void **state)
+{
+    (void)state;
+    struct branch b = debit("at-slow");
+    struct got got;
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+    if (world_postgresql)
+        world_exec("create function dawdle() returns trigger language plpgsql as "
+                   "'begin perform pg_sleep(1.2); return null; end'");
+    world_exec("create trigger dawdle after update on account for each row %s",
+               PG("execute function dawdle()", "do sleep(1.2)"));
+    world_exec(
+        "%s", PG("alter role current_user set statement_timeout = 1000",
+                 world_mysql ? "set global max_execution_time = 1000" : "set global max_statement_time = 1"));
+    world_reopen();
+    b.attempt = 10;
+    world_start(SM_OP_CANCEL, &b, 100, &got);
+    expect(world_wait(&got), SM_OUTCOME_SUCCESS, "");
+    balance_is("7.00");
+}
+
 static int open_world(void **state)
 {
     (void)state;
@@ -243,6 +323,9 @@ int main(void)
         cmocka_unit_test(dropping_one_leaves_the_others),
         cmocka_unit_test(conflicts_quote_no_encrypted_key),
         cmocka_unit_test(a_rollback_installs_missing_routines),
+        cmocka_unit_test(a_procedure_may_not_end_the_transaction),
+        cmocka_unit_test(a_try_that_cannot_be_rolled_back_is_refused),
+        cmocka_unit_test(a_slow_rollback_ends),
     };
     return cmocka_run_group_tests(tests, open_world, world_teardown);
 }

@@ -1,0 +1,187 @@
+/* Schema migrations while branches are open, and the release of rows that cannot be restored. */
+#include "at_claims.h"
+
+#include <string.h>
+
+static void expect_text(const char *text, const char *part)
+{
+    if (strstr(text, part) == NULL)
+        fail_msg("'%s' lacks '%s'", text, part);
+}
+
+static void create_table(void *conn, const char *name)
+{
+    at_do(conn, at_format("create table %s (id int primary key, v int, note varchar(9))", name));
+    at_do(conn,
+          at_format("insert into %s values (1, 10, 'a,b'), (2, 20, null), (3, 30, ''), (4, 40, 'd')", name));
+    at_enrol(conn, name);
+}
+
+static void remove_table(void *conn, const char *name)
+{
+    at_drop(conn, name);
+    at_do(conn, at_format("drop table %s", name));
+}
+
+static const char *restore(void *conn, const char *xid)
+{
+    return at_call(conn, at_texts->restore, xid, "b", NULL);
+}
+
+static const char *fail_to_restore(void *conn, const char *xid)
+{
+    return at_call_fails(conn, at_texts->restore, xid, "b", NULL, "ZA004");
+}
+
+static void replace_by_copy(void *conn, const char *name)
+{
+    at_do(conn,
+          at_format(AT_PG("create table fresh (like %s including all)", "create table fresh like %s"), name));
+    at_do(conn, at_format("insert into fresh select * from %s", name));
+    at_do(conn, at_format("alter table %s rename to former", name));
+    at_do(conn, at_format("alter table fresh rename to %s", name));
+}
+
+/* As Django does, the migration drops the default again. */
+static void rows_come_back_after_columns_were_added(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "grown");
+    AT_BRANCH(conn, "x:grown", "b", "update grown set v = v + 1 where id < 3",
+              "update grown set v = 0 where id = 1", "delete from grown where id = 3",
+              "insert into grown values (5, 50, 'e')", "update grown set id = 9 where id = 2");
+    at_do(conn,
+          AT_PG("alter table grown add kind varchar(9) not null default 'x, \"y\"', add more int",
+                "alter table grown add kind varchar(9) not null default 'x, \"y\"' after id, add more int"));
+    at_do(conn, "alter table grown alter kind drop default");
+    assert_null(strstr(at_do(conn, at_texts->verify), "by hand"));
+    at_upgrade(conn);
+    at_restore(conn, "x:grown");
+    assert_string_equal(at_do(conn, "select id, v, note, kind, more from grown order by id"),
+                        "1|10|a,b|x, \"y\"|(null)\n2|20|(null)|x, \"y\"|(null)\n"
+                        "3|30||x, \"y\"|(null)\n4|40|d|x, \"y\"|(null)\n");
+    remove_table(conn, "grown");
+}
+
+static void a_deleted_row_gets_no_guessed_value(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "filled");
+    AT_BRANCH(conn, "x:updated", "b", "update filled set v = 0 where id = 1");
+    AT_BRANCH(conn, "x:deleted", "b", "delete from filled where id = 2");
+    at_do(conn, "alter table filled add twice int");
+    at_do(conn, "update filled set twice = 2 * v where id > 2");
+    at_upgrade(conn);
+    at_restore(conn, "x:updated");
+    expect_text(fail_to_restore(conn, "x:deleted"), "by hand");
+    at_fails(conn, "insert into filled values (2, 20, null, 40)", "55P03");
+
+    at_call_fails(conn, at_texts->release, "x:updated:b", NULL, NULL, "ZA004");
+    for (int again = 0; again < 2; again++)
+        at_call(conn, at_texts->release, "x:deleted:b", NULL, NULL);
+    expect_text(at_do(conn, AT_PG("select old from assent_at.released where xid = 'x:deleted'",
+                                  "select old from assent_at_released where xid = 'x:deleted'")),
+                "20");
+    at_do(conn, "insert into filled values (2, 20, null, 40)");
+    expect_text(restore(conn, "x:deleted"), "RELEASED");
+    assert_null(strstr(at_call(conn, at_texts->scan, "100", NULL, NULL), "x:deleted"));
+    assert_string_equal(at_do(conn, "select v, twice from filled order by id"),
+                        "10|(null)\n20|40\n30|60\n40|80\n");
+    remove_table(conn, "filled");
+}
+
+/* The values that the migration gave the row are no longer there. */
+static void changes_before_and_after_a_migration_are_not_mixed(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "mixed");
+    AT_BRANCH(conn, "x:mixed", "b", "update mixed set v = 0 where id = 1");
+    at_do(conn, "alter table mixed add w int");
+    at_upgrade(conn);
+    AT_BRANCH(conn, "x:mixed", "c", "update mixed set w = 1 where id = 1");
+    expect_text(fail_to_restore(conn, "x:mixed"), "by hand");
+    at_call(conn, at_texts->release, "x:mixed:c", NULL, NULL);
+    remove_table(conn, "mixed");
+}
+
+/* MariaDB restores by the table's name, so it finds the copy. */
+static void a_replaced_table_is_reported_and_can_be_enrolled(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "swapped");
+    AT_BRANCH(conn, "x:open", "b", "update swapped set v = 0 where id = 1");
+    replace_by_copy(conn, "swapped");
+    at_upgrade(conn);
+    expect_text(at_do(conn, at_texts->verify),
+                AT_PG("swapped|it has replaced", "swapped|its triggers are missing"));
+    if (at_is_postgresql()) {
+        expect_text(fail_to_restore(conn, "x:open"), "swapped was replaced");
+        at_call(conn, at_texts->release, "x:open:b", NULL, NULL);
+        at_drop(conn, "former");
+    } else {
+        at_restore(conn, "x:open");
+        assert_string_equal(at_do(conn, "select v from swapped where id = 1"), "10\n");
+        AT_BRANCH(conn, "x:unseen", "b", "update swapped set v = 0 where id = 3");
+        for (int again = 0; again < 2; again++)
+            expect_text(restore(conn, "x:unseen"), "UNRECORDED");
+    }
+    at_enrol(conn, "swapped");
+    at_do(conn, "drop table former");
+    assert_null(strstr(at_do(conn, at_texts->verify), "swapped"));
+    AT_BRANCH(conn, "x:anew", "b", "update swapped set v = 0 where id = 2");
+    at_restore(conn, "x:anew");
+    assert_string_equal(at_do(conn, "select v from swapped where id = 2"), "20\n");
+    remove_table(conn, "swapped");
+}
+
+/* ---- PostgreSQL ---- */
+
+static void a_commit_without_records_is_refused(void **state)
+{
+    void *conn = *state;
+    at_do(conn, "create table forgotten (v int)");
+    at_begin(conn, "x:forgotten");
+    at_do(conn, "insert into forgotten values (1)");
+    expect_text(at_fails(conn, "commit", "ZA004"), "forgotten, which has no triggers");
+    assert_string_equal(at_table(conn, "forgotten"), "");
+    AT_BRANCH(conn, "x:idle", "b", "select * from forgotten");
+    at_restore(conn, "x:idle");
+    expect_text(at_fails(conn, "select assent_at.begin('x:alone:b')", "ZA004"), "begin a transaction first");
+}
+
+static void a_write_through_a_parent_respects_held_rows(void **state)
+{
+    void *conn = *state;
+    at_do(conn, "create table ancestor (id int, v int)");
+    create_table(conn, "heir");
+    at_do(conn, "alter table heir inherit ancestor");
+    expect_text(at_do(conn, at_texts->verify), "heir|a write through");
+    at_upgrade(conn);
+    AT_BRANCH(conn, "x:heir", "b", "update ancestor set v = 0 where id = 1");
+    at_fails(conn, "update ancestor set v = 1", "55P03");
+    at_fails(conn, "delete from ancestor", "55P03");
+    at_do(conn, "update ancestor set v = 1 where id = 2");
+    at_restore(conn, "x:heir");
+    assert_string_equal(at_do(conn, "select v from heir where id = 1"), "10\n");
+    expect_text(at_call_fails(conn, at_texts->enrol, "ancestor", NULL, NULL, "ZA004"), "PARTITION BY");
+    at_do(conn, "create table payment (id int, paid date) partition by range (paid)");
+    expect_text(at_call_fails(conn, at_texts->enrol, "payment", NULL, NULL, "ZA004"),
+                "ADD PRIMARY KEY, and include the columns of its partition key, RANGE (paid)");
+    remove_table(conn, "heir");
+}
+
+int at_claims_migration_run(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(rows_come_back_after_columns_were_added),
+        cmocka_unit_test(a_deleted_row_gets_no_guessed_value),
+        cmocka_unit_test(changes_before_and_after_a_migration_are_not_mixed),
+        cmocka_unit_test(a_replaced_table_is_reported_and_can_be_enrolled),
+    };
+    const struct CMUnitTest postgresql[] = {
+        cmocka_unit_test(a_commit_without_records_is_refused),
+        cmocka_unit_test(a_write_through_a_parent_respects_held_rows),
+    };
+    const int failures = at_run("at: migrations", tests);
+    return failures + (at_is_postgresql() ? at_run("at: unrecorded writes", postgresql) : 0);
+}
