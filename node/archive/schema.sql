@@ -29,12 +29,19 @@ begin
         if known.version > 1 then
             raise 'the schema % has version %, which needs a newer assent', current_schema, known.version;
         end if;
+        -- Release 0.2 gave these two no key, without which a published table refuses updates and deletes.
+        if not exists (select from pg_index where indrelid = 'meta'::regclass and indisprimary) then
+            alter table meta add primary key (owner);
+        end if;
+        if not exists (select from pg_index where indrelid = 'gaps'::regclass and indisprimary) then
+            alter table gaps add primary key (stream, first_record, detected_at);
+        end if;
         return;
     end if;
 
     create table meta (
         version integer not null,
-        owner bigint not null
+        owner bigint primary key
     );
     insert into meta values (1, current_setting('assent.owner')::bigint);
 
@@ -54,7 +61,8 @@ begin
         first_record bigint not null,
         end_record bigint not null,
         detected_at timestamptz not null default now(),
-        last_written_at timestamptz
+        last_written_at timestamptz,
+        primary key (stream, first_record, detected_at)
     );
 
     create table partitions (
