@@ -98,6 +98,22 @@ bool nest_kept(struct store_txn *store, const struct txn *t)
     return false;
 }
 
+bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    uint32_t n;
+    bool found = false;
+    if (t->children == 0)
+        return false;
+    struct store_key *list = children_of(store, xid, t, &n);
+    for (uint32_t i = 0; i < n && !found; i++) {
+        struct txn child;
+        found = txn_load(store, key_bytes(&list[i]), &child) &&
+                (!txn_ended(child.status) || nest_has_unfinished(store, key_bytes(&list[i]), &child));
+    }
+    free(list);
+    return found;
+}
+
 /* Is it decided for commit, and nobody around it can turn it back? */
 static bool is_final(struct store_txn *store, const struct txn *t)
 {
@@ -318,6 +334,24 @@ static void commit_children(struct apply *a, struct assent_bytes xid, const stru
     free(list);
 }
 
+/* The application sees the outermost transaction, so a heuristic or unverified outcome rises to it. */
+static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct txn parent;
+    uint8_t state;
+    if (a->level < LEVEL_OUTCOMES_STAY || t->outcome == TXN_OUTCOME_NONE ||
+        t->outcome == TXN_OUTCOME_IN_DOUBT || t->parent.size == 0 ||
+        !child_get(a->txn, t->parent, xid, &state))
+        return;
+    struct store_key at;
+    key_init(&at);
+    key_tail(&at, t->parent);
+    if (!txn_load(a->txn, key_bytes(&at), &parent) || parent.shrunk || parent.outcome >= t->outcome)
+        return;
+    parent.outcome = t->outcome;
+    txn_save(a, key_bytes(&at), &parent);
+}
+
 void nest_settle(struct apply *a)
 {
     struct nest_queue *q = a->nest;
@@ -326,6 +360,7 @@ void nest_settle(struct apply *a)
         struct store_key xid = q->xids[q->at]; /* the queue moves in memory as it grows */
         if (!txn_load(a->txn, key_bytes(&xid), &t))
             continue;
+        raise_outcome(a, key_bytes(&xid), &t);
         account(a, key_bytes(&xid), &t);
         if (t.children == 0)
             continue;

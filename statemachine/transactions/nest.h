@@ -58,7 +58,7 @@ int nest_check(struct apply *a, const struct txn *t);
 /* The transaction begins: its parent gets a row for it, those above count it.  Nothing without
  * a parent. */
 void nest_join(struct apply *a, struct assent_bytes xid, const struct txn *t);
-/* The status of a transaction changed; its relatives follow at the end of the command. */
+/* The status or outcome of a transaction changed; its relatives follow at the end of the command. */
 void nest_moved(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* Everything that follows from what moved. */
 void nest_settle(struct apply *a);
@@ -73,6 +73,8 @@ bool nest_final(struct store_txn *store, const struct txn *t);
 /* Has a transaction around it not ended?  Then its rows stay, to be turned back or
  * looked at. */
 bool nest_kept(struct store_txn *store, const struct txn *t);
+/* Has a transaction inside it, at any depth, not ended? */
+bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 /* The transaction is removed: so are the rows that name its children, and the one that
  * names it. */
 void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t);

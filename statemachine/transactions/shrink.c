@@ -149,6 +149,9 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
     if (!t->shrunk) {
         if (t->status == TXN_STOPPED || t->outcome != TXN_OUTCOME_NONE || nest_kept(a->txn, t))
             return true;
+        if (a->level >= LEVEL_OUTCOMES_STAY &&
+            nest_has_unfinished(a->txn, xid, t)) /* it may get their outcome */
+            return true;
         shrink_head(a, xid, t);
     }
     return branch_remove_below(a->txn, xid, BRANCH_KEY_RESULT, REMOVED_ROWS);

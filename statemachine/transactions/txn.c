@@ -137,9 +137,10 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
     if (txn_ended(t->status) && (t->stored != t->status || t->stored_outcome != t->outcome))
         archive_queue_txn(a, xid, t->finished_us, txn_count_archived_branches(t));
+    const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status);
-    if (t->stored != t->status)
+    if (t->stored != t->status || (worse && t->outcome != TXN_OUTCOME_IN_DOUBT))
         nest_moved(a, xid, t);
     if (t->stored != t->status) {
         statistics_move(a, xid, t, t->stored);
@@ -499,7 +500,7 @@ void txn_retention(struct apply *a, struct assent_bytes id)
         timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }
-    if (nest_kept(a->txn, &t)) {
+    if (nest_kept(a->txn, &t) || (a->level >= LEVEL_OUTCOMES_STAY && t.outcome != TXN_OUTCOME_NONE)) {
         timer_set_removal(a, a->now_us + kept_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }
