@@ -373,9 +373,11 @@ static enum role find_reader_role(struct assent_bytes act)
         const char *act;
         enum role role;
     } rows[] = {
-        {"identity_put", ROLE_ADMIN},    {"identity_remove", ROLE_ADMIN},    {"token_remove", ROLE_ADMIN},
-        {"resource_put", ROLE_OPERATOR}, {"resource_remove", ROLE_OPERATOR}, {"at_enrol", ROLE_OPERATOR},
-        {"at_drop", ROLE_OPERATOR},      {"clock_remove", ROLE_VIEWER},
+        {"identity_put", ROLE_ADMIN},       {"identity_remove", ROLE_ADMIN},
+        {"token_remove", ROLE_ADMIN},       {"resource_put", ROLE_OPERATOR},
+        {"resource_remove", ROLE_OPERATOR}, {"at_enrol", ROLE_OPERATOR},
+        {"at_drop", ROLE_OPERATOR},         {"at_release", ROLE_OPERATOR},
+        {"resource_prune", ROLE_OPERATOR},  {"clock_remove", ROLE_VIEWER},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
         if (bytes_equal(act, bytes_of(rows[i].act)))

@@ -175,6 +175,14 @@ enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct incarnation 
 struct prepared_branch;
 uint32_t sm_prepared_xid(struct sm *sm, const struct prepared_branch *id, uint8_t *out);
 
+/* How far back calls and recovery may need the guard rows of registered databases. */
+struct sm_horizon {
+    int64_t age_us; /* of the oldest transaction that is listed, and at least the retention */
+    uint64_t draw;  /* the random number in this cluster's incarnations and generated xids */
+    bool lost;      /* a restore or recovery may have lost transactions of any age */
+};
+struct sm_horizon sm_find_horizon(struct sm *sm);
+
 /* Time of the next timer, INT64_MAX when none: once the leader's clock is past it, it proposes a TICK. */
 int64_t sm_next_due_us(const struct sm *sm);
 

@@ -25,10 +25,11 @@ struct row {
     const char *group, *verb, *method, *path, *positional, *says, *columns, *fields, *example, *more;
     uint32_t command; /* or `query`: whose schema types the fields */
     uint32_t query;
-    bool once;  /* no Idempotency-Key: a lost answer is of unknown outcome */
-    bool looks; /* changes nothing, although it is no GET: nobody puts it on record */
-    bool waits; /* takes waitMs=, which stands in the query string */
-    bool acts;  /* goes on record with who and why, as those of recorded() do */
+    bool once;    /* no Idempotency-Key: a lost answer is of unknown outcome */
+    bool looks;   /* changes nothing, although it is no GET: nobody puts it on record */
+    bool waits;   /* takes waitMs=, which stands in the query string */
+    bool acts;    /* goes on record with who and why, as those of recorded() do */
+    bool repeats; /* is sent again with the `after` of its response, until there is none */
     /* Optional steps, in the order in which they run.  `call` and `show` replace the usual step. */
     enum exit_code (*take_options)(struct fields *f, int *argc, char **argv);
     enum exit_code (*adjust_fields)(struct fields *f);
@@ -204,7 +205,14 @@ static const struct row rows[] = {
      .more = "Any node may become the leader, so each needs the password. Warns of missing privileges and of "
              "settings that can lose branches."},
     {"resource", "prepared", "GET", BASE "/resource/{resource}/prepared", "resource",
-     "list the prepared branches in a database", .columns = "preparedId ageMs owner database status next"},
+     "list the prepared and AT branches in a database",
+     .columns = "preparedId ageMs owner database status next mode"},
+    {"resource", "prune", "POST", BASE "/resource/{resource}/prune", "resource",
+     "delete the guard rows that no transaction needs any more",
+     .more =
+         "Deletes rows older than olderThanMs (30 days) and than every transaction that the cluster keeps. "
+         "With exclusive=true, also those that do not name this cluster.",
+     .fields = "olderThanMs# exclusive: after", .once = true, .repeats = true},
     {"resource", "remove", "DELETE", BASE "/resource/{resource}", "resource", "unregister a database",
      .more = "Refused while a business type or an unfinished transaction uses it. With force=true its "
              "branches wait until it is registered again.",
@@ -225,6 +233,11 @@ static const struct row rows[] = {
     {"at", "verify", "GET", BASE "/resource/{resource}/at", "resource", "verify the enrolled tables"},
     {"at", "drop", "POST", BASE "/resource/{resource}/at/drop", "resource table",
      "remove the AT triggers from a table", .once = true},
+    {"at", "release", "POST", BASE "/resource/{resource}/at/release", "resource preparedId",
+     "give up a rollback and release its rows",
+     .more =
+         "The rows stay as they are, and their images are kept for a repair by hand. --reason is required.",
+     .once = true},
     {"clock", "list", "GET", BASE "/clocks/{kind}", "kind",
      "list names; KIND is lamport, vector, version or sequence", .columns = "name value",
      .fields = "prefix " PAGE, .query = QUERY_INVENTORY},
@@ -473,14 +486,22 @@ static enum exit_code send_request(const struct ctl *ctl, const struct row *row,
     enum exit_code code = make_path(f, row, path);
     if (code != EXIT_DONE)
         return code;
-    char *body = has_body(row) ? fields_format(f) : NULL;
-    if (row->call != NULL)
-        row->call(ctl, body, &a);
-    else
-        api_call(ctl, row->method, path, body, row->once, &a);
-    free(body);
-    code = row->show != NULL ? row->show(ctl, &a) : show_answer(ctl, &a, row->columns);
-    api_close(&a);
+    for (bool again = true; again;) {
+        char *body = has_body(row) ? fields_format(f) : NULL;
+        if (row->call != NULL)
+            row->call(ctl, body, &a);
+        else
+            api_call(ctl, row->method, path, body, row->once, &a);
+        free(body);
+        code = row->show != NULL ? row->show(ctl, &a) : show_answer(ctl, &a, row->columns);
+        const char *after = row->repeats ? json_string_value(json_object_get(a.data, "after")) : NULL;
+        if (code == EXIT_DONE && after != NULL) {
+            (void)json_object_del(f->values, "after");
+            code = fields_set(f, "after", after);
+        }
+        again = code == EXIT_DONE && after != NULL;
+        api_close(&a);
+    }
     return code;
 }
 

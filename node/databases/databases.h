@@ -124,6 +124,11 @@ struct databases_request *databases_inspect(struct databases *db, const struct s
 struct databases_request *databases_scan(struct databases *db, struct assent_bytes resource,
                                          uint32_t rows_max, uint32_t timeout_ms, databases_cb cb, void *data);
 
+/* The same, followed by the AT branches that wait for their decision.  A fifth column is "XA" or "AT". */
+struct databases_request *databases_scan_all(struct databases *db, struct assent_bytes resource,
+                                             uint32_t rows_max, uint32_t timeout_ms, databases_cb cb,
+                                             void *data);
+
 /* Run statements one after the other on one connection, each in a transaction of its own,
  * until one fails.  `args`: texts of the placeholders of the last statement ($1 or ?).
  * Everything is copied. */

@@ -12,6 +12,7 @@
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
  *   call_clear.c        confirm of at://, for many at a time
  *   run.c               scan, run
+ *   prune.c             deletes old guard rows
  *   check.c             test
  *   dialect.c           the statements for each kind of server
  *   script.c            several statements, while they are written

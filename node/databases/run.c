@@ -7,10 +7,35 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "node/databases/at/at.h"
 
 /* ---- scan ---- */
 
-#define SCAN_COLUMNS 4 /* name, age, owner, database */
+#define SCAN_COLUMNS 4 /* name, age, owner, database; the mode follows */
+
+/* An account that may not use AT mode has no branches there. */
+static void on_at_scanned(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE && a->class != CONN_NO_TABLE && a->class != CONN_FAULT) {
+        task_fail(r, a);
+        return;
+    }
+    for (uint32_t i = 0; a->class == CONN_DONE && i < a->rows->n && rows_add(&r->out); i++) {
+        for (uint32_t column = 0; column < SCAN_COLUMNS; column++)
+            rows_put(&r->out, rows_text(a->rows, i, column), strlen(rows_text(a->rows, i, column)));
+        rows_put(&r->out, "AT", 2);
+    }
+    task_end_with_rows(r, &r->out);
+}
+
+static void scan_at(struct databases_request *r)
+{
+    char limit[16];
+    snprintf(limit, sizeof limit, "%u", r->rows_max + 1);
+    const struct conn_value value = {CONN_NUMBER, bytes_of(limit)};
+    call_at_run(r, at_sql(bytes_of(dialects[r->slot->kind].name))->scan, &value, 1, r->rows_max + 1,
+                on_at_scanned);
+}
 
 /* MariaDB knows names only. */
 static void on_scanned(struct databases_request *r, const struct conn_answer *a)
@@ -20,7 +45,7 @@ static void on_scanned(struct databases_request *r, const struct conn_answer *a)
         task_fail(r, a);
         return;
     }
-    rows_reset(&r->out, SCAN_COLUMNS, r->rows_max);
+    rows_reset(&r->out, SCAN_COLUMNS + r->call.at, r->rows_max);
     for (uint32_t i = 0; i < a->rows->n; i++) {
         size_t size = dialect_listed(r->slot->kind, a->rows, i, name, sizeof name);
         if (size == 0 || !rows_add(&r->out))
@@ -30,8 +55,13 @@ static void on_scanned(struct databases_request *r, const struct conn_answer *a)
             const char *text = r->slot->kind == DIALECT_POSTGRESQL ? rows_text(a->rows, i, column) : NULL;
             rows_put(&r->out, text, text != NULL ? strlen(text) : 0);
         }
+        if (r->call.at)
+            rows_put(&r->out, "XA", 2);
     }
-    task_end_with_rows(r, &r->out);
+    if (r->call.at)
+        scan_at(r);
+    else
+        task_end_with_rows(r, &r->out);
 }
 
 static void scan_begin(struct databases_request *r, const struct conn_answer *a)
@@ -40,16 +70,31 @@ static void scan_begin(struct databases_request *r, const struct conn_answer *a)
     task_sql(r, DIALECT_SCAN, on_scanned);
 }
 
-struct databases_request *databases_scan(struct databases *db, struct assent_bytes resource,
-                                         uint32_t rows_max, uint32_t timeout_ms, databases_cb cb, void *data)
+static struct databases_request *create_scan(struct databases *db, struct assent_bytes resource, bool with_at,
+                                             uint32_t rows_max, uint32_t timeout_ms, databases_cb cb,
+                                             void *data)
 {
     struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
     if (r == NULL)
         return NULL;
     r->repeatable = true;
     r->rows_max = rows_max;
+    r->call.at = with_at;
     task_start(r, scan_begin);
     return r;
+}
+
+struct databases_request *databases_scan(struct databases *db, struct assent_bytes resource,
+                                         uint32_t rows_max, uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    return create_scan(db, resource, false, rows_max, timeout_ms, cb, data);
+}
+
+struct databases_request *databases_scan_all(struct databases *db, struct assent_bytes resource,
+                                             uint32_t rows_max, uint32_t timeout_ms, databases_cb cb,
+                                             void *data)
+{
+    return create_scan(db, resource, true, rows_max, timeout_ms, cb, data);
 }
 
 /* ---- run ---- */

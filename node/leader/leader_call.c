@@ -474,6 +474,8 @@ static int ask_resource(struct leader_call *call, struct assent_bytes name, stru
         return resource_call_enrol(resource, call->node, name, table, on_resource);
     case SPECIAL_AT_DROP:
         return resource_call_drop(resource, call->node, name, table, on_resource);
+    case SPECIAL_AT_RELEASE:
+        return resource_call_release(resource, call->node, name, table, on_resource, &call->why);
     case SPECIAL_AT_TABLES:
         return resource_call_list_tables(resource, call->node, name, table, on_resource);
     default:
@@ -483,7 +485,11 @@ static int ask_resource(struct leader_call *call, struct assent_bytes name, stru
 
 static int start_resource(struct leader_call *call, const struct codec_node *args)
 {
-    bool changes = call->special == SPECIAL_AT_ENROL || call->special == SPECIAL_AT_DROP;
+    const char *act = call->special == SPECIAL_AT_ENROL     ? "at_enrol"
+                      : call->special == SPECIAL_AT_DROP    ? "at_drop"
+                      : call->special == SPECIAL_AT_RELEASE ? "at_release"
+                                                            : NULL;
+    bool changes = act != NULL;
     struct assent_bytes name = codec_as_bytes(codec_at(args, 0)), table = {NULL, 0};
     int status = ASSENT_OK;
     if (changes || call->special == SPECIAL_AT_TABLES)
@@ -491,11 +497,25 @@ static int start_resource(struct leader_call *call, const struct codec_node *arg
     if (changes) {
         snprintf(call->address, sizeof call->address, "%.*s %.*s", (int)name.size, (const char *)name.base,
                  (int)table.size, (const char *)table.base);
-        status = record_make(call, call->special == SPECIAL_AT_ENROL ? "at_enrol" : "at_drop", args, 2);
+        status = record_make(call, act, args, 2);
     }
     if (status == ASSENT_OK)
         status = ask_resource(call, name, table);
-    call->why = status == ASSENT_NOT_FOUND ? "no such resource is registered" : NULL;
+    if (status == ASSENT_NOT_FOUND)
+        call->why = "no such resource is registered";
+    return status;
+}
+
+static int start_prune(struct leader_call *call, const struct codec_node *args)
+{
+    const struct assent_bytes name = codec_as_bytes(codec_at(args, 0));
+    snprintf(call->address, sizeof call->address, "%.*s", (int)name.size, (const char *)name.base);
+    int status = record_make(call, "resource_prune", args, RESOURCE_PRUNE_BY);
+    call->wait.resource.data = call;
+    if (status == ASSENT_OK)
+        status = resource_call_prune(&call->wait.resource, call->node, args, on_resource, &call->why);
+    if (status == ASSENT_NOT_FOUND)
+        call->why = "no such resource is registered";
     return status;
 }
 
@@ -610,7 +630,10 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
     case SPECIAL_AT_DROP:
     case SPECIAL_AT_VERIFY:
     case SPECIAL_AT_TABLES:
+    case SPECIAL_AT_RELEASE:
         return start_resource(call, args);
+    case SPECIAL_RESOURCE_PRUNE:
+        return start_prune(call, args);
     case SPECIAL_BACKUP_AUDIT:
         return start_backup_audit(call, args);
     case SPECIAL_EVIDENCE:
@@ -639,6 +662,8 @@ struct need leader_call_needs(uint32_t special)
         [SPECIAL_AT_DROP] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_AT_VERIFY] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_AT_TABLES] = {ROLE_OPERATOR, REACH_CLUSTER},
+        [SPECIAL_AT_RELEASE] = {ROLE_OPERATOR, REACH_CLUSTER},
+        [SPECIAL_RESOURCE_PRUNE] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_BACKUP_AUDIT] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_PARTICIPANTS] = {ROLE_VIEWER, REACH_CLUSTER},

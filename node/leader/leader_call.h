@@ -40,6 +40,8 @@ enum special {
     SPECIAL_FAULTS = 20,         /* any node: its rules for simulated faults; argument: node */
     SPECIAL_FAULTS_PUT = 21,     /* any node: replace them; arguments: node, rules */
     SPECIAL_AT_TABLES = 24,      /* arguments: resource, schema */
+    SPECIAL_AT_RELEASE = 28,     /* arguments: resource, prepared id, by, reason */
+    SPECIAL_RESOURCE_PRUNE = 29, /* arguments: see resource_call.h */
 };
 
 /* Position of an argument of RESOURCE_TEST: the member that logs in.  Any can, since any may lead. */

@@ -34,6 +34,7 @@ struct orphan {
     bool again;              /* an earlier scan found it too */
     bool told;               /* there was an alert */
     bool failed;             /* it could not be finished, and the log says why */
+    uint32_t attempts;       /* to finish it */
     struct prepared_row row; /* its name is in `name`; no other text of the answer is kept */
     char name[PREPARED_LISTED_BYTES_MAX];
 };
@@ -144,6 +145,7 @@ static void take_rows(struct orphans *o, const struct databases_answer *answer)
         r->first_ms = r->again ? before->first_ms : uv_now(o->node->loop);
         r->told = r->again && before->told;
         r->failed = r->again && before->failed;
+        r->attempts = r->again ? before->attempts : 0;
         n++;
     }
     free(p->rows);
@@ -250,6 +252,7 @@ static void on_finished(void *data, const struct databases_answer *answer)
         if (!r->failed)
             tell(o, LOG_WARNING, failed ? "orphan_not_finished" : "orphan_gone", r, "", answer->error);
         r->failed = failed;
+        r->attempts++;
         if (failed)
             alert(o, r);
     }
@@ -275,6 +278,7 @@ static void finish(struct orphans *o, const struct orphan *r)
     struct sm_work work = {.xid = prepared_row_xid(&r->row),
                            .branch = prepared_row_branch(&r->row),
                            .prepared_id = r->row.name,
+                           .attempt = r->attempts,
                            .op = r->row.fate == SM_FATE_COMMIT ? SM_OP_CONFIRM : SM_OP_CANCEL,
                            .url = {(const uint8_t *)url, (size_t)size},
                            .mode = {(const uint8_t *)mode_names[o->mode], 2}};

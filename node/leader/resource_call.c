@@ -7,6 +7,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/databases/at/at.h"
+#include "node/databases/prune.h"
 #include "node/leader/prepared_row.h"
 #include "node/replica/context.h"
 
@@ -98,10 +99,11 @@ static void on_tested(void *data, const struct databases_answer *answer)
     call->cb(call, ASSENT_OK, &w, NULL);
 }
 
-static void put_row(struct codec_writer *w, const struct prepared_row *row)
+static void put_row(struct codec_writer *w, const struct prepared_row *row, struct assent_bytes mode)
 {
-    codec_map(w, 4 + (row->ours ? 5 : 0));
+    codec_map(w, 5 + (row->ours ? 5 : 0));
     codec_pair_text(w, "preparedId", row->name);
+    codec_pair_text(w, "mode", mode);
     if (row->aged)
         codec_pair_uint(w, "ageMs", row->age_ms);
     else
@@ -135,7 +137,7 @@ static void on_scanned(void *data, const struct databases_answer *answer)
     for (uint32_t i = 0; i < answer->rows; i++) {
         struct prepared_row row;
         prepared_row_read(&row, call->node, answer, i);
-        put_row(&w, &row);
+        put_row(&w, &row, cell_of(answer, (i + 1) * answer->columns - 1));
     }
     codec_pair_bool(&w, "more", answer->more);
     node_sm_leave(call->node);
@@ -313,7 +315,7 @@ int resource_call_prepared(struct resource_call *call, struct node *node, struct
     int status = check(call, node, resource);
     if (status != ASSENT_OK)
         return status;
-    call->request = databases_scan(node->databases, resource, ROWS_MAX, TIMEOUT_MS, on_scanned, call);
+    call->request = databases_scan_all(node->databases, resource, ROWS_MAX, TIMEOUT_MS, on_scanned, call);
     return begun(call, node, cb);
 }
 
@@ -419,5 +421,114 @@ int resource_call_list_tables(struct resource_call *call, struct node *node, str
     const struct assent_bytes text = bytes_of(call->at->tables), name = bytes_of(call->table);
     call->request = databases_run(node->databases, resource, &text, 1, &name, 1, TABLES_MAX, TIMEOUT_MS,
                                   on_tables_listed, call);
+    return begun(call, node, cb);
+}
+
+/* ---- releasing the rows of an AT transaction ---- */
+
+static void on_released(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct codec_writer w;
+    if (!succeeded(call, answer))
+        return;
+    open_result(&w, 2);
+    codec_pair_cstr(&w, "resource", call->name);
+    codec_pair_cstr(&w, "preparedId", call->table);
+    call->cb(call, ASSENT_OK, &w, NULL);
+}
+
+/* Rows that a commit may still need, or a rollback that has not been decided, stay held. */
+static int check_release(struct node *node, struct assent_bytes prepared_id, const char **why)
+{
+    const struct databases_answer listed = {.rows = 1, .columns = 1, .cells = &prepared_id};
+    struct prepared_row row;
+    if (!node_sm_enter(node))
+        return ASSENT_BUSY;
+    prepared_row_read(&row, node, &listed, 0);
+    node_sm_leave(node);
+    if (!row.ours || row.seata) {
+        *why = "preparedId: it is not the id of one of this cluster's branches";
+        return ASSENT_INVALID;
+    }
+    if (row.fate == SM_FATE_ROLLBACK || row.fate == SM_FATE_UNKNOWN ||
+        strcmp(row.status, "ROLLING_BACK") == 0 || strcmp(row.status, "STOPPED") == 0)
+        return ASSENT_OK;
+    *why = "only the rows of a transaction that is rolling back, rolled back or stopped can be released";
+    return ASSENT_CONFLICT;
+}
+
+int resource_call_release(struct resource_call *call, struct node *node, struct assent_bytes resource,
+                          struct assent_bytes prepared_id, resource_call_cb cb, const char **why)
+{
+    int status = check_at(call, node, resource, prepared_id);
+    if (status == ASSENT_OK)
+        status = check_release(node, prepared_id, why);
+    if (status == ASSENT_OK)
+        status = start_at(call, node, UINT32_MAX, call->at->release, on_released);
+    if (status == ASSENT_OK)
+        resource_call_enlist(call, node, cb);
+    return status;
+}
+
+/* ---- pruning guard rows ---- */
+
+#define DAY_S               86400u
+#define PRUNE_AGE_S_DEFAULT (30ull * DAY_S)
+#define PRUNE_AGE_S_MAX     (20000ull * DAY_S) /* PostgreSQL's intervals end at 2^31 seconds */
+/* Rows are dated by the database's clock, on MariaDB in the time zone of whoever wrote them. */
+#define PRUNE_MARGIN_S (2ull * DAY_S)
+
+static void on_pruned(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct codec_writer w;
+    if (!succeeded(call, answer))
+        return;
+    if (answer->rows == 0) {
+        call->cb(call, ASSENT_NOMEM, NULL, NULL);
+        return;
+    }
+    const struct assent_bytes cursor = cell_of(answer, PRUNE_CURSOR);
+    open_result(&w, 4 + (cursor.size > 0));
+    codec_pair_cstr(&w, "resource", call->name);
+    codec_pair_uint(&w, "olderThanMs", call->prune_age_s * 1000);
+    codec_pair_uint(&w, "examined", strtoull((const char *)cell_of(answer, PRUNE_EXAMINED).base, NULL, 10));
+    codec_pair_uint(&w, "deleted", strtoull((const char *)cell_of(answer, PRUNE_DELETED).base, NULL, 10));
+    if (cursor.size > 0)
+        codec_pair_text(&w, "after", cursor);
+    call->cb(call, ASSENT_OK, &w, NULL);
+}
+
+int resource_call_prune(struct resource_call *call, struct node *node, const struct codec_node *args,
+                        resource_call_cb cb, const char **why)
+{
+    const struct assent_bytes resource = codec_as_bytes(codec_at(args, 0));
+    const struct codec_node *older = codec_at(args, RESOURCE_PRUNE_OLDER_THAN_MS);
+    struct prune_order order = {.exclusive = codec_as_bool(codec_at(args, RESOURCE_PRUNE_EXCLUSIVE)),
+                                .after = codec_as_bytes(codec_at(args, RESOURCE_PRUNE_AFTER))};
+    const int status = check(call, node, resource);
+    if (status != ASSENT_OK)
+        return status;
+    if (!prune_is_cursor(order.after)) {
+        *why = "after: it is not the cursor of an earlier response";
+        return ASSENT_INVALID;
+    }
+    if (!node->ready || !node_sm_enter(node))
+        return ASSENT_BUSY;
+    const struct sm_horizon horizon = sm_find_horizon(node->sm);
+    order.tag = sm_resources_tag(node->sm);
+    node_sm_leave(node);
+    if (horizon.lost) {
+        *why = "the cluster was restored or recovered, so guard rows may be the only evidence of lost "
+               "transactions";
+        return ASSENT_CONFLICT;
+    }
+    const uint64_t needed_s = (uint64_t)horizon.age_us / 1000000 + PRUNE_MARGIN_S;
+    order.draw = horizon.draw;
+    order.age_s = codec_kind(older) == CODEC_NIL ? PRUNE_AGE_S_DEFAULT : codec_as_uint(older) / 1000;
+    order.age_s = order.age_s < needed_s ? needed_s : order.age_s;
+    order.age_s = call->prune_age_s = order.age_s < PRUNE_AGE_S_MAX ? order.age_s : PRUNE_AGE_S_MAX;
+    call->request = prune_resource(node->databases, resource, &order, TIMEOUT_MS, on_pruned, call);
     return begun(call, node, cb);
 }

@@ -36,6 +36,7 @@ struct resource_call {
     const struct at_sql *at; /* the texts for its kind; NULL: it has no AT mode */
     char table[RESOURCE_TABLE_BYTES_MAX + 1];
     uint32_t skipped;          /* statements of the installation that need not run again */
+    uint64_t prune_age_s;      /* of the rows that are being pruned */
     struct evidence *evidence; /* of evidence_collect(); one block of memory */
 };
 
@@ -64,6 +65,18 @@ int resource_call_verify(struct resource_call *call, struct node *node, struct a
  * more}.  Likewise. */
 int resource_call_list_tables(struct resource_call *call, struct node *node, struct assent_bytes resource,
                               struct assent_bytes schema, resource_call_cb cb);
+
+/* Give up the rollback of the AT transaction that has this branch, and let go of its rows: {resource,
+ * preparedId}.  Likewise; INVALID and CONFLICT set `*why`. */
+int resource_call_release(struct resource_call *call, struct node *node, struct assent_bytes resource,
+                          struct assent_bytes prepared_id, resource_call_cb cb, const char **why);
+
+/* The arguments of a pruning, after the resource. */
+enum { RESOURCE_PRUNE_OLDER_THAN_MS = 1, RESOURCE_PRUNE_EXCLUSIVE, RESOURCE_PRUNE_AFTER, RESOURCE_PRUNE_BY };
+/* Delete guard rows that are older than every transaction of the cluster: {resource, olderThanMs, examined,
+ * deleted}, and `after` if the time did not suffice.  Likewise. */
+int resource_call_prune(struct resource_call *call, struct node *node, const struct codec_node *args,
+                        resource_call_cb cb, const char **why);
 
 /* For evidence.c: while a call is on the node's list, resource_calls_fail() ends it and its `request`. */
 void resource_call_enlist(struct resource_call *call, struct node *node, resource_call_cb cb);

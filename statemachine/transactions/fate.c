@@ -15,12 +15,14 @@
 #include "common/codec/text.h"
 #include "statemachine/names.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/settings.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/transactions/txn_index.h"
 
 /* Would the state know the transaction, had there been a decision?  In a cluster that was restored or
  * recovered it does if this cluster has made the xid or the incarnation itself. */
@@ -91,6 +93,14 @@ const char *sm_fate_name(enum sm_fate fate)
         [SM_FATE_OPEN] = "WAIT",        [SM_FATE_COMMIT] = "COMMIT", [SM_FATE_ROLLBACK] = "ROLLBACK",
         [SM_FATE_UNKNOWN] = "ROLLBACK", [SM_FATE_LOST] = "OPERATOR", [SM_FATE_OPERATOR] = "OPERATOR"};
     return names[fate];
+}
+
+struct sm_horizon sm_find_horizon(struct sm *sm)
+{
+    struct store_txn *read = sm_read(sm);
+    const int64_t oldest_us = txn_find_oldest_us(read, UINT32_MAX), kept_us = retention_us(read);
+    const int64_t age_us = oldest_us != 0 ? sm_time_us(sm) - oldest_us : 0;
+    return (struct sm_horizon){age_us > kept_us ? age_us : kept_us, names_load(read).draw, names_lost(read)};
 }
 
 /* ---- resolve ---- */

@@ -141,7 +141,7 @@ void txn_counts_all(struct store_txn *store, uint64_t counts[TXN_MODE_NR][TXN_ST
     store_cursor_close(&c);
 }
 
-/* The first row of a namespace's status: its oldest transaction. */
+/* The first row of a namespace's status: its oldest transaction.  0: all are unlisted. */
 static int64_t oldest_us(struct store_txn *store, struct assent_bytes ns, enum txn_status status)
 {
     struct txn_range range = {.ns = ns, .statuses = 1u << status, .to_us = INT64_MAX};
@@ -150,12 +150,16 @@ static int64_t oldest_us(struct store_txn *store, struct assent_bytes ns, enum t
     struct store_key xid;
     txn_walk_open(&walk, store, &range);
     bool there = txn_walk_next(&walk, &place, &xid);
-    assert(there);
     txn_walk_close(&walk);
-    return place.created_us;
+    return there ? place.created_us : 0;
 }
 
 int64_t txn_oldest_unfinished_us(struct store_txn *store)
+{
+    return txn_find_oldest_us(store, txn_unfinished());
+}
+
+int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses)
 {
     struct store_key from;
     struct store_cursor c;
@@ -167,11 +171,11 @@ int64_t txn_oldest_unfinished_us(struct store_txn *store)
     for (bool there = store_cursor_seek(&c, key_bytes(&from), &key, &value);
          there && key.base[0] == TXN_INDEX_COUNT; there = store_cursor_next(&c, &key, &value)) {
         enum txn_status status = (enum txn_status)key.base[key.size - 1];
-        if (txn_ended(status))
+        if ((statuses & 1u << status) == 0)
             continue;
         struct assent_bytes ns = {key.base + 1, key.size - 4};
         int64_t us = oldest_us(store, ns, status);
-        oldest = oldest == 0 || us < oldest ? us : oldest;
+        oldest = oldest == 0 || (us != 0 && us < oldest) ? us : oldest;
     }
     store_cursor_close(&c);
     return oldest;

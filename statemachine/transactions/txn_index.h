@@ -38,6 +38,8 @@ uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mod
 void txn_counts_all(struct store_txn *store, uint64_t counts[TXN_MODE_NR][TXN_STATUS_NR]);
 /* When the oldest transaction that has not ended began, in any namespace; 0: all have ended. */
 int64_t txn_oldest_unfinished_us(struct store_txn *store);
+/* The same among the listed transactions with these statuses, a bit each. */
+int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses);
 /* Call `look` for transactions of a mode that have not ended, in any namespace, until it returns true.  It
  * writes nothing. */
 typedef bool (*txn_look_fn)(void *data, struct store_txn *store, struct assent_bytes xid,

@@ -183,6 +183,25 @@ def check_outages(pg, participant):
         until(lambda: cluster.ctl("archive", "status").returncode == 0, "the gap is acknowledged")
 
 
+def check_keys(pg, participant):
+    """An archive of release 0.2 gets the keys that a publication needs."""
+    with Cluster(BUILD) as cluster:
+        cluster.register(pg.address)
+        enable(cluster, "keyed")
+        cluster.run_saga(participant.url)
+        cluster.await_archived()
+        keyless = """select count(*) from pg_class c where relnamespace = 'keyed'::regnamespace and relkind = 'r'
+                     and not exists (select from pg_index where indrelid = c.oid and indisprimary)"""
+        assert pg.execute(keyless) == "0"
+        assert cluster.ctl("archive", "disable").returncode == 0
+        pg.execute("""alter table keyed.meta drop constraint meta_pkey; alter table keyed.gaps drop constraint gaps_pkey;
+                      insert into keyed.gaps values (1, 3, 3); create publication capture for all tables""")
+        enable(cluster, "keyed")
+        until(lambda: pg.execute(keyless) == "0", "the keys are added")
+        assert pg.execute("delete from keyed.gaps returning end_record").split()[0] == "3"
+        pg.execute("drop publication capture")
+
+
 def check_failover(pg, participant):
     """An asynchronous standby lacks the newest records.  It is refused until its promotion, and then gets them."""
     with Cluster(BUILD) as cluster:

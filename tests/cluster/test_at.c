@@ -191,6 +191,58 @@ static void a_row_that_somebody_changed_waits_for_an_operator(void **state)
     assert_int_equal(held(), 0);
 }
 
+/* Run assentctl, which must print `expected`.  Its exit code. */
+static int run_ctl(const char *expected, const char *group, const char *verb, const char *resource,
+                   const char *a, const char *b)
+{
+    char endpoints[200], text[CLUSTER_SAID_BYTES];
+    cluster_list(&c, false, endpoints, sizeof endpoints);
+    int code = cluster_hear(&c, text, "client/ctl/assentctl", "--endpoints", endpoints, group, verb, resource,
+                            a, b, NULL);
+    if (strstr(text, expected) == NULL)
+        fail_msg("no '%s' in:\n%s", expected, text);
+    return code;
+}
+
+static void an_operator_releases_rows_that_cannot_be_restored(void **state)
+{
+    (void)state;
+    char id[200];
+    work("stuck", 600000);
+    json_t *shown = cluster_must(&c, "GET", "/transaction/stuck", NULL);
+    snprintf(id, sizeof id, "%s",
+             json_string_value(
+                 json_object_get(json_array_get(json_object_get(shown, "branches"), 0), "preparedId")));
+    json_decref(shown);
+    assert_int_equal(run_ctl("stuck", "resource", "prepared", "bank-a", NULL, NULL), 0);
+    assert_int_equal(run_ctl("only the rows of", "at", "release", "bank-a", id, "reason=early"), 1);
+    pg_do("alter table account rename balance to cents", NULL);
+    decide("/transaction/rollback", "stuck");
+    assert_int_not_equal(run_ctl("reason", "at", "release", "bank-a", id, NULL), 0);
+    assert_int_not_equal(run_ctl("not the id", "at", "release", "bank-a", "assent:x", "reason=typo"), 0);
+    assert_int_equal(run_ctl("bank-a", "at", "release", "bank-a", id, "reason=repaired"), 0);
+    pg_do("alter table account rename cents to balance; update account set balance = balance + 100", NULL);
+    assert_string_equal(cluster_end_of(&c, "stuck"), "ROLLED_BACK");
+    assert_int_equal(run_ctl("HEURISTIC", "txn", "show", "stuck", NULL, NULL), 0);
+    assert_int_equal(run_ctl("at_release", "audit", NULL, NULL, NULL, NULL), 0);
+    assert_int_equal(alice() + bob(), SUM);
+}
+
+/* However low the age that is asked for, rows stay for the retention and two days. */
+static void old_guard_rows_are_pruned(void **state)
+{
+    (void)state;
+    pg_do("update assent_at.branch set create_time = now() - interval '10 days', update_time = now() - "
+          "case when xid like '%:stuck/%' then interval '8 days' else interval '10 days' end",
+          NULL);
+    const long rows = pg_do("select count(*) from assent_at.branch", NULL);
+    assert_int_equal(run_ctl("deleted", "resource", "prune", "bank-a", "exclusive=true", NULL), 0);
+    assert_int_equal(pg_do("select count(*) from assent_at.branch", NULL), rows);
+    assert_int_not_equal(run_ctl("not the cursor", "resource", "prune", "bank-a", "after=x", NULL), 0);
+    assert_int_equal(run_ctl("deleted", "resource", "prune", "bank-a", "olderThanMs=1", NULL), 0);
+    assert_int_equal(pg_do("select count(*) from assent_at.branch", NULL), 1);
+}
+
 /* Statements of the catalogue, while the leader and a database are killed. */
 static void whatever_dies_the_sum_stays(void **state)
 {
@@ -306,13 +358,7 @@ static void an_enrolment_that_takes_too_long_is_continued(void **state)
 /* Run `assentctl at enrol RESOURCE --all [SCHEMA]`, which must print `expected`.  Its exit code. */
 static int enrol_all(const char *resource, const char *schema, const char *expected)
 {
-    char endpoints[200], text[CLUSTER_SAID_BYTES];
-    cluster_list(&c, false, endpoints, sizeof endpoints);
-    int code = cluster_hear(&c, text, "client/ctl/assentctl", "--endpoints", endpoints, "at", "enrol",
-                            resource, "--all", schema, NULL);
-    if (strstr(text, expected) == NULL)
-        fail_msg("no '%s' in:\n%s", expected, text);
-    return code;
+    return run_ctl(expected, "at", "enrol", resource, "--all", schema);
 }
 
 static void a_schema_is_enrolled_with_one_command(void **state)
@@ -411,6 +457,8 @@ int main(void)
         cmocka_unit_test(a_commit_with_a_branch_that_did_no_work_takes_the_others_back),
         cmocka_unit_test(an_application_that_dies_before_the_decision_changes_nothing),
         cmocka_unit_test(a_row_that_somebody_changed_waits_for_an_operator),
+        cmocka_unit_test(an_operator_releases_rows_that_cannot_be_restored),
+        cmocka_unit_test(old_guard_rows_are_pruned),
         cmocka_unit_test(whatever_dies_the_sum_stays),
         cmocka_unit_test(transfers_of_the_same_rows_all_get_through),
         cmocka_unit_test(another_table_is_enrolled_beside_an_open_branch),

@@ -20,7 +20,7 @@ REFUSED = {
     "postFaults",
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
-    "getResourceResourceAtTables",
+    "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
 }
 
 
@@ -144,6 +144,8 @@ def databases(c):
     c.getResourceResourceAtTables(resource="bank", schema="public", **refused)
     c.postResourceResourceAtEnrol(resource="bank", table="t", **refused)
     c.postResourceResourceAtDrop(resource="bank", table="t", **refused)
+    c.postResourceResourceAtRelease(resource="bank", preparedId="x", reason="a test", expect=(400,))
+    c.postResourceResourcePrune(resource="bank", **refused)
     c.putArchive(resource="bank", retentionDays=400)
     c.getArchive()
     c.deleteArchive()

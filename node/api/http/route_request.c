@@ -4,6 +4,7 @@
 #include "node/api/http/routes.h"
 #include "node/api/http/stream.h"
 #include "node/config/serves.h"
+#include "node/databases/prune.h"
 #include "node/executor/simulate.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
@@ -40,6 +41,19 @@ static const struct field table_fields[] = {
     {"table", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, RESOURCE_TABLE_BYTES_MAX, NULL},
     WHO_AND_WHY,
     {0}};
+static const struct field release_fields[] = {
+    RESOURCE,
+    {"preparedId", FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, PREPARED_BYTES_MAX, NULL},
+    {"by", FIELD_TEXT, 0, ASSENT_NAME_BYTES_MAX, NULL},
+    {"reason", FIELD_TEXT, FIELD_REQUIRED, 1024, NULL},
+    {0}};
+static const struct field prune_fields[] = {
+    RESOURCE,
+    [RESOURCE_PRUNE_OLDER_THAN_MS] = {"olderThanMs", FIELD_UINT, 0, 0, NULL},
+    [RESOURCE_PRUNE_EXCLUSIVE] = {"exclusive", FIELD_BOOL, 0, 0, NULL},
+    [RESOURCE_PRUNE_AFTER] = {"after", FIELD_TEXT, 0, PRUNE_CURSOR_BYTES_MAX, NULL},
+    WHO_AND_WHY,
+    {0}};
 static const struct field faults_fields[] = {[FAULTS_NODE] = {"node", FIELD_UINT, 0, 0, NULL}, {0}};
 static const struct field faults_put_fields[] = {
     [FAULTS_NODE] = {"node", FIELD_UINT, 0, 0, NULL},
@@ -71,6 +85,10 @@ const struct field *route_special_fields(uint32_t special)
     case SPECIAL_AT_ENROL:
     case SPECIAL_AT_DROP:
         return table_fields;
+    case SPECIAL_AT_RELEASE:
+        return release_fields;
+    case SPECIAL_RESOURCE_PRUNE:
+        return prune_fields;
     case SPECIAL_AT_TABLES:
         return schema_fields;
     case SPECIAL_FAULTS:

@@ -208,8 +208,8 @@ SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", WORDS_DATABA
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
 SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
       MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));
-SHAPE(prepared_branch, "PreparedBranch", TEXT("preparedId"), OR_NULL(UINT, "ageMs"), TEXT("owner"),
-      TEXT("database"), MAYBE(TEXT, "namespace"), MAYBE(TEXT, "xid"), MAYBE(TEXT, "branch"),
+SHAPE(prepared_branch, "PreparedBranch", TEXT("preparedId"), MAYBE(TEXT, "mode"), OR_NULL(UINT, "ageMs"),
+      TEXT("owner"), TEXT("database"), MAYBE(TEXT, "namespace"), MAYBE(TEXT, "xid"), MAYBE(TEXT, "branch"),
       MAYBE(TEXT, "status"), {"next", ANSWER_TEXT, ANSWER_MAYBE, "WAIT COMMIT ROLLBACK OPERATOR"});
 SHAPE(participant, "Participant", TEXT("participant"), WORD("breaker", "CLOSED OPEN HALF_OPEN"),
       UINT("calls"), UINT("failures"), UINT("recentUs"), UINT("longestUs"), UINT("idleMs"), UINT("inFlight"),
@@ -219,6 +219,9 @@ SHAPE(fault_rule, "FaultRule", TEXT("rule"), UINT("fired"));
 SHAPE(faults, "Faults", UINT("node"), BOOL("allowed"), LIST("rules", fault_rule));
 SHAPE(prepared, "PreparedBranches", TEXT("resource"), LIST("prepared", prepared_branch), BOOL("more"));
 SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
+SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
+SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UINT("examined"),
+      UINT("deleted"), MAYBE(TEXT, "after"));
 SHAPE(listed_table, "Table", TEXT("table"));
 SHAPE(listed_tables, "Tables", TEXT("resource"), LIST("tables", listed_table), BOOL("more"));
 SHAPE(problem, "TableProblem", TEXT("table"), TEXT("problem"));
@@ -473,7 +476,7 @@ const struct route routes[] = {
     {"POST", "/resource/{resource}/test", ROUTE_LEADER, SPECIAL_RESOURCE_TEST, &resource_tested,
      "Test the connection, settings and privileges of a registered database."},
     {"GET", "/resource/{resource}/prepared", ROUTE_LEADER, SPECIAL_RESOURCE_PREPARED, &prepared,
-     "List the prepared branches of a database, with their owners and next actions."},
+     "List the prepared and AT branches of a database, with their owners and next actions."},
     {"GET", "/resource/{resource}/at", ROUTE_LEADER, SPECIAL_AT_VERIFY, &problems,
      "Verify the tables that are enrolled for AT mode."},
     {"GET", "/resource/{resource}/at/tables", ROUTE_LEADER, SPECIAL_AT_TABLES, &listed_tables,
@@ -482,6 +485,10 @@ const struct route routes[] = {
      "Enrol a table for AT mode, or update its triggers."},
     {"POST", "/resource/{resource}/at/drop", ROUTE_LEADER, SPECIAL_AT_DROP, &table,
      "Remove the AT triggers from a table."},
+    {"POST", "/resource/{resource}/at/release", ROUTE_LEADER, SPECIAL_AT_RELEASE, &rows_released,
+     "Give up the rollback of an AT transaction in a database, and release its rows as they are."},
+    {"POST", "/resource/{resource}/prune", ROUTE_LEADER, SPECIAL_RESOURCE_PRUNE, &rows_pruned,
+     "Delete guard rows that no transaction needs any more. Repeat with `after` while the response has one."},
 
     /* who may log in */
     {"GET", "/whoami", ROUTE_LOCAL, SPECIAL_WHOAMI, &whoami, "Get the caller's identity and roles.",

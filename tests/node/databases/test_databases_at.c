@@ -2,9 +2,11 @@
 #include "databases_world.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "node/databases/prune.h"
 #include "world_at.h"
 
 #define TAKE "update account set balance = balance - :amount where id = 'anna' and balance >= :amount"
@@ -279,6 +281,68 @@ static void a_try_that_cannot_be_rolled_back_is_refused(void **state)
     expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
 }
 
+static const struct got *prune(const struct prune_order *order)
+{
+    static struct got got;
+    got.done = false;
+    prune_resource(world_db, bytes_of("bank"), order, 600000, on_got, &got);
+    expect(world_wait(&got), SM_OUTCOME_SUCCESS, "");
+    assert_string_equal(got.cell[PRUNE_CURSOR], "(null)");
+    return &got;
+}
+
+/* The rows with the branch "kept" stay, and those with "other" unless the table is ours alone. */
+static void pruning_deletes_only_expired_rows_of_this_cluster(void **state)
+{
+    (void)state;
+    struct prune_order order = {.age_s = 30 * 86400, .tag = WORLD_TAG, .draw = 0xabcdef0000000021};
+    const char *at_table = PG("assent_at.branch", "assent_at_branch");
+    struct branch open = debit("pruned-open"), prepared = debit("abcdef0000000021000");
+    prepared.at = false;
+    prepared.statements = "update fee set v = 3";
+    expect(world_call(SM_OP_TRY, &open), SM_OUTCOME_SUCCESS, "");
+    world_exec("delete from assent_branch");
+    world_exec("insert into assent_branch (xid, branch, state, token) select 'abcdef00000000210001', "
+               "concat('b', n), 1, 0 "
+               "from (with recursive c (n) as (select 1 union all select n + 1 from c where n < 450) select "
+               "n from c) c");
+    world_exec("insert into assent_branch (xid, branch, state, token) values "
+               "('it''s \xe8\x8c\xb6\x1f"
+               "0001100000000007', 'ours', 4, 0), ('order\x1f"
+               "0001200000000007', 'other', 2, 0), "
+               "('order', 'other', 2, 1), ('abcdef00000000210002', 'kept', -1, 0)");
+    world_exec("insert into %s (xid, branch, state, token) values ('assent:000000000001:x', 'kept', 2, 0)",
+               at_table);
+    for (int i = 0; i < 2; i++)
+        world_exec("update %s set create_time = now() - interval '31' day",
+                   i == 0 ? "assent_branch" : at_table);
+    world_exec("update assent_branch set update_time = create_time; update %s set update_time = create_time",
+               at_table);
+    world_exec("insert into assent_branch (xid, branch, state, token) values ('abcdef00000000210003', "
+               "'kept', 2, 0)");
+    expect(world_call(SM_OP_TRY, &prepared), SM_OUTCOME_SUCCESS, ""); /* its row is locked */
+
+    assert_true(strtol(prune(&order)->cell[PRUNE_DELETED], NULL, 10) > 451);
+    assert_int_equal(world_number("select count(*) from assent_branch"), 4);
+    order.exclusive = true;
+    assert_string_equal(prune(&order)->cell[PRUNE_DELETED], "2");
+    assert_int_equal(world_number("select count(*) from assent_branch where branch = 'kept'"), 2);
+    order.after = bytes_of("a..");
+    assert_string_equal(prune(&order)->cell[PRUNE_EXAMINED], "2");
+    assert_false(prune_is_cursor(bytes_of("g.00'.")) || prune_is_cursor(bytes_of("x..")) ||
+                 prune_is_cursor(bytes_of("g.0.")));
+
+    struct got listed = {.done = false};
+    databases_scan_all(world_db, bytes_of("bank"), 10, 20000, on_got, &listed);
+    assert_int_equal(world_wait(&listed)->rows, 2);
+    assert_string_equal(listed.cell[4], "XA");
+    assert_non_null(strstr(listed.cell[5], "pruned-open:debit"));
+    assert_string_equal(listed.cell[9], "AT");
+    assert_int_equal(world_finish(SM_OP_CANCEL, &prepared)->outcome, SM_OUTCOME_SUCCESS);
+    expect(world_call(SM_OP_CANCEL, &open), SM_OUTCOME_SUCCESS, "");
+    balance_is("7.00");
+}
+
 /* The trigger takes longer than the first attempt may, and longer than the account's own limit. */
 static void a_slow_rollback_ends(void **state)
 {
@@ -325,6 +389,7 @@ int main(void)
         cmocka_unit_test(a_rollback_installs_missing_routines),
         cmocka_unit_test(a_procedure_may_not_end_the_transaction),
         cmocka_unit_test(a_try_that_cannot_be_rolled_back_is_refused),
+        cmocka_unit_test(pruning_deletes_only_expired_rows_of_this_cluster),
         cmocka_unit_test(a_slow_rollback_ends),
     };
     return cmocka_run_group_tests(tests, open_world, world_teardown);

@@ -363,6 +363,70 @@ static void heuristic_and_unverified_outcomes_are_shown_listed_and_counted(void 
     assert_int_equal(listed(h, "{'outcome':'UNVERIFIED'}"), 0);
 }
 
+/* The outer two have ended when the report comes. */
+static void nest_a_heuristic_commit(struct sm_harness *h)
+{
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'top'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'middle','parent':'top'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'leaf','parent':'middle'," BRANCHES "}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'leaf'}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'middle'}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'top'}");
+    expect(h, "top", "COMMITTED", "");
+    ok(h, COMMAND_BRANCH_REPORT,
+       "{'xid':'leaf','branch':'a','op':1,'attempt':0,'success':true,'error':'gone'}");
+    expect(h, "leaf", "COMMITTING", "HEURISTIC");
+}
+
+static void pass_days(struct sm_harness *h, int64_t days)
+{
+    sm_advance(h, days * 24 * 3600 * 1000);
+    for (int i = 0; i < 10; i++)
+        ok(h, COMMAND_TICK, "{}");
+}
+
+static void below_level_11_an_outcome_stays_with_the_child(void **state)
+{
+    nest_a_heuristic_commit(*state);
+    expect(*state, "middle", "COMMITTED", "");
+}
+
+static void an_outcome_shows_on_the_parents_and_stays_until_it_is_reviewed(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 11, 1);
+    nest_a_heuristic_commit(h);
+    expect(h, "middle", "COMMITTED", "HEURISTIC");
+    expect(h, "top", "COMMITTED", "HEURISTIC");
+    answer_calls(h);
+    pass_days(h, 100);
+    assert_int_equal(listed(h, "{'outcome':'HEURISTIC'}"), 3);
+    ok(h, COMMAND_TXN_ACT_MANY, "{'act':'settle','decision':'reviewed','outcome':'HEURISTIC'," WHO "}");
+    expect(h, "top", "COMMITTED", "");
+    pass_days(h, 8);
+    assert_int_equal(listed(h, "{}"), 0);
+}
+
+static void guard_rows_are_needed_as_far_back_as_the_oldest_transaction(void **state)
+{
+    struct sm_harness *h = *state;
+    const int64_t day_us = 24 * 3600 * INT64_C(1000000);
+    name_cluster(h, 11, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'open','timeoutMs':0}");
+    assert_int_equal(sm_find_horizon(h->sm).age_us / day_us, 7);
+    pass_days(h, 50);
+    assert_int_equal(sm_find_horizon(h->sm).age_us / day_us, 50);
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'open'}");
+    pass_days(h, 1);
+    assert_int_equal(sm_find_horizon(h->sm).age_us / day_us, 51);
+    pass_days(h, 7);
+    assert_int_equal(sm_find_horizon(h->sm).age_us / day_us, 7);
+    assert_false(sm_find_horizon(h->sm).lost);
+    sm_reincarnate(h);
+    name_cluster(h, 11, 2);
+    assert_true(sm_find_horizon(h->sm).lost);
+}
+
 static void no_operator_rolls_a_workflow_back(void **state)
 {
     struct sm_harness *h = *state;
@@ -400,6 +464,9 @@ int main(void)
         TEST(an_unknown_xid_is_in_doubt_until_abort_is_presumed_again),
         TEST(decisions_of_libassent_tx_obey_the_rule),
         TEST(heuristic_and_unverified_outcomes_are_shown_listed_and_counted),
+        TEST(below_level_11_an_outcome_stays_with_the_child),
+        TEST(an_outcome_shows_on_the_parents_and_stays_until_it_is_reviewed),
+        TEST(guard_rows_are_needed_as_far_back_as_the_oldest_transaction),
         TEST_LEVEL(no_operator_rolls_a_workflow_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
