@@ -315,11 +315,15 @@ bool sm_work_at(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
  * because a rollback from now on goes there too.  False: there is none, or it has to wait for the log. */
 bool sm_work_ahead(struct sm *sm, struct sm_work_cursor *c, const struct sm_work *done, struct sm_work *out);
 /* No piece of due work, and loaded already: the confirm of a transaction's branch, counted from 0.  `xid` is
- * as stored.  False: there is no such branch. */
+ * as stored.  Of a branch that is not at a database it loads only what scheduling needs.  False:
+ * there is no such branch. */
 bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, uint32_t ordinal,
                        struct sm_work *out);
 /* The rest of the piece that one of these functions gave last: two or three reads. */
 void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
+/* The same, unless the branch takes more than `bytes_max`.  Then it returns false and fills in only what
+ * scheduling needs: `url`, `timeout_ms`, `style` and `first`. */
+bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes_max, struct sm_work *out);
 void sm_work_end(struct sm *sm, struct sm_work_cursor *c);
 /* Is it an undecided transaction that a commit decides?  `xid` is as stored. */
 bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid);

@@ -194,7 +194,7 @@ static void admit(struct executor *ex, struct sm_work_cursor *place, struct sm_w
         return; /* polls_turn() goes back for it */
     if (is_known(ex, work) || is_held(ex, work))
         return;
-    sm_work_load(ex->config.sm, place, work);
+    const bool loaded = sm_work_load_if_small(ex->config.sm, place, DIRECT_BYTES_MAX, work);
     struct place to;
     place_of(work->url, &to);
     if (work->op == SM_OP_TRY && database_url(work->url))
@@ -208,7 +208,7 @@ static void admit(struct executor *ex, struct sm_work_cursor *place, struct sm_w
     if (!flow_admit(ex, f, work, refill))
         return;
     struct call *c = call_new(ex, table_slot(ex, work->xid, work->branch, work->op), place, work, &to);
-    if (work->payload.size <= DIRECT_BYTES_MAX && flow_is_free(ex, f))
+    if (loaded && work->payload.size <= DIRECT_BYTES_MAX && flow_is_free(ex, f))
         call_start(c, f, work);
     else
         flow_push(ex, f, c, work);

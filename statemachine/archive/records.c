@@ -37,7 +37,7 @@ static void emit_txn(struct batch *b, const struct archive_entry *e, struct sm_r
     record->finished_us = wall_of(b->a.wall, t.finished_us);
     for (uint32_t i = e->ordinal;
          t.mode != TXN_MODE_WORKFLOW && i < t.branches && i < e->ordinal + ARCHIVE_ENTRY_BRANCHES; i++) {
-        if (!branch_plan_load(b->a.txn, xid, i, &plan))
+        if (!branch_plan_load_head(b->a.txn, xid, i, &plan))
             continue; /* its removal had begun before the archive was enabled */
         record->ordinal = i;
         txn_write_branch(&b->a, xid, &t, i);

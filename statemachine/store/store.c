@@ -289,8 +289,9 @@ void store_wipe(struct store *store)
 
 /* ---- rows */
 
-bool store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
-               struct assent_bytes *value)
+/* With `size`, a compressed value is read in part and `*size` is set. */
+static bool get_value(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                      struct assent_bytes *value, size_t *size)
 {
     MDB_val k = checked_key(key), v;
     struct store *store = txn->store;
@@ -306,8 +307,29 @@ bool store_get(struct store_txn *txn, enum store_table table, struct assent_byte
         return false;
     }
     must(rc, "get");
-    *value = store_row(txn, table, k, v);
+    uint32_t check = 0;
+    if (size == NULL)
+        *value = store_row(txn, table, k, v);
+    else
+        *value =
+            store_verify_row(table, k, &v, &check) ? store_decompress_prefix(txn, v, check, size) : bytes(v);
     return true;
+}
+
+bool store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+               struct assent_bytes *value)
+{
+    return get_value(txn, table, key, value, NULL);
+}
+
+bool store_get_prefix(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                      struct assent_bytes *prefix, size_t *size)
+{
+    *size = 0;
+    const bool found = get_value(txn, table, key, prefix, size);
+    if (found && *size == 0)
+        *size = prefix->size;
+    return found;
 }
 
 /* What is mixed into the digest besides key and value. */

@@ -128,6 +128,11 @@ struct store_space store_space(struct store_txn *txn);
 /* False: no such key. */
 bool store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes *value);
+/* As store_get(), but of a compressed value it may return only the first STORE_PREFIX_BYTES.  `size` is that
+ * of the complete value.  Replicas compress differently, so apply must not depend on how much it gets. */
+#define STORE_PREFIX_BYTES 1024
+bool store_get_prefix(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                      struct assent_bytes *prefix, size_t *size);
 void store_put(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes value);
 /* False: it was not there. */

@@ -28,6 +28,7 @@ enum store_seen {
 /* Decompressed values that callers may still point into, oldest first. */
 struct value_copies {
     struct value_copy *items;
+    uint32_t *buckets; /* by the row's check: the newest such copy, counted from 1 */
     uint32_t n, capacity;
     uint64_t heap_bytes;
     ZSTD_DCtx *zstd;
@@ -110,6 +111,9 @@ enum store_seen store_file_look(const char *path);
 bool store_compress_value(struct store *store, enum store_table table, MDB_val value, MDB_val *out);
 /* `check`: of the row. */
 struct assent_bytes store_decompress_value(struct store_txn *txn, MDB_val stored, uint32_t check);
+/* See store_get_prefix(). */
+struct assent_bytes store_decompress_prefix(struct store_txn *txn, MDB_val stored, uint32_t check,
+                                            size_t *size);
 void store_close_copies(struct value_copies *all);
 
 /* store_held.c */

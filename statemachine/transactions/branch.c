@@ -482,7 +482,7 @@ int txn_finished(struct apply *a)
         return refuse(a, ASSENT_CONFLICT, "the transaction is %s %s", txn_mode_name(t.mode),
                       txn_status_name(t.status));
     for (uint32_t i = 0; i < t.branches && t.status == TXN_COMMITTING; i++) {
-        if (!branch_plan_load(a->txn, xid, i, &plan) || !database_has(&plan))
+        if (!branch_plan_load_head(a->txn, xid, i, &plan) || !database_has(&plan))
             continue;
         branch_progress_load(a->txn, xid, i, &t, &plan, &p);
         uint8_t name[ASSENT_NAME_BYTES_MAX]; /* the plan is the store's, and it is written to */

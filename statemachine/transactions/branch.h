@@ -50,6 +50,7 @@ void branch_key(struct store_key *k, struct assent_bytes xid, uint8_t kind, uint
 
 /* The plan of a branch; borrows from the command or the store. */
 struct branch_plan {
+    size_t row_size; /* of a loaded one, uncompressed */
     int64_t registered_us;
     struct assent_bytes name, payload;
     struct assent_bytes headers;         /* as stored: walk with sm_work_header() */
@@ -75,6 +76,15 @@ struct branch_plan {
 int branch_options_parse(struct apply *a, const struct codec_node *args, uint32_t at, struct branch_plan *p);
 bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                       struct branch_plan *p);
+/* Of a row larger than `bytes_max`, load only the head, without decompressing the payload: `row_size`,
+ * `registered_us`, `timeout_ms`, `name`, `forward` and `url`.  That is enough for branch_progress_load(). */
+bool branch_plan_load_if_small(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                               size_t bytes_max, struct branch_plan *p);
+static inline bool branch_plan_load_head(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                                         struct branch_plan *p)
+{
+    return branch_plan_load_if_small(store, xid, ordinal, 0, p);
+}
 /* Is `op` one of its operations: its two, and the try when there is one? */
 bool branch_has(const struct branch_plan *p, int op);
 /* Take a branch of a transaction of `mode` from a command (`args`: the fields of TXN_BRANCH, the

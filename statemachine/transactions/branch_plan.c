@@ -315,27 +315,44 @@ static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t 
         free(w.base);
 }
 
-bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
-                      struct branch_plan *p)
+/* The fields up to the URLs. */
+static void take_plan_head(struct assent_bytes *r, size_t row_size, struct branch_plan *p)
 {
-    struct store_key k;
-    branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
-    struct assent_bytes r;
-    if (!store_get(store, STORE_BRANCHES, key_bytes(&k), &r))
-        return false;
-    *p = (struct branch_plan){0};
-    uint64_t format = row_take_u8(&r);
+    *p = (struct branch_plan){.row_size = row_size};
+    uint64_t format = row_take_u8(r);
     assert(format == PLAN_FORMAT);
-    p->registered_us = (int64_t)row_take_u64(&r);
-    p->timeout_ms = row_take_u32(&r);
-    p->name = row_take_bytes(&r);
-    for (uint64_t n = row_take_u8(&r); n > 0; n--) {
-        uint64_t op = row_take_u8(&r);
+    p->registered_us = (int64_t)row_take_u64(r);
+    p->timeout_ms = row_take_u32(r);
+    p->name = row_take_bytes(r);
+    for (uint64_t n = row_take_u8(r); n > 0; n--) {
+        uint64_t op = row_take_u8(r);
         assert(op >= SM_OP_CONFIRM && op < SM_OP_NR);
         if (p->forward == 0)
             p->forward = (enum sm_op)op;
-        p->url[op] = row_take_bytes(&r);
+        p->url[op] = row_take_bytes(r);
     }
+}
+
+/* Does a prefix of STORE_PREFIX_BYTES contain all that take_plan_head() takes? */
+static bool holds_plan_head(struct assent_bytes r)
+{
+    static_assert(1 + 8 + 4 + 4 + ASSENT_NAME_BYTES_MAX + 1 <= STORE_PREFIX_BYTES, "all but the URLs fits");
+    row_take(&r, 1 + 8 + 4);
+    row_take_bytes(&r);
+    for (uint64_t n = row_take_u8(&r); n > 0; n--) {
+        if (r.size < 1 + 4)
+            return false;
+        row_take_u8(&r);
+        const uint32_t size = row_take_u32(&r);
+        if (r.size < size)
+            return false;
+        row_take(&r, size);
+    }
+    return true;
+}
+
+static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
+{
     p->headers = row_take_bytes(&r);
     p->payload = row_take_bytes(&r);
     uint8_t protocol = row_take_u8(&r);
@@ -348,6 +365,35 @@ bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t
     if (r.size > 0)
         p->statements = row_take_bytes(&r);
     p->sources = r;
+}
+
+bool branch_plan_load_if_small(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                               size_t bytes_max, struct branch_plan *p)
+{
+    struct store_key k;
+    struct assent_bytes r;
+    size_t size;
+    branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
+    if (!store_get_prefix(store, STORE_BRANCHES, key_bytes(&k), &r, &size))
+        return false;
+    if (r.size < size && (size <= bytes_max || !holds_plan_head(r)))
+        (void)store_get(store, STORE_BRANCHES, key_bytes(&k), &r);
+    take_plan_head(&r, size, p);
+    if (size <= bytes_max)
+        take_plan_rest(r, p);
+    return true;
+}
+
+bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                      struct branch_plan *p)
+{
+    struct store_key k;
+    branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
+    struct assent_bytes r;
+    if (!store_get(store, STORE_BRANCHES, key_bytes(&k), &r))
+        return false;
+    take_plan_head(&r, r.size, p);
+    take_plan_rest(r, p);
     return true;
 }
 
@@ -394,7 +440,8 @@ bool branch_find(struct store_txn *store, struct assent_bytes xid, struct assent
                  uint32_t *ordinal)
 {
     struct branch_plan plan;
-    if (place_find(store, xid, name, ordinal, &plan))
+    if (branch_parse_default_name(name, ordinal) && branch_plan_load_head(store, xid, *ordinal, &plan) &&
+        bytes_equal(plan.name, name))
         return true;
     struct store_key k;
     name_key(&k, xid, name);

@@ -21,7 +21,7 @@ static bool txn_uses(void *data, struct store_txn *store, struct assent_bytes xi
     struct assent_bytes name = scoped_name(xid, NULL);
     l->left--;
     for (uint32_t i = 0; i < t->branches && l->left > 0; i++, l->left--)
-        if (branch_plan_load(store, xid, i, &plan) &&
+        if (branch_plan_load_head(store, xid, i, &plan) &&
             bytes_equal(database_of(plan.url[SM_OP_CONFIRM]), l->resource)) {
             snprintf(l->who, l->size, "the transaction %.*s", (int)name.size, (const char *)name.base);
             return true;

@@ -76,7 +76,7 @@ static void turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, en
             return;
         }
         assert(i < t->branches); /* something is pending, so a branch is found before the end */
-        bool there = branch_plan_load(a->txn, xid, i, &plan);
+        bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         if (plan.url[op].size > 0 && !left_alone(a, xid, t, i) && !phase_two_aside(t, &plan))
             break;
@@ -92,7 +92,7 @@ static uint32_t all_put(struct apply *a, struct assent_bytes xid, const struct t
     uint32_t planned = 0;
     for (uint32_t i = 0; i < t->branches; i++) {
         struct branch_plan plan;
-        bool there = branch_plan_load(a->txn, xid, i, &plan);
+        bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         if (plan.url[op].size == 0 || left_alone(a, xid, t, i) || (aside && !phase_two_aside(t, &plan)))
             continue;
@@ -131,7 +131,7 @@ void phase_two_turn(struct apply *a, struct assent_bytes xid, struct txn *t, enu
     struct branch_plan plan;
     struct branch_progress p;
     uint8_t room[ASSENT_NAME_BYTES_MAX]; /* the plan is the store's, and it is written to */
-    bool there = branch_plan_load(a->txn, xid, 0, &plan);
+    bool there = branch_plan_load_head(a->txn, xid, 0, &plan);
     assert(there && t->pending == 1);
     branch_progress_load(a->txn, xid, 0, t, &plan, &p);
     memcpy(room, plan.name.base, plan.name.size);

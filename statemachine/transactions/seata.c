@@ -103,7 +103,7 @@ static bool is_saga(struct store_txn *store, struct assent_bytes xid, const stru
     struct branch_plan plan;
     return t->style == SM_STYLE_SEATA && (t->status == TXN_COMMITTING || t->status == TXN_ROLLING_BACK) &&
            t->pending == 1 && t->confirmable == 1 && t->cancellable == 1 && t->children == 0 &&
-           t->parent.size == 0 && branch_plan_load(store, xid, 0, &plan) && is_step(&plan);
+           t->parent.size == 0 && branch_plan_load_head(store, xid, 0, &plan) && is_step(&plan);
 }
 
 bool seata_follow(struct apply *a, struct assent_bytes xid, struct txn *t, bool ended)

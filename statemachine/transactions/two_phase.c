@@ -50,7 +50,7 @@ static bool turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, ui
 {
     struct branch_plan plan;
     for (; i < t->branches; i++) {
-        bool there = branch_plan_load(a->txn, xid, i, &plan);
+        bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         if (plan.url[SM_OP_TRY].size == 0)
             continue;
@@ -67,7 +67,7 @@ void try_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
     struct branch_plan plan;
     assert(t->execute && t->status == TXN_RUNNING && t->pending == 0);
     for (uint32_t i = 0; i < t->branches; i++) {
-        bool there = branch_plan_load(a->txn, xid, i, &plan);
+        bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         if (plan.url[SM_OP_TRY].size == 0)
             continue;
@@ -105,7 +105,7 @@ bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct tx
     if (txn_stands(t) != TXN_RUNNING || !t->execute || t->order != TXN_TRIES)
         return false;
     for (uint32_t i = t->cursor + 1; i < t->branches; i++) {
-        bool there = branch_plan_load(store, xid, i, &plan);
+        bool there = branch_plan_load_head(store, xid, i, &plan);
         assert(there);
         *ordinal = i;
         if (plan.url[SM_OP_TRY].size > 0)
@@ -122,7 +122,7 @@ static uint32_t perhaps_tried(struct apply *a, struct assent_bytes xid, const st
     uint32_t next;
     if (a->level < LEVEL_TRIES_AHEAD || !try_ahead(a->txn, xid, t, &next))
         return UINT32_MAX;
-    bool there = branch_plan_load(a->txn, xid, t->cursor, &plan);
+    bool there = branch_plan_load_head(a->txn, xid, t->cursor, &plan);
     assert(there);
     branch_progress_load(a->txn, xid, t->cursor, t, &plan, &p);
     return p.status == BRANCH_TRYING && database_of(plan.url[SM_OP_TRY]).size > 0 ? next : UINT32_MAX;
@@ -134,7 +134,7 @@ void try_end(struct apply *a, struct assent_bytes xid, struct txn *t, bool back)
     for (uint32_t i = 0; i < t->branches; i++) {
         struct branch_plan plan;
         struct branch_progress p;
-        bool there = branch_plan_load(a->txn, xid, i, &plan);
+        bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         branch_progress_load(a->txn, xid, i, t, &plan, &p);
         bool alone = back && ((p.status == BRANCH_REGISTERED && i != ahead && !t->restored) ||

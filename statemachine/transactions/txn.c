@@ -328,7 +328,7 @@ static bool databases_only(struct store_txn *store, struct assent_bytes xid, con
 {
     struct branch_plan plan;
     uint32_t i = 0;
-    while (i < t->branches && branch_plan_load(store, xid, i, &plan) &&
+    while (i < t->branches && branch_plan_load_head(store, xid, i, &plan) &&
            (plan.url[SM_OP_CONFIRM].size == 0 || database_has(&plan)))
         i++;
     return t->mode == TXN_MODE_XA && i == t->branches;

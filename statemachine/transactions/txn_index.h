@@ -98,7 +98,8 @@ struct txn_filter {
     const struct wall *wall;
     int64_t from_us, to_us; /* of the begin, in wall time; range has what may lie in between */
     uint32_t limit;
-    uint32_t scanned_max; /* rows one page may look at, so that a rare filter costs a bounded time */
+    uint32_t scanned_max;      /* rows one page may look at, so that a rare filter costs a bounded time */
+    uint64_t branch_bytes_max; /* likewise, of the branches that it reads */
 };
 /* Take the filter whose fields begin at `at`, in the order of QUERY_TXN_LIST.  INVALID. */
 int txn_filter_parse(struct apply *a, uint32_t at, struct txn_filter *f);

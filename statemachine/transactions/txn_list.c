@@ -13,6 +13,9 @@
  * Commands keep to the numbers above, which all replicas must share. */
 #define SCANNED_BY_QUERY   5000u
 #define LIST_LIMIT_DEFAULT 100u
+/* A query's page ends once it has read so many bytes of branches.  Each counts as a little more than its row. */
+#define BRANCH_BYTES_BY_QUERY (UINT64_C(128) << 20)
+#define BRANCH_EXTRA_BYTES    2048u
 
 /* ---- filter */
 
@@ -83,6 +86,7 @@ int txn_filter_parse(struct apply *a, uint32_t at, struct txn_filter *f)
         return refuse(a, ASSENT_INVALID, "limit: 1 to %d", ASSENT_PAGE_ROWS_MAX);
     f->limit = (uint32_t)limit;
     f->scanned_max = f->limit * SCANNED_PER_ROW > SCANNED_MIN ? f->limit * SCANNED_PER_ROW : SCANNED_MIN;
+    f->branch_bytes_max = UINT64_MAX;
     f->business_type = arg_bytes(c, at + QUERY_TXN_LIST_BUSINESS_TYPE);
     f->error = arg_bytes(c, at + QUERY_TXN_LIST_ERROR_TEXT);
     f->failing = arg_bool(c, at + QUERY_TXN_LIST_FAILING, false);
@@ -123,15 +127,25 @@ static bool contains(struct assent_bytes text, struct assent_bytes part)
     return memmem(low_text, text.size, low_part, part.size) != NULL;
 }
 
+/* Adds the cost to `bytes`. */
+static bool scan_branch(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
+                        struct branch_plan *plan, uint64_t *bytes)
+{
+    if (!branch_plan_load_head(store, xid, ordinal, plan))
+        return false;
+    *bytes += plan->row_size + BRANCH_EXTRA_BYTES;
+    return true;
+}
+
 /* Something of it is to be called, and nothing sooner than the filter says. */
 static bool next_later(struct store_txn *store, const struct txn_filter *f, struct assent_bytes xid,
-                       const struct txn *t)
+                       const struct txn *t, uint64_t *bytes)
 {
     int64_t next_us = t->whole_due_us != 0 ? t->whole_due_us : INT64_MAX;
     for (uint32_t i = 0; i < t->branches && t->status != TXN_ACTIVE && next_us > f->next_after_us; i++) {
         struct branch_plan plan;
         struct branch_progress p;
-        if (!branch_plan_load(store, xid, i, &plan))
+        if (!scan_branch(store, xid, i, &plan, bytes))
             break;
         branch_progress_load(store, xid, i, t, &plan, &p);
         if (p.next_due_us != 0 && p.next_due_us < next_us)
@@ -141,11 +155,11 @@ static bool next_later(struct store_txn *store, const struct txn_filter *f, stru
 }
 
 static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                          struct assent_bytes resource)
+                          struct assent_bytes resource, uint64_t *bytes)
 {
     struct branch_plan plan;
     for (uint32_t i = 0; i < t->branches && txn_two_phase(t->mode); i++)
-        if (branch_plan_load(store, xid, i, &plan) &&
+        if (scan_branch(store, xid, i, &plan, bytes) &&
             bytes_equal(database_of(plan.url[SM_OP_CONFIRM]), resource))
             return true;
     return false;
@@ -169,19 +183,20 @@ bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn 
     struct txn_place place;
     struct store_key xid;
     uint32_t n = 0, scanned = 0;
+    uint64_t bytes = 0;
     bool more = false;
     if (f->range.statuses == 0) /* an ended status, and unfinished ones only */
         return false;
     txn_walk_open(&walk, store, &f->range);
     while (!more && txn_walk_next(&walk, &place, &xid)) {
         struct txn t;
-        more = n == f->limit || scanned == f->scanned_max;
+        more = n == f->limit || scanned == f->scanned_max || bytes >= f->branch_bytes_max;
         if (more)
             break;
         bool there = txn_load(store, key_bytes(&xid), &t);
         assert(there);
-        if (matches(f, &t) && (f->next_after_us == 0 || next_later(store, f, key_bytes(&xid), &t)) &&
-            (f->resource.size == 0 || has_branch_at(store, key_bytes(&xid), &t, f->resource))) {
+        if (matches(f, &t) && (f->next_after_us == 0 || next_later(store, f, key_bytes(&xid), &t, &bytes)) &&
+            (f->resource.size == 0 || has_branch_at(store, key_bytes(&xid), &t, f->resource, &bytes))) {
             found(data, key_bytes(&xid), &t);
             n++;
         }
@@ -250,6 +265,7 @@ int query_txn_list(struct apply *a)
         f.range.statuses &= txn_unfinished();
     if (f.scanned_max < SCANNED_BY_QUERY)
         f.scanned_max = SCANNED_BY_QUERY;
+    f.branch_bytes_max = BRANCH_BYTES_BY_QUERY;
     codec_writer_init(&p.rows);
     bool more = txn_page(a->txn, &f, page_row, &p, &next);
     request_archived(a, &f);

@@ -160,7 +160,7 @@ bool sm_work_ahead(struct sm *sm, struct sm_work_cursor *c, const struct sm_work
         w->head.status != TXN_RUNNING || !branch_find(w->txn, done->xid, done->branch, &ordinal) ||
         ordinal != w->head.cursor || !try_ahead(w->txn, done->xid, &w->head, &next))
         return false;
-    bool there = branch_plan_load(w->txn, done->xid, next, &plan);
+    bool there = branch_plan_load_head(w->txn, done->xid, next, &plan);
     assert(there);
     struct store_key k;
     work_key(&k, done->due_us, done->xid, plan.name);
@@ -219,7 +219,7 @@ static void load_results(struct walk *w, const struct branch_plan *plan, struct 
     out->n_sources = result_load_sources(w->txn, out->xid, plan, w->sources);
 }
 
-void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
+bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes_max, struct sm_work *out)
 {
     struct walk *w = c->walk;
     struct branch_plan plan;
@@ -241,11 +241,16 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
         whole_load(w, out);
-        return;
+        return true;
     }
-    there = branch_plan_load(w->txn, out->xid, out->ordinal, &plan);
+    there = bytes_max == SIZE_MAX
+                ? branch_plan_load(w->txn, out->xid, out->ordinal, &plan)
+                : branch_plan_load_if_small(w->txn, out->xid, out->ordinal, bytes_max, &plan);
     assert(there);
     out->url = plan.url[out->op];
+    out->timeout_ms = plan.timeout_ms > 0 ? plan.timeout_ms : t->call_timeout_ms;
+    if (plan.row_size > bytes_max)
+        return false;
     out->payload = plan.payload;
     load_results(w, &plan, out);
     out->statements = plan.statements;
@@ -257,11 +262,16 @@ void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
     out->forgotten_us = seata_has(&plan) ? seata_forgotten_us(t) : 0;
     out->late = seata_late(t) && sm_level(sm) >= LEVEL_SAGA_TURNS;
     out->headers = plan.headers;
-    out->timeout_ms = plan.timeout_ms > 0 ? plan.timeout_ms : t->call_timeout_ms;
     out->protocol = plan.protocol_given ? plan.protocol : t->protocol;
     out->callback_name = (struct assent_bytes){NULL, 0};
     out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL ||
                   (t->mode == TXN_MODE_SAGA && (!t->saga.concurrent || t->saga.edges) && t->pending > 1);
+    return true;
+}
+
+void sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
+{
+    (void)sm_work_load_if_small(sm, c, SIZE_MAX, out);
 }
 
 bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, uint32_t ordinal,
@@ -269,11 +279,11 @@ bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_by
 {
     struct walk *w = c->walk;
     struct branch_plan plan;
-    if (!txn_load(w->txn, xid, &w->head) || !branch_plan_load(w->txn, xid, ordinal, &plan))
+    if (!txn_load(w->txn, xid, &w->head) || !branch_plan_load_head(w->txn, xid, ordinal, &plan))
         return false;
     *out = (struct sm_work){
         .xid = xid, .branch = plan.name, .op = SM_OP_CONFIRM, .token = w->head.token, .ordinal = ordinal};
-    sm_work_load(sm, c, out);
+    (void)sm_work_load_if_small(sm, c, database_has(&plan) ? SIZE_MAX : 0, out);
     return true;
 }
 

@@ -18,7 +18,7 @@ assent_test(test_executor_tls executor/test_executor_tls.c LIBS executor_world P
 assent_test(test_executor_soak executor/test_executor_soak.c LIBS executor_world TIMEOUT 400 LABEL sim)
 assent_test(test_executor_database executor/test_executor_database.c LIBS executor_world assent_seal)
 assent_test(test_executor_manager executor/test_executor_manager.c LIBS executor_world)
-target_link_options(test_executor_database PRIVATE -Wl,--wrap=sm_work_load)
+target_link_options(test_executor_database PRIVATE -Wl,--wrap=sm_work_load,--wrap=sm_work_load_if_small)
 assent_test(test_caller_http1 executor/test_caller_http1.c LIBS executor_world certs PkgConfig::GNUTLS LABEL threads)
 # Against grpc-go and Go's HTTP server.  Their first build takes minutes.
 assent_test(test_caller_go executor/test_caller_go.c LIBS executor_world assent_grpc_wire TIMEOUT 900

@@ -566,6 +566,14 @@ void store_set_compression(struct store *store, bool on)
     (void)on;
 }
 
+bool store_get_prefix(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                      struct assent_bytes *prefix, size_t *size)
+{
+    const bool found = store_get(txn, table, key, prefix);
+    *size = prefix->size;
+    return found;
+}
+
 uint32_t store_mark_values(const struct store_txn *txn)
 {
     (void)txn;

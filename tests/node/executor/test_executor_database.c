@@ -86,12 +86,9 @@ static struct assent_bytes sealed; /* the payload of each branch, unless it is e
 
 /* The state machine wants to know each database.  Here it knows a service http://xa/NAME, and the executor is
  * told xa://NAME. */
-void __real_sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
-void __wrap_sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out);
-void __wrap_sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
+static void rewrite_work(struct sm_work *out)
 {
     static char url[256];
-    __real_sm_work_load(sm, c, out);
     if (sealed.size > 0)
         out->payload = sealed;
     if (out->url.size > 10 && memcmp(out->url.base, "http://xa/", 10) == 0) {
@@ -99,6 +96,22 @@ void __wrap_sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work
                          (const char *)out->url.base + 10);
         out->url = (struct assent_bytes){(const uint8_t *)url, (size_t)n};
     }
+}
+
+__typeof__(sm_work_load) __real_sm_work_load, __wrap_sm_work_load;
+void __wrap_sm_work_load(struct sm *sm, struct sm_work_cursor *c, struct sm_work *out)
+{
+    __real_sm_work_load(sm, c, out);
+    rewrite_work(out);
+}
+
+__typeof__(sm_work_load_if_small) __real_sm_work_load_if_small, __wrap_sm_work_load_if_small;
+bool __wrap_sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes_max,
+                                  struct sm_work *out)
+{
+    const bool loaded = __real_sm_work_load_if_small(sm, c, bytes_max, out);
+    rewrite_work(out);
+    return loaded;
 }
 
 static struct executor_failure heuristic; /* the last one; its texts are gone */

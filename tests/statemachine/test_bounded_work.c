@@ -1,0 +1,137 @@
+/* The work of a request, counted in rows read and values decompressed. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+#include <zstd.h>
+
+#include "common/codec/bytes.h"
+#include "sm_harness.h"
+#include "statemachine/store/store.h"
+
+#define PAYLOAD_BYTES 20000
+
+static unsigned decompressions;
+
+/* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(ZSTD_decompressDCtx) __real_ZSTD_decompressDCtx, __wrap_ZSTD_decompressDCtx;
+
+size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *zstd, void *to, size_t to_size, const void *from, size_t size)
+{
+    decompressions++;
+    return __real_ZSTD_decompressDCtx(zstd, to, to_size, from, size);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
+__attribute__((format(printf, 3, 4))) static void run(struct sm_harness *h, uint32_t type, const char *format,
+                                                      ...)
+{
+    static char args[ASSENT_PAYLOAD_BYTES_MAX];
+    va_list list;
+    va_start(list, format);
+    vsnprintf(args, sizeof args, format, list);
+    va_end(list);
+    if (sm_run(h, type, args) != ASSENT_OK)
+        fail_msg("%s", sm_detail(h));
+}
+
+static int setup(void **state)
+{
+    sm_harness_setup(state);
+    run(*state, COMMAND_FEATURE_LEVEL, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", LEVEL_NEWEST);
+    return 0;
+}
+
+/* A TCC transaction "t"; the path of each confirm URL is the branch's number in `digits` digits. */
+static void begin_large(struct sm_harness *h, int branches, int digits)
+{
+    run(h, COMMAND_TXN_BEGIN, "{'xid':'t'}");
+    for (int i = 0; i < branches; i++)
+        run(h, COMMAND_TXN_BRANCH,
+            "{'xid':'t','branch':'b%02d','confirmUrl':'http://p/%0*d','cancelUrl':'http://p/"
+            "x','payload':'%0*d'}",
+            i, digits, i, PAYLOAD_BYTES, i);
+    decompressions = 0;
+}
+
+static void only_a_call_decompresses_its_payload(void **state)
+{
+    struct sm_harness *h = *state;
+    struct sm_work_cursor c = {.size = 0};
+    struct sm_work work;
+    uint32_t n = 0;
+    begin_large(h, 40, 2);
+    sm_work_begin(h->sm, &c);
+    while (sm_work_of_branch(h->sm, &c, bytes_of("t"), n, &work)) /* the leader's check before a commit */
+        n++;
+    sm_work_end(h->sm, &c);
+    assert_int_equal(n, 40);
+    run(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    sm_work_begin(h->sm, &c);
+    for (n = 0; sm_work_next(h->sm, &c, INT64_MAX, &work); n++) {
+        char url[32];
+        snprintf(url, sizeof url, "http://p/%02u", n);
+        assert_false(sm_work_load_if_small(h->sm, &c, 4096, &work));
+        assert_true(bytes_equal(work.url, bytes_of(url)));
+        assert_int_equal(decompressions, n);
+        sm_work_load(h->sm, &c, &work);
+        sm_work_load(h->sm, &c, &work); /* finds the first copy */
+        assert_int_equal(work.payload.size, PAYLOAD_BYTES + 2);
+        assert_memory_equal(work.payload.base + PAYLOAD_BYTES - 1, url + strlen("http://p/"), 2);
+    }
+    sm_work_end(h->sm, &c);
+    assert_int_equal(n, 40);
+    assert_int_equal(decompressions, 40);
+}
+
+/* The URLs end before, at and after the end of the prefix. */
+static void urls_of_any_length_are_loaded(void **state)
+{
+    struct sm_harness *h = *state;
+    for (int digits = STORE_PREFIX_BYTES - 60; digits < STORE_PREFIX_BYTES - 20; digits++) {
+        struct sm_work_cursor c = {.size = 0};
+        struct sm_work work;
+        begin_large(h, 1, digits);
+        run(h, COMMAND_TXN_ROLLBACK, "{'xid':'t'}");
+        sm_work_begin(h->sm, &c);
+        assert_true(sm_work_next(h->sm, &c, INT64_MAX, &work));
+        assert_false(sm_work_load_if_small(h->sm, &c, 0, &work));
+        assert_true(bytes_equal(work.url, bytes_of("http://p/x")));
+        sm_work_end(h->sm, &c);
+        run(h, COMMAND_TEST_WIPE, "{}");
+    }
+}
+
+static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void **state)
+{
+    enum { MESSAGES = 18, SUBSCRIBERS = 16 }; /* 8 MiB of branches per message */
+    struct sm_harness *h = *state;
+    char args[200];
+    for (int i = 0; i < SUBSCRIBERS; i++)
+        run(h, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://p/%d'}", i);
+    for (int i = 0; i < MESSAGES; i++)
+        run(h, COMMAND_MESSAGE_SUBMIT,
+            "{'delayMs':3600000,'steps':[{'actionUrl':'topic://t','payload':'%0*d'}]}", 512 * 1024, i);
+    decompressions = 0;
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'nextAfterMs':60000}"), ASSENT_OK);
+    assert_int_equal(sm_count(h, "transactions"), 16);
+    snprintf(args, sizeof args, "{'nextAfterMs':60000,'after':'%s'}", sm_text(h, "next"));
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, args), ASSENT_OK);
+    assert_int_equal(sm_count(h, "transactions"), MESSAGES - 16);
+    assert_string_equal(sm_text(h, "next"), "");
+    assert_int_equal(decompressions, 0);
+}
+
+int main(void)
+{
+#define CASE(f) cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
+    const struct CMUnitTest tests[] = {
+        CASE(only_a_call_decompresses_its_payload),
+        CASE(urls_of_any_length_are_loaded),
+        CASE(a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
