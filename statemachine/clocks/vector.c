@@ -288,19 +288,37 @@ static int counts_for(struct apply *a, const struct domain *d, struct assent_byt
     return ASSENT_OK;
 }
 
-/* Names of the live members that have not seen the last event of members[leaving]. */
-static void write_waiting(struct apply *a, const struct domain *d, uint32_t leaving)
+/* Bit i of row j: the live members[i] has not seen the last event of the leaving members[j]. */
+struct waiting {
+    uint8_t bits[ASSENT_VECTOR_MEMBERS_MAX][ASSENT_VECTOR_MEMBERS_MAX / 8];
+};
+
+/* Reads each member's vector at most once. */
+static void find_waiting(struct apply *a, const struct domain *d, struct waiting *w)
 {
-    codec_cstr(a->out, "waitingFor");
-    codec_list(a->out, d->members[leaving].pending);
-    for (uint32_t i = 0; i < d->n && d->members[leaving].pending > 0; i++) {
+    bool pending = false;
+    memset(w->bits, 0, d->n * sizeof w->bits[0]);
+    for (uint32_t j = 0; j < d->n; j++)
+        pending |= d->members[j].leaving && d->members[j].pending > 0;
+    for (uint32_t i = 0; i < d->n && pending; i++) {
         struct domain_counts seen;
         if (d->members[i].leaving)
             continue;
         domain_seen(d, a->txn, i, &seen);
-        if (seen.at[leaving] < d->members[leaving].final)
-            codec_text(a->out, d->members[i].name);
+        for (uint32_t j = 0; j < d->n; j++)
+            if (d->members[j].leaving && d->members[j].pending > 0 && seen.at[j] < d->members[j].final)
+                w->bits[j][i / 8] |= (uint8_t)(1u << i % 8);
     }
+}
+
+/* Names of the live members that have not seen the last event of members[leaving]. */
+static void write_waiting(struct apply *a, const struct domain *d, const struct waiting *w, uint32_t leaving)
+{
+    codec_cstr(a->out, "waitingFor");
+    codec_list(a->out, d->members[leaving].pending);
+    for (uint32_t i = 0; i < d->n; i++)
+        if ((w->bits[leaving][i / 8] & 1u << i % 8) != 0)
+            codec_text(a->out, d->members[i].name);
 }
 
 int query_vector(struct apply *a)
@@ -317,6 +335,8 @@ int query_vector(struct apply *a)
         return rc;
     if (node.size > 0)
         return reply(a, &d, node, &counts);
+    struct waiting waiting;
+    find_waiting(a, &d, &waiting);
     codec_map(a->out, 5);
     codec_pair_text(a->out, "clock", d.clock);
     codec_pair_uint(a->out, "epoch", d.epoch);
@@ -330,7 +350,7 @@ int query_vector(struct apply *a)
         codec_pair_cstr(a->out, "status", d.members[i].leaving ? "LEAVING" : "ACTIVE");
         codec_pair_uint(a->out, "counter", counts.at[i]);
         if (d.members[i].leaving)
-            write_waiting(a, &d, i);
+            write_waiting(a, &d, &waiting, i);
     }
     return ASSENT_OK;
 }

@@ -14,7 +14,7 @@ foreach(part store store_cursor store_dump store_held store_key store_open store
 endforeach()
 target_link_options(test_store_held PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc)
 assent_test(test_bounded_work test_bounded_work.c LIBS sm_harness PkgConfig::LIBZSTD)
-target_link_options(test_bounded_work PRIVATE -Wl,--wrap=ZSTD_decompressDCtx)
+target_link_options(test_bounded_work PRIVATE -Wl,--wrap=ZSTD_decompressDCtx,--wrap=store_get)
 
 add_library(impure STATIC impure.c) # what test_purity must find
 assent_test(test_purity test_purity.c LIBS assent_statemachine)

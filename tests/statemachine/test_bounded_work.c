@@ -14,7 +14,7 @@
 
 #define PAYLOAD_BYTES 20000
 
-static unsigned decompressions;
+static unsigned decompressions, rows_read;
 
 /* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
 __typeof__(ZSTD_decompressDCtx) __real_ZSTD_decompressDCtx, __wrap_ZSTD_decompressDCtx;
@@ -23,6 +23,15 @@ size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *zstd, void *to, size_t to_size, con
 {
     decompressions++;
     return __real_ZSTD_decompressDCtx(zstd, to, to_size, from, size);
+}
+
+__typeof__(store_get) __real_store_get, __wrap_store_get;
+
+bool __wrap_store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                      struct assent_bytes *value)
+{
+    rows_read++;
+    return __real_store_get(txn, table, key, value);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
 
@@ -125,6 +134,24 @@ static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void 
     assert_int_equal(decompressions, 0);
 }
 
+static void reading_a_vector_clock_reads_each_member_at_most_twice(void **state)
+{
+    enum { MEMBERS = 40 };
+    struct sm_harness *h = *state;
+    for (int i = 0; i < MEMBERS; i++)
+        run(h, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n%d'}", i);
+    for (int i = 0; i < MEMBERS; i += 2)
+        run(h, COMMAND_VECTOR_RETIRE, "{'clock':'v','node':'n%d'}", i);
+    run(h, COMMAND_VECTOR_OBSERVE, "{'clock':'v','node':'n17','seen':{'n2':1}}");
+    rows_read = 0;
+    assert_int_equal(sm_ask(h, QUERY_VECTOR, "{'clock':'v'}"), ASSENT_OK);
+    assert_in_range(rows_read, 1, 2 * MEMBERS);
+    assert_int_equal(sm_count(h, "members.0.waitingFor"), MEMBERS / 2);
+    assert_string_equal(sm_text(h, "members.0.waitingFor.8"), "n17");
+    assert_int_equal(sm_count(h, "members.2.waitingFor"), MEMBERS / 2 - 1);
+    assert_string_equal(sm_text(h, "members.2.waitingFor.8"), "n19");
+}
+
 int main(void)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
@@ -132,6 +159,7 @@ int main(void)
         CASE(only_a_call_decompresses_its_payload),
         CASE(urls_of_any_length_are_loaded),
         CASE(a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes),
+        CASE(reading_a_vector_clock_reads_each_member_at_most_twice),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
