@@ -248,6 +248,22 @@ static bool report_not_applied(int code)
     }
 }
 
+/* A refused report may leave its work in the store, which the pass has skipped as known.  Work of the branch
+ * with another due time is found through `held_us`. */
+static bool has_work_left(const struct call *c)
+{
+    struct sm *sm = c->ex->config.sm;
+    struct sm_work_cursor place;
+    struct sm_work work;
+    memcpy(place.key, c->key, c->key_size);
+    sm_work_place(&place, c->due_us); /* a call that went ahead has another time in its key */
+    place.size = c->key_size;
+    sm_work_begin(sm, &place);
+    const bool found = sm_work_at(sm, &place, &work);
+    sm_work_end(sm, &place);
+    return found;
+}
+
 void executor_reported(struct executor *ex, void *ticket, int code, uint64_t counted)
 {
     struct batch *b = ticket;
@@ -257,19 +273,18 @@ void executor_reported(struct executor *ex, void *ticket, int code, uint64_t cou
         batch_unreported(b);
         return;
     }
-    for (struct call *next, *c = b->first; c != NULL; c = next, n++) {
+    for (const struct call *c = b->first; c != NULL; c = c->queue_next)
+        n++;
+    const bool refused = ex->running && (code != ASSENT_OK || counted < n);
+    MARK_IF(REPORT_DID_NOT_COUNT, refused);
+    for (struct call *next, *c = b->first; c != NULL; c = next) {
         next = c->queue_next;
         assert(c->state == CALL_REPORTING);
         ex->metrics.reporting--;
+        if (refused && has_work_left(c))
+            pass_again(ex, c->due_us);
         call_free(c);
     }
     free(b);
-    /* some were refused: their work may stand there still, in another form */
-    if (ex->running && (code != ASSENT_OK || counted < n)) {
-        MARK(REPORT_DID_NOT_COUNT);
-        ex->pass_from_us = 0;
-        ex->dirty = true;
-        wake_in(ex, 0);
-    }
     close_when_idle(ex);
 }

@@ -5,6 +5,7 @@ target_link_libraries(executor_world PUBLIC node_participant assent_executor sm_
 
 assent_test(test_executor executor/test_executor.c LIBS executor_world)
 assent_test(test_executor_report executor/test_executor_report.c LIBS executor_world)
+target_link_options(test_executor_report PRIVATE -Wl,--wrap=sm_work_next)
 assent_test(test_answer executor/test_answer.c LIBS assent_executor assent_grpc_wire PkgConfig::ZLIB)
 assent_test(test_networks executor/test_networks.c LIBS assent_executor)
 assent_test(test_caller executor/test_caller.c LIBS executor_world)

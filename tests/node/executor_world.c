@@ -41,11 +41,15 @@ static void on_log(uv_timer_t *timer)
     struct world *w = timer->data;
     while (w->first != NULL && !w->log_stopped) {
         struct proposal *p = w->first;
-        uint64_t counted;
+        uint64_t counted = 0;
         w->first = p->next;
         if (w->first == NULL)
             w->last = &w->first;
-        int code = apply_bytes(w, (struct assent_bytes){p->bytes, p->size}, &counted);
+        int code = ASSENT_OK;
+        if (w->ignore > 0)
+            w->ignore--;
+        else
+            code = apply_bytes(w, (struct assent_bytes){p->bytes, p->size}, &counted);
         if (w->forget > 0) {
             w->forget--;
             code = ASSENT_UNKNOWN_OUTCOME;

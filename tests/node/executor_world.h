@@ -18,6 +18,7 @@ struct world {
     bool log_stopped; /* keep proposals waiting */
     int refuse;       /* so many proposals are refused with BUSY */
     int forget;       /* so many are applied, but answered with UNKNOWN_OUTCOME */
+    int ignore;       /* so many change nothing, and none of their reports counts */
     uint32_t proposed, failures;
     struct executor_fault fault; /* the last one; its texts are gone */
     uint32_t faults;

@@ -15,6 +15,19 @@
 
 #define FOREVER_MS 3600000u /* no report becomes due by time */
 
+static unsigned walk_steps;
+
+/* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(sm_work_next) __real_sm_work_next, __wrap_sm_work_next;
+
+bool __wrap_sm_work_next(struct sm *sm, struct sm_work_cursor *c, int64_t now_us, struct sm_work *out)
+{
+    const bool found = __real_sm_work_next(sm, c, now_us, out);
+    walk_steps += found;
+    return found;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
 /* A call that does not end: while it is under way, reports wait for its company. */
 static void keep_company(struct world *w)
 {
@@ -274,6 +287,42 @@ static void a_stale_report_is_passed_over(void **state)
     world_assert_idle(w);
 }
 
+static void a_late_response_does_not_walk_the_backlog(void **state)
+{
+    enum { BACKLOG = 100 };
+    struct world *w = *state;
+    char xid[16];
+    world_executor(w, (struct executor_config){.timeout_ms = FOREVER_MS});
+    world_run(w, COMMAND_CALL_LIMIT_PUT, "{'prefix':'http://127.0.0.1:%u','concurrency':1}", w->q.port);
+    world_commit(w, "late", w->p.port, "/hold", "");
+    for (int i = 0; i < BACKLOG; i++) {
+        snprintf(xid, sizeof xid, "t%d", i);
+        world_commit(w, xid, w->q.port, "/hold", "");
+    }
+    until(w, w->p.held == 1 && w->q.held == 1 && world_metrics(w).queued == BACKLOG - 1);
+    world_run(w, COMMAND_TXN_ACT, "{'xid':'late','act':'force','by':'ann','reason':'a test'}");
+    walk_steps = 0;
+    participant_release(&w->p);
+    until(w, w->proposed == 1 && world_metrics(w).reporting == 0);
+    world_commit(w, "next", w->p.port, "/ok", ""); /* a pass has reached the end when this is called */
+    until(w, world_stands(w, "next", "COMMITTED"));
+    assert_in_range(walk_steps, 1, BACKLOG / 10);
+}
+
+/* The state machine ignores the report, so the same work is still due. */
+static void the_work_of_a_refused_report_is_called_again(void **state)
+{
+    struct world *w = *state;
+    world_executor(w, (struct executor_config){.timeout_ms = FOREVER_MS});
+    world_commit(w, "t", w->p.port, "/hold", "");
+    until(w, w->p.held == 1);
+    world_commit(w, "later", w->q.port, "/ok", "");
+    until(w, world_stands(w, "later", "COMMITTED") && w->first == NULL);
+    w->ignore = 1;
+    participant_release(&w->p);
+    until(w, w->p.requests == 2);
+}
+
 static void a_command_that_was_not_taken_is_proposed_again(void **state)
 {
     struct world *w = *state;
@@ -306,6 +355,8 @@ int main(void)
         T(a_leader_lost_with_reports_it_gathered_loses_no_call),
         T(an_orderly_end_reports_what_was_gathered),
         T(a_stale_report_is_passed_over),
+        T(a_late_response_does_not_walk_the_backlog),
+        T(the_work_of_a_refused_report_is_called_again),
         T(a_command_that_was_not_taken_is_proposed_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
