@@ -7,7 +7,7 @@
 
 #include "raftlog/raftlog_private.h"
 
-/* A chunk that was asked for and did not come: ask again. */
+/* A chunk that was asked for and has not begun to arrive: ask again. */
 #define PULL_TIMEOUT_MS 1000
 /* A file is kept for a peer that pulls it as long as it keeps asking. */
 #define PIN_MS 30000
@@ -167,9 +167,13 @@ void snapshots_chunk(struct raftlog *log, const struct message *m)
 
 void snapshots_retry_pull(struct raftlog *log, uint64_t now_ms)
 {
-    const struct snapshots *s = &log->snapshots;
-    if (s->pull != NULL && !s->pull_finishing &&
-        (!s->pull_asked || now_ms - s->pull_asked_ms >= PULL_TIMEOUT_MS))
+    struct snapshots *s = &log->snapshots;
+    if (s->pull == NULL || s->pull_finishing)
+        return;
+    /* On a slow link a chunk takes longer than the timeout, and each copy of it would delay the next. */
+    if (s->pull_asked && transport_is_receiving(log->transport, s->pull_from))
+        s->pull_asked_ms = now_ms;
+    else if (!s->pull_asked || now_ms - s->pull_asked_ms >= PULL_TIMEOUT_MS)
         pull_ask(log);
 }
 

@@ -306,6 +306,11 @@ static void parse(struct connection *c, size_t size)
     }
 }
 
+bool connection_is_receiving(const struct connection *c)
+{
+    return c->rx_to > c->rx_from;
+}
+
 /* ---- TLS ---- */
 
 /* What the socket does not take at once leaves by uv_write(). */

@@ -87,6 +87,8 @@ bool connection_names(const struct connection *c, const char *host);
 /* Has a newer identity revoked the other side's certificate?  A handshake that began with other
  * authorities counts as revoked. */
 bool connection_revoked(const struct connection *c, const struct tls_identity *identity);
+/* Is a part of a frame here, and the rest still to come? */
+bool connection_is_receiving(const struct connection *c);
 /* Call `timeout` once after `ms`; 0 stops. */
 void connection_timeout(struct connection *c, uint32_t ms);
 /* Queue a message; borrows until return (entries by reference, bytes copied).  BUSY: it would

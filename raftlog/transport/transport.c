@@ -639,6 +639,12 @@ bool transport_connected(const struct transport *t, uint64_t id)
     return p != NULL && p->state == PEER_UP;
 }
 
+bool transport_is_receiving(const struct transport *t, uint64_t id)
+{
+    const struct peer *p = peer_find(t, id);
+    return p != NULL && p->in != NULL && connection_is_receiving(p->in);
+}
+
 struct assent_bytes transport_advert(const struct transport *t, uint64_t id)
 {
     const struct peer *p = peer_find(t, id);

@@ -84,6 +84,8 @@ int transport_send(struct transport *t, uint64_t to, const struct message *messa
 /* Write what waits now instead of at the end of the loop turn. */
 void transport_flush(struct transport *t);
 bool transport_connected(const struct transport *t, uint64_t id);
+/* Has a frame from this peer begun to arrive? */
+bool transport_is_receiving(const struct transport *t, uint64_t id);
 /* What the peer advertised, from its newest HELLO; empty if never heard. */
 struct assent_bytes transport_advert(const struct transport *t, uint64_t id);
 /* What follows `key` in a line of that advert; empty if there is no such line. */

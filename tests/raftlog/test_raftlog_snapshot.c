@@ -12,6 +12,7 @@
 
 #include "nodes.h"
 #include "raftlog/raftlog_private.h"
+#include "raftlog/transport/transport_private.h"
 
 /* Files of snapshots that went, and how many of them on the thread of the loop, which is the test's. */
 static unsigned removed, removed_on_loop;
@@ -410,6 +411,40 @@ static void a_pull_goes_on_after_the_puller_restarts(void **state)
     assert_null(strstr(pull, "have=0"));
 }
 
+/* How many requests a puller sends when its last one is an hour old. */
+static uint64_t count_repeated_pulls(struct raftlog *log)
+{
+    const uint64_t before = log->transport->shared.messages_sent, now_ms = log_now_ms();
+    log->snapshots.pull_asked_ms = now_ms - 3600000;
+    snapshots_retry_pull(log, now_ms);
+    return log->transport->shared.messages_sent - before;
+}
+
+static void a_chunk_that_is_arriving_is_not_requested_again(void **state)
+{
+    (void)state;
+    node_config(&nodes[0], 0, 1);
+    nodes[0].config.snapshot_trailing = 2;
+    nodes[0].config.snapshot_chunk_bytes = MESSAGE_CHUNK_BYTES_MAX;
+    nodes[0].image_size = 2 * (size_t)MESSAGE_CHUNK_BYTES_MAX;
+    must_open(&nodes[0]);
+    struct node *l = await_leader();
+    write_some(l, 20);
+    assert_int_equal(take(l).status, 0);
+    join_open(1);
+    change(RAFTLOG_ADD, 2, servers[1].address);
+    struct raftlog *log = nodes[1].log;
+    until(transport_connected(l->log->transport, 2));
+    int buffer_bytes = 256 * 1024; /* a chunk takes many writes */
+    assert_int_equal(
+        uv_send_buffer_size((uv_handle_t *)&peer_find(l->log->transport, 2)->out->tcp, &buffer_bytes), 0);
+    until(log->snapshots.pull_asked && transport_is_receiving(log->transport, 1));
+    assert_int_equal(count_repeated_pulls(log), 0);
+    until(log->snapshots.pull_asked && !transport_is_receiving(log->transport, 1));
+    assert_int_equal(count_repeated_pulls(log), 1);
+    until(nodes[1].restores == 1 && all_applied(20));
+}
+
 static void writes_go_on_while_a_snapshot_is_taken_and_installed(void **state)
 {
     (void)state;
@@ -475,6 +510,7 @@ int main(int argc, char **argv)
         CLAIM(a_snapshot_is_repaired_without_a_majority),
         CLAIM(a_missing_snapshot_is_replaced),
         CLAIM(a_pull_goes_on_after_the_puller_restarts),
+        CLAIM(a_chunk_that_is_arriving_is_not_requested_again),
         CLAIM(writes_go_on_while_a_snapshot_is_taken_and_installed),
     };
     if (argc > 1)
