@@ -2,8 +2,11 @@
 add_test(NAME python_environment COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/environment.sh ${CMAKE_BINARY_DIR})
 set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS python FIXTURES_SETUP python)
 
-add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR})
+add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} --ignore test_stacks.py)
 set_tests_properties(python_library PROPERTIES TIMEOUT 900 LABELS python FIXTURES_REQUIRED python)
+
+add_test(NAME python_stacks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} test_stacks.py)
+set_tests_properties(python_stacks PROPERTIES TIMEOUT 1200 COST 100 LABELS "python;integration" FIXTURES_REQUIRED python)
 
 # The tutorial's pip installs the pinned versions, from the packages that python_environment has kept.
 add_test(NAME python_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}

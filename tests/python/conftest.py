@@ -29,6 +29,11 @@ def mysql():
         yield server
 
 
+@pytest.fixture
+def sqlite(tmp_path):
+    return servers.Sqlite(tmp_path / "db")
+
+
 def pytest_terminal_summary(terminalreporter):
     for report in terminalreporter.stats.get("skipped", []):  # in the form that tests/summary/summary.py reads
         terminalreporter.write_line(f"SKIPPED: {report.longrepr[2].removeprefix('Skipped: ')}")

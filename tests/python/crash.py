@@ -14,7 +14,7 @@ import psycopg
 import pymysql
 
 import assent
-from assent._database import MySql, PostgreSql
+from assent._database import MySql, Psycopg
 from assent._transport import Transport
 
 
@@ -36,7 +36,7 @@ def transfer(plan, xid, last, timeout_ms):
 
         setattr(kind, name, watched)
 
-    for watched in (PostgreSql, "execute", 0), (PostgreSql, "_end", 0), (MySql, "execute", 0), (Transport, "request", 1):
+    for watched in (Psycopg, "execute", 0), (Psycopg, "_end", 0), (MySql, "execute", 0), (Transport, "request", 1):
         watch(*watched)
     connections = {"postgresql": psycopg.connect(plan["postgresql"]),
                    "mariadb": pymysql.connect(host="127.0.0.1", port=plan["mariadb"], user="root", database="bank",

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Installs requirements.txt into the virtual environment BUILD_DIR/python/venv, for the tests and for lint.
 # The packages are kept in BUILD_DIR/python/wheels, so that tests install them without a network.
+# mysqlclient has no wheel for Linux, and is compiled.
 #
 # usage: environment.sh BUILD_DIR
 set -euo pipefail
@@ -14,6 +15,6 @@ stamp=$(/usr/bin/python3 --version; cat "$requirements")
 rm -rf "$folder/venv" "$folder/wheels" "$folder/installed"
 /usr/bin/python3 -m venv "$folder/venv"
 pip=("$folder/venv/bin/pip" --quiet --disable-pip-version-check)
-"${pip[@]}" download --only-binary :all: --dest "$folder/wheels" --requirement "$requirements"
+"${pip[@]}" wheel --only-binary :all: --no-binary mysqlclient --wheel-dir "$folder/wheels" --requirement "$requirements"
 "${pip[@]}" install --no-compile --no-index --find-links "$folder/wheels" --requirement "$requirements"
 echo "$stamp" >"$folder/installed"

@@ -2,6 +2,7 @@
 import contextlib
 import http.server
 import os
+import sqlite3
 import threading
 from pathlib import Path
 
@@ -69,7 +70,8 @@ class PostgreSql(Server, databases.Postgres):
 
 class MySql(Server, databases.MySql):
     def __init__(self, mysqld=None):
-        super().__init__(["loose-innodb-snapshot-isolation=ON"], mysqld)  # MariaDB's default since 11.6
+        # AT on MySQL needs the first.  The second is MariaDB's default since 11.6.
+        super().__init__(["performance-schema=ON" if mysqld else "loose-innodb-snapshot-isolation=ON"], mysqld)
         self.options = {"host": "127.0.0.1", "port": self.port, "user": "root", "db": "bank"}
         self.url = f"mysql+pymysql://root@127.0.0.1:{self.port}/bank"
 
@@ -83,9 +85,28 @@ class MySql(Server, databases.MySql):
         return self.run("xa recover")
 
     def kill_session(self, connection):
-        session = connection.thread_id()
+        self.kill_thread(connection.thread_id())
+
+    def kill_thread(self, session):
         self.run(f"kill {session}")
         until(lambda: not self.run(f"select 1 from information_schema.processlist where id = {session}"), "it has ended")
+
+
+class Sqlite:
+    name = "sqlite"
+
+    def __init__(self, path):
+        self.path, self.url = path, f"sqlite:///{path}"
+        self.run("create table account (id text primary key, balance int check (balance >= 0))")
+        with contextlib.closing(self.connect()) as connection:
+            assent.Guard(key=None).create_table(connection)
+
+    def connect(self, autocommit=False):
+        connection = sqlite3.connect(self.path, timeout=60, isolation_level=None if autocommit else "")
+        connection.execute("pragma synchronous = off")
+        return connection
+
+    run = Server.run
 
 
 class Cluster(nodes.Cluster):

@@ -2,15 +2,22 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import dataclasses
+import datetime
+import enum
 import hashlib
 import json
+import os
 import pickle
 import secrets
 import sqlite3
 import threading
+import uuid
 from decimal import Decimal
 
+import anyio
 import httpx
+import pydantic
 import pytest
 import servers
 from processes import free_ports, until
@@ -132,14 +139,15 @@ def test_a_message_follows_the_local_transaction(assent_client, service):
     assert [call.xid for call in service.calls] == ["mine", "plain"]
 
 
-def test_the_query_decides_a_message_that_was_not_submitted(assent_client, service):
+def test_the_query_decides_a_message_that_was_not_submitted(assent_client, proxy, service):
     def query(xid):
         assent_client.request("POST", f"transaction/{xid}/retry", {"by": "test", "reason": "now"})
         return assent_client.state(xid, wait=90).status
 
     with service.connect() as db:
-        with pytest.raises(assent.OutcomeUnknown, match="ended inside the block"):
-            with assent_client.message_on_commit(db, [Step(service.url)], query_url=service.url) as xid:
+        proxy.faults["transaction/message"] = lambda forward: refuse(403, "FORBIDDEN")
+        with assent.Client(proxy.url, namespace=assent_client._transport.namespace) as client:
+            with client.message_on_commit(db, [Step(service.url)], query_url=service.url) as xid:
                 db.commit()
         assert query(xid) == "COMMITTED"
         with pytest.raises(KeyboardInterrupt):
@@ -308,3 +316,73 @@ def test_the_client_follows_the_leader_and_survives_its_death(cluster):
         cluster.kill_leader()
         assert sorted(numbers.result()[0] for numbers in taken) + list(client.sequence("failover")) == list(range(1, 62))
     cluster.start()
+
+
+def test_each_process_and_event_loop_has_its_own_connections(assent_node, assent_client):
+    assent_client.lamport()
+    inherited, children = assent_client._transport._get_pool(), []
+    for number in range(3):
+        if (child := os.fork()) == 0:
+            try:
+                is_own = assent_client.saga([Step("")], xid=f"order-{number}").xid == f"order-{number}"
+                os._exit(0 if is_own and assent_client._transport._get_pool() is not inherited else 1)
+            finally:
+                os._exit(2)
+        children.append(child)
+    assert [os.waitpid(child, 0)[1] for child in children] == [0, 0, 0]
+    assert assent_client.lamport("parent") == 1
+    client = assent.AsyncClient(assent_node.url)
+    assert [asyncio.run(client.lamport("loops")) for _ in range(3)] == [1, 2, 3]
+    assert len(client._transport._pools) == 1
+
+
+def test_payloads_of_common_types(assent_client, service):
+    class Price(pydantic.BaseModel):
+        net_amount: Decimal = pydantic.Field(alias="netAmount")
+
+    @dataclasses.dataclass
+    class Order:
+        id: uuid.UUID
+        at: datetime.datetime
+        due: datetime.date
+        state: enum.Enum
+        prices: list
+
+    order = Order(uuid.UUID(int=1), datetime.datetime(2030, 1, 2, 3, tzinfo=datetime.UTC), datetime.date(2030, 2, 1),
+                  enum.Enum("State", {"NEW": "new"}).NEW, [Decimal("1.10"), Price(netAmount="2.20")])
+    assert assent_client.saga([Step(service.url, payload=order)], wait=60).status == "COMMITTED"
+    assert service.calls[0].json() == {"id": "00000000-0000-0000-0000-000000000001", "at": "2030-01-02T03:00:00+00:00",
+                                       "due": "2030-02-01", "state": "new", "prices": [Decimal("1.10"), {"netAmount": "2.20"}]}
+
+
+def test_a_url_of_none_is_refused(assent_client):
+    with assent_client.transaction("TCC") as tx:
+        for make in lambda: Step(None), lambda: Branch("", None, ""), lambda: tx.register("", None):
+            with pytest.raises(TypeError, match="_url is None"):
+                make()
+
+
+@pytest.mark.parametrize("mode", ["XA", "TCC"])
+def test_repeating_an_ended_transaction_reports_its_outcome(assent_client, mode):
+    with assent_client.transaction(xid="paid", wait=90):
+        pass
+    with pytest.raises(assent.AlreadyCommitted, match="paid exists and is COMMITTED") as raised:
+        with assent_client.transaction(mode, xid="paid"):
+            pytest.fail("the block has run")
+    assert not isinstance(raised.value, assent.Error) and raised.value.xid == "paid"
+    with pytest.raises(KeyError), assent_client.transaction(xid="failed"):
+        raise KeyError
+    with pytest.raises(assent.Error, match="EXISTS.*ROLL"), assent_client.transaction(mode, xid="failed"):
+        pytest.fail("the block has run")
+
+
+def test_a_cancelled_scope_of_anyio_rolls_a_message_back(assent_node, service):
+    async def main():
+        async with assent.AsyncClient(assent_node.url) as client:
+            with service.connect() as db, anyio.CancelScope() as scope:
+                async with client.message_on_commit(db, [Step(service.url)], query_url=service.url, timeout_ms=600_000) as xid:
+                    scope.cancel()
+                    await anyio.sleep_forever()
+            assert (await client.state(xid, wait=90)).status == "ROLLED_BACK"
+
+    asyncio.run(main())

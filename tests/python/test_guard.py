@@ -5,7 +5,6 @@ import contextlib
 import dataclasses
 import random
 import secrets
-import sqlite3
 import threading
 
 import psycopg
@@ -18,8 +17,8 @@ from servers import execute
 import assent
 from assent import _call, _rows
 from assent._blocking import run
-from assent._database import open_database
 from assent._guard import parse_key, run_transaction
+from assent._local import open_local
 
 KEY = "0123456789abcdef"
 UNSIGNED = assent.Guard(key=None)
@@ -36,26 +35,6 @@ def read_vectors(*kinds):
 def make_request(op, xid, token="", incarnation="", namespace=""):
     headers = {"Xid": xid, "Branch": "b", "Op": op, "Token": token, "Incarnation": incarnation, "Namespace": namespace}
     return assent.Request("POST", "/", {f"Assent-{name}": value for name, value in headers.items() if value})
-
-
-class Sqlite:
-    def __init__(self, path):
-        self.path, self.url = path, f"sqlite:///{path}"
-        self.run("create table account (id text primary key, balance int check (balance >= 0))")
-        with contextlib.closing(self.connect()) as connection:
-            UNSIGNED.create_table(connection)
-
-    def connect(self, autocommit=False):
-        connection = sqlite3.connect(self.path, timeout=60, isolation_level=None if autocommit else "")
-        connection.execute("pragma synchronous = off")
-        return connection
-
-    run = servers.Server.run
-
-
-@pytest.fixture
-def sqlite(tmp_path):
-    return Sqlite(tmp_path / "db")
 
 
 @pytest.fixture(params=["sqlite", "postgresql", "mariadb", "mysql"])
@@ -76,12 +55,14 @@ def connection(server):
 
 def test_calls_and_rows_of_the_vectors(server, connection):
     async def enter(call, has_scope):
-        database = open_database(connection)
-        rows = _rows.Rows(database, "vectors", call)
+        local = await open_local(connection)
+        rows = _rows.Rows(local.database, "vectors", call)
         if not has_scope:  # a guard of assent 0.1
             rows._has_scope, rows._key = False, call.xid
-        async with run_transaction(database):
-            return await rows.enter()
+        async with run_transaction(local):
+            verdict = await rows.enter()
+            assert verdict != "RUN" or await rows.finish()
+            return verdict
 
     assent.Guard(key=None, table="vectors").create_table(connection)
     for kind, *cells in read_vectors("call", "row"):
@@ -288,3 +269,33 @@ def test_asyncio(server):
 def test_another_driver_is_refused_by_name():
     with pytest.raises(TypeError, match="builtins.str is not supported"):
         UNSIGNED.create_table("bank.db")
+
+
+@pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
+def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connection):
+    write = f"insert into account values ('{server.account}+', 0) returning id"
+    execute(connection, write if server.name == "mariadb" else "select * from account for update")
+    with pytest.raises(ValueError, match="already has a transaction"), UNSIGNED.enter(connection, make_request("try", "x")):
+        pass
+    connection.rollback()
+    assert not server.run(f"select 1 from account where id = '{server.account}+'")
+
+
+@pytest.mark.parametrize("token", ["", "5"])
+@pytest.mark.parametrize("op", ["confirm", "cancel"])
+def test_unfinished_work_refuses_every_later_call(sqlite, op, token):
+    with contextlib.closing(sqlite.connect()) as connection:
+        with UNSIGNED.enter(connection, make_request("try", "x", token)):
+            connection.commit()  # harmless, because the block returns
+        with pytest.raises(KeyError), UNSIGNED.enter(connection, make_request(op, "x", token)):
+            connection.commit()
+            raise KeyError
+        for later in "try", "confirm", "cancel", "query":
+            with pytest.raises(assent.Error, match="CORRUPT.*before its work had finished"):
+                get_status(UNSIGNED, connection, make_request(later, "x", token))
+
+
+def test_a_tombstone_that_the_block_rolls_back_is_no_success(sqlite):
+    with contextlib.closing(sqlite.connect()) as connection:
+        with pytest.raises(assent.Error, match="ended inside the block"), UNSIGNED.enter(connection, make_request("cancel", "x")):
+            connection.rollback()

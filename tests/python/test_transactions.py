@@ -5,6 +5,7 @@ import contextlib
 import sqlite3
 import threading
 
+import anyio
 import psycopg
 import pymysql
 import pytest
@@ -338,3 +339,46 @@ def test_sqlalchemy_with_asyncio(assent_node, bank, mode):
 
     asyncio.run(main())
     bank.check(50, 150)
+
+
+@MODES
+def test_a_cancelled_scope_of_anyio_reports_the_rollback(assent_node, bank, mode):
+    async def main():
+        connections = [await server.connect_async() for server in bank.servers]
+        async with assent.AsyncClient(assent_node.url) as client:
+            with anyio.CancelScope() as scope:
+                async with client.transaction(mode, timeout_ms=600_000) as tx:
+                    await transfer_async(bank, tx, connections)
+                    scope.cancel()
+                    await anyio.sleep_forever()
+            assert (await client.state(tx.xid, wait=90)).status == "ROLLED_BACK"
+        assert not any(connection.closed for connection in connections)
+        await connections[0].close()
+        connections[1].close()
+
+    asyncio.run(main())
+    bank.check(100, 100)
+
+
+def test_a_branch_that_the_cluster_could_not_finish_is_not_prepared(client, bank):
+    def debit(resource, dsn):
+        with psycopg.connect(dsn) as connection, client.transaction(wait=90) as tx:
+            tx.join(resource, connection)
+            connection.execute(bank.sql(-25))
+
+    server = bank.servers[0]
+    server.run('create role node login; create role "App" login; grant all on account, assent_branch to node, "App"')
+    client.request("PUT", "resource/roles", server.resource | {"user": "node"})
+    with pytest.raises(assent.Error, match='FORBIDDEN.*could not finish a branch of the role "App"') as refusal:
+        debit("roles", f"{server.dsn} user=App")
+    assert not server.list_prepared()
+    debit("postgresql", f"{server.dsn} user=App")  # registered with a superuser
+    server.run(str(refusal.value).partition("run: ")[2])
+    debit("roles", f"{server.dsn} user=App")
+    client.request("DELETE", "resource/roles", {"force": True})
+    with pytest.raises(assent.Error, match='this connection is to "template1"'):
+        with psycopg.connect(f"{server.dsn} dbname=template1") as connection, client.transaction() as tx:
+            tx.join("postgresql", connection)
+    with pytest.raises(assent.Error, match="registered as mariadb"):
+        debit("mariadb", server.dsn)
+    bank.check(50, 100)

@@ -2,12 +2,13 @@
 
 from ._call import Call, Request
 from ._client import AsyncClient, Branch, Client, Step, VectorStamp
-from ._errors import Error, OutcomeUnknown, Refused
+from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._guard import AsyncGuard, Guard
 from ._state import State
 from ._transaction import AsyncTransaction, Transaction
 
 __all__ = [
+    "AlreadyCommitted",
     "AsyncClient",
     "AsyncGuard",
     "AsyncTransaction",

@@ -15,8 +15,12 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
 
+import anyio
+
 P = ParamSpec("P")
 T = TypeVar("T")
+
+CLEANUP_SECONDS = 10.0
 
 is_blocking = contextvars.ContextVar("is_blocking", default=False)
 
@@ -40,6 +44,11 @@ async def resolve(result: Any) -> Any:
 
 async def sleep(seconds: float) -> None:
     await resolve((time.sleep if is_blocking.get() else asyncio.sleep)(seconds))
+
+
+def shield() -> contextlib.AbstractContextManager[object]:
+    """Let clean-up run, for a limited time, in a cancelled scope of anyio, where every await would fail."""
+    return contextlib.nullcontext() if is_blocking.get() else anyio.move_on_after(CLEANUP_SECONDS, shield=True)
 
 
 class BlockingContext(Generic[T]):

@@ -16,6 +16,7 @@ SIGNED = ("xid", "namespace", "encoding", "branch", "op", "token", "incarnation"
 SIGNATURE_AGE_MS_MAX = 300_000
 ID_BYTES_MAX = 128
 KEY_XID_BYTES_MAX = 110
+PATH_CHARACTERS = "/:@!$&'()*+,;="  # besides the unreserved ones, a path has these without encoding
 
 
 @dataclasses.dataclass(frozen=True)
@@ -26,6 +27,9 @@ class Request:
     target: str
     headers: Mapping[str, str]
     body: bytes = b""
+    prefix: str = dataclasses.field(default="", kw_only=True)
+    """The path under which the application is published.  A proxy may have removed it, or the server added it."""
+    _open_blocks: list[object] = dataclasses.field(default_factory=list, kw_only=True, repr=False, compare=False)
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -46,6 +50,20 @@ class Call:
         return _json.decode(self.body) if self.body else None
 
 
+def read_asgi_target(scope: Mapping[str, Any]) -> str:
+    path = scope.get("raw_path") or urllib.parse.quote(scope["path"], safe=PATH_CHARACTERS).encode()
+    query = scope["query_string"]
+    return str((path.partition(b"?")[0] + (b"?" + query if query else b"")).decode("latin-1"))
+
+
+def read_wsgi_target(environ: Mapping[str, Any], path: str) -> str:
+    """WSGI defines only the decoded `path`, but most servers also pass the target as they received it."""
+    if target := environ.get("RAW_URI") or environ.get("REQUEST_URI"):
+        return str(target)
+    query = environ.get("QUERY_STRING")
+    return urllib.parse.quote(path, safe=PATH_CHARACTERS) + (f"?{query}" if query else "")
+
+
 def read_headers(request: Request) -> dict[str, str]:
     """Return the headers `Assent-NAME` by their lowercase NAME."""
     return {name[7:].lower(): value for name, value in request.headers.items() if name.lower().startswith("assent-")}
@@ -57,9 +75,15 @@ def verify_signature(request: Request, keys: Sequence[bytes]) -> None:
     signed_ms, given = parts.get("t", ""), parts.get("v3", "")
     if not re.fullmatch(r"[0-9]{1,19}", signed_ms) or not re.fullmatch(r"[0-9a-f]{64}", given):
         raise Refused("the call has no Assent-Signature with v3: set branch-secret on the nodes", 401)
-    lines = [signed_ms, request.method, request.target, *(headers.get(name, "") for name in SIGNED), ""]
-    text = "\n".join(lines).encode(errors="backslashreplace") + request.body
-    if not any(hmac.compare_digest(hmac.new(key, text, hashlib.sha256).hexdigest(), given) for key in keys):
+    prefix = urllib.parse.quote(request.prefix.rstrip("/"), safe=PATH_CHARACTERS)
+    targets = {request.target, prefix + request.target}
+    if request.target.startswith(prefix + "/"):
+        targets.add(request.target.removeprefix(prefix))
+    signed = [headers.get(name, "") for name in SIGNED]
+    heads = ("\n".join([signed_ms, request.method, target, *signed, ""]) for target in targets)
+    texts = (head.encode(errors="backslashreplace") + request.body for head in heads)
+    digests = (hmac.new(key, text, hashlib.sha256).hexdigest() for text in texts for key in keys)
+    if not any(hmac.compare_digest(digest, given) for digest in digests):
         raise Refused("Assent-Signature does not match: check the key, and that no proxy rewrites the path", 401)
     if abs(time.time() * 1000 - int(signed_ms)) >= SIGNATURE_AGE_MS_MAX:
         raise Refused("the time of Assent-Signature is more than five minutes from this clock", 401)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import secrets
@@ -12,15 +13,15 @@ from typing import Any, ClassVar, Literal, NamedTuple, Self
 
 import httpx
 
-from ._blocking import BlockingContext, make_blocking, make_blocking_context
+from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from ._call import Call
-from ._database import GUARD_TABLE, check_table_name, open_database
+from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
-from ._guard import query_outcome, run_transaction
+from ._guard import query_outcome, run_guarded
 from ._json import name_fields
-from ._rows import Rows
+from ._local import open_local
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
-from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, report, run_global
+from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
 
 
@@ -28,6 +29,7 @@ class Step:
     """A step of a saga or message.  Keywords are further fields of a step, such as `branch` and `keep_result`."""
 
     def __init__(self, action_url: str, compensate_url: str | None = None, payload: object = None, **fields: Any):
+        check_urls(fields, action_url=action_url)
         self._fields = name_fields(action_url=action_url, compensate_url=compensate_url, payload=payload, **fields)
 
     def __repr__(self) -> str:
@@ -38,6 +40,7 @@ class Branch:
     """A branch of `Client.tcc()`.  Keywords are further fields of a branch."""
 
     def __init__(self, try_url: str, confirm_url: str, cancel_url: str, payload: object = None, **fields: Any):
+        check_urls(fields, try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url)
         urls = name_fields(try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url)
         self._fields = urls | name_fields(payload=payload, **fields)
 
@@ -100,7 +103,7 @@ class BaseClient:
 
 
 class AsyncClient(BaseClient):
-    """`Client` for asyncio.  The tasks of one event loop may share it."""
+    """`Client` for asyncio.  Tasks may share it; each event loop gets its own connections."""
 
     _HTTP = httpx.AsyncClient
 
@@ -158,30 +161,45 @@ class AsyncClient(BaseClient):
         """
         if not query_url:
             raise ValueError("query_url is empty: the message would be sent without a commit")
-        transport, database, table = self._transport, open_database(connection), check_table_name(guard_table)
-        named = [step._fields for step in steps]
-        begun = await begin_new(transport, "transaction/message/prepare", steps=named, query_url=query_url, **fields)
-        xid, is_committing = begun["xid"], False
-        call = Call(xid=xid, branch="00", op="action", incarnation=begun.get("incarnation", ""))
+        transport, table, named = self._transport, check_table_name(guard_table), [step._fields for step in steps]
+        local = await open_local(connection)
         try:
-            async with run_transaction(database):
-                if await Rows(database, table, call).enter() != "RUN":
+            begun = await begin_new(
+                transport, "transaction/message/prepare", steps=named, query_url=query_url, **fields
+            )
+        except BaseException:
+            await local.release()
+            raise
+        xid, is_committing, is_committed = begun["xid"], False, False
+        call = Call(xid=xid, branch="00", op="action", incarnation=begun.get("incarnation", ""))
+
+        async def submit() -> None:
+            nonlocal is_committed
+            is_committed = True
+            await report(transport, "transaction/message", xid=xid)
+
+        try:
+            async with run_guarded(local, table, call, submit) as verdict:
+                if verdict != "RUN":
                     raise Error("TXN_DECIDED", f"the cluster has rolled back {xid} at its timeout")
-                await database.mark()
                 yield xid
-                await database.verify()
                 is_committing = True
-        except Exception as error:
+        except (Exception, asyncio.CancelledError) as error:
+            if is_committed:  # a hook has failed
+                raise
             # Only the rows can tell: the block may have committed by itself, or a proxy may have lost the response.
             outcome = None
-            with contextlib.suppress(Exception):
-                outcome = await query_outcome(open_database(connection), table, call)
+            try:
+                with shield():
+                    outcome = await query_outcome(connection, table, call)
+            except Exception as failure:
+                if isinstance(failure, Error) and failure.code == "CORRUPT":
+                    raise OutcomeUnknown(failure.message, xid) from error
             if outcome == "ABORTED":
                 await report(transport, "transaction/rollback", xid=xid, reason=type(error).__name__)
-            elif is_committing or outcome == "COMMITTED":
+            elif isinstance(error, Exception) and (is_committing or outcome == "COMMITTED"):
                 raise OutcomeUnknown(f"{error}; the query to the sender decides", xid) from error
             raise
-        await report(transport, "transaction/message", xid=xid)
 
     def transaction(
         self, mode: Mode = "XA", *, wait: float = 10, guard_table: str = GUARD_TABLE, **fields: Any
@@ -222,7 +240,7 @@ class AsyncClient(BaseClient):
 
 
 class Client(BaseClient):
-    """A client of one cluster and namespace.  Threads may share it; create it after a fork."""
+    """A client of one cluster and namespace.  Threads may share it; a forked process gets its own connections."""
 
     _HTTP = httpx.Client
 

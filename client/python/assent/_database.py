@@ -1,22 +1,28 @@
-"""One local transaction on an application's connection, behind the same interface for every driver.
+"""One local transaction on a driver's connection, behind the same interface for every driver.
 
-    begin --- mark --- work --- verify --- (XA: prepare) --- commit --- release
-      '--------'--------'---------'-------------'---------- rollback ----'
+    begin --- work --- (branch: verify) --- (XA: prepare) --- commit --- release
+      '--------'---------------'-----------------'---------- rollback ----'
 
+A branch of XA or AT is *fenced*: until `verify()`, the server refuses a commit by the application.
 No driver is imported before one of its connections is seen.
 """
 
 import contextlib
 import re
+import secrets
+from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
-from ._blocking import is_blocking, resolve
+from ._blocking import is_blocking, resolve, shield
 from ._errors import Error
 
 Row = tuple[Any, ...]
 
 GUARD_TABLE = "assent_branch"
 XA_FORMAT = 1634956148
+ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
+ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit or rollback"
+NO_COMMIT = "assent commits this transaction at the end of its block"
 
 
 def check_table_name(table: str) -> str:
@@ -35,11 +41,15 @@ class Database:
     )
     FOR_UPDATE: ClassVar[str] = " for update"
     NOW: ClassVar[str]
+    MARK: ClassVar[str] = "savepoint assent_work"
+    UNMARK: ClassVar[str] = "release savepoint assent_work"
+    KINDS: ClassVar[tuple[str, ...]] = ()  # of the resources at which it can be a branch
 
     def __init__(self, connection: Any, is_async: bool) -> None:
         self.connection = connection
         self.is_async = is_async
-        self.owner: Any = None  # the SQLAlchemy connection that wraps it
+        self.is_begun = False
+        self.is_fenced = False
         self.prepared_id = ""
         self.is_prepared = False
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
@@ -49,8 +59,17 @@ class Database:
         """Run a statement with `?` for each value, and return its first row."""
         raise NotImplementedError
 
-    def has_transaction(self) -> bool:
+    async def has_transaction(self) -> bool:
+        """By the server's account."""
         raise NotImplementedError
+
+    def is_autocommitting(self) -> bool:
+        """Whether the application's next statement would commit by itself.  Nothing is sent."""
+        raise NotImplementedError
+
+    def is_idle(self) -> bool:
+        """Whether the driver knows that an open session has no transaction.  Nothing is sent."""
+        return False
 
     def is_closed(self) -> bool:
         return False
@@ -63,35 +82,36 @@ class Database:
         raise NotImplementedError
 
     async def _end(self, verb: str) -> None:
-        await self.execute(verb)
+        raise NotImplementedError
 
-    async def begin(self, prepared_id: str = "") -> None:
+    async def _close(self) -> None:
+        await resolve(self.connection.close())
+
+    async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         """With `prepared_id`, begin an XA branch."""
-        self.prepared_id = prepared_id
+        self.is_fenced, self.prepared_id = is_fenced, prepared_id
+        self.is_begun = True
         self._is_busy = True
         # If the transaction ends early, the application's next statements must not commit by themselves.
         self._had_autocommit = await self._set_autocommit(False)
         await self._start()
-        if self.owner is not None:  # last, because its listeners may run statements
-            await resolve(self.owner.begin())
 
     async def mark(self) -> None:
-        """Call it before the application's work."""
-        await self.execute("savepoint assent_work")
+        """Call it before the application's work in a branch."""
+        await self.execute(self.MARK)
 
     async def verify(self) -> None:
         """Fail if the transaction has failed or ended since `mark()`.
 
         After an error that the application caught, PostgreSQL reports success for a commit or prepare that
-        rolls back, and MySQL continues in a new transaction after a deadlock.  The savepoint survives neither.
+        rolls back.  The mark does not survive that, nor MySQL's rollback after a deadlock.
         """
         try:
-            await self.execute("release savepoint assent_work")
+            await self.execute(self.UNMARK)
         except Exception as error:
             if self.is_closed():
                 raise
-            message = "the local transaction failed or ended inside the block: a caught SQL error, commit or rollback"
-            raise Error("CONFLICT", message) from error
+            raise Error("CONFLICT", ENDED) from error
 
     async def prepare(self) -> None:
         raise NotImplementedError
@@ -101,33 +121,33 @@ class Database:
 
     async def commit(self) -> None:
         await self._end("commit")
-        self._is_busy = False
+        self._is_busy = self.is_prepared = False
 
     async def rollback(self) -> None:
         """A failure is not raised: `release()` then closes the connection, and the server or the leader rolls back."""
         if self._is_busy or self.is_prepared:
-            with contextlib.suppress(Exception):
+            self._is_busy = True
+            with shield(), contextlib.suppress(Exception):
                 await self._end("rollback")
-                self._is_busy = False
+                self._is_busy = self.is_prepared = False
 
-    async def release(self) -> None:
-        """Restore the connection, or close it if it cannot take other work.  Never raises an Exception."""
+    async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
+        """Call `reset` and restore the connection, or close it and return False.  Never raises an Exception."""
         try:
-            with contextlib.suppress(Exception):
+            with shield(), contextlib.suppress(Exception):
                 if not self._is_busy and not self.is_closed():
                     self._is_busy = True
-                    if self.owner is not None:
-                        await resolve(self.owner.rollback())  # ends only SQLAlchemy's record of the transaction
+                    if reset is not None:
+                        await reset()
                     if self._had_autocommit:
                         await self._set_autocommit(True)
                     self._is_busy = False
         finally:
-            if self._is_busy or self.is_closed():
-                with contextlib.suppress(Exception):
-                    await resolve(self.connection.close())
-                if self.owner is not None:
-                    with contextlib.suppress(Exception):
-                        await resolve(self.owner.invalidate())
+            is_usable = not self._is_busy and not self.is_closed()
+            if not is_usable:
+                with shield(), contextlib.suppress(Exception):
+                    await self._close()
+        return is_usable
 
     async def create_guard_table(self, table: str) -> None:
         await self.execute(f"create table if not exists {table} {self.CREATE}")
@@ -137,14 +157,33 @@ class Database:
 
 
 class PostgreSql(Database):
-    """psycopg 3."""
-
     CREATE = (
         "(xid varchar(128), branch varchar(128), state smallint not null, token bigint not null, "
         "calls integer not null default 1, create_time timestamp with time zone not null default now(), "
         "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
     )
     NOW = "now()"
+    KINDS = ("postgresql",)
+    # A commit runs the query of a held cursor, and fails with it.
+    MARK = f"declare assent_fence cursor with hold for select pg_catalog.current_setting('{NO_COMMIT}')"
+    UNMARK = "close assent_fence"
+
+    async def enter_at(self, prepared_id: str) -> None:
+        await self.execute("select assent_at.begin(?)", prepared_id)
+
+    async def create_guard_table(self, table: str) -> None:
+        await self.execute("select pg_advisory_xact_lock(hashtext('assent guard'))")  # as the nodes and the C guard do
+        await super().create_guard_table(table)
+
+    async def limit_lock_wait(self) -> None:
+        await self.execute("set local lock_timeout = '5s'")
+
+
+class Psycopg(PostgreSql):
+    """psycopg 3."""
+
+    # Follows a statement that ends the transaction, if the driver insists on ending one itself.
+    REOPEN: ClassVar[str] = ""
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         import psycopg
@@ -155,8 +194,14 @@ class PostgreSql(Database):
         await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
         return await resolve(cursor.fetchone()) if cursor.description else None
 
-    def has_transaction(self) -> bool:
-        return self.connection.info.transaction_status.name not in ("IDLE", "UNKNOWN")
+    def is_idle(self) -> bool:
+        return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
+
+    async def has_transaction(self) -> bool:
+        return not self.is_idle() and not self.is_closed()
+
+    def is_autocommitting(self) -> bool:
+        return self.is_idle() and self.connection.autocommit
 
     def is_closed(self) -> bool:
         return bool(self.connection.closed)
@@ -170,35 +215,98 @@ class PostgreSql(Database):
         return was
 
     async def _start(self) -> None:
-        if self.prepared_id:  # psycopg now refuses commit() and rollback(); otherwise the first statement begins
-            await resolve(self.connection.tpc_begin(self.prepared_id))
+        if self.is_fenced:  # psycopg now refuses commit() and rollback(); otherwise the first statement begins
+            await resolve(self.connection.tpc_begin(self.prepared_id or "assent"))
 
     async def prepare(self) -> None:
         # A failed tpc_prepare(), for example by a serialization failure, would leave the connection unusable.
-        await self.execute(f"prepare transaction '{self.prepared_id}'")
+        await self.execute(f"prepare transaction '{self.prepared_id}'{self.REOPEN}")
         self.is_prepared = True
-        await resolve(self.connection.tpc_rollback())  # sends nothing: the session has no transaction
+        await resolve(self.connection.tpc_rollback())  # of nothing
         self._is_busy = False
 
     async def _end(self, verb: str) -> None:
         if self.is_prepared:
             await resolve(getattr(self.connection, f"tpc_{verb}")(self.prepared_id))
+        elif self.is_fenced:
+            if verb == "commit":
+                await self.execute(f"commit{self.REOPEN}")
+            await resolve(self.connection.tpc_rollback())
         else:
-            await resolve(getattr(self.connection, f"tpc_{verb}" if self.prepared_id else verb)())
+            await resolve(getattr(self.connection, verb)())
 
-    async def enter_at(self, prepared_id: str) -> None:
-        await self.execute("select assent_at.begin(?)", prepared_id)
 
-    async def create_guard_table(self, table: str) -> None:
-        await self.execute("select pg_advisory_xact_lock(hashtext('assent guard'))")  # as the nodes and the C guard do
-        await super().create_guard_table(table)
+class Psycopg2(Psycopg):
+    """It sends BEGIN by its own record of the transaction, which a COMMIT or ROLLBACK in SQL does not change."""
 
-    async def limit_lock_wait(self) -> None:
-        await self.execute("set local lock_timeout = '5s'")
+    REOPEN = "; begin"
+
+    async def execute(self, sql: str, *values: str | int) -> Row | None:
+        import psycopg2.extensions
+
+        with self.connection.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
+            cursor.execute(sql.replace("?", "%s"), values or None)
+            return cursor.fetchone() if cursor.description else None
+
+    def is_autocommitting(self) -> bool:
+        return self.is_idle() and (self.connection.autocommit or self.connection.status != 1)  # STATUS_READY
+
+    async def _set_autocommit(self, on: bool) -> bool:
+        self.connection.rollback()  # resets that record; the server has no transaction
+        return await super()._set_autocommit(on)
+
+
+class Asyncpg(PostgreSql):
+    # With start(), commit() and rollback().  A transaction() of the application within it is a savepoint.
+    transaction: Any = None
+
+    async def execute(self, sql: str, *values: str | int) -> Row | None:
+        if not values:
+            await self.connection.execute(sql)
+            return None
+        numbered = sql.replace("?", "${}").format(*range(1, len(values) + 1))
+        row = await self.connection.fetchrow(numbered, *values)
+        return None if row is None else tuple(row)
+
+    async def has_transaction(self) -> bool:
+        return bool(self.connection.is_in_transaction())
+
+    def is_autocommitting(self) -> bool:
+        return not self.connection.is_in_transaction()
+
+    def is_closed(self) -> bool:
+        with contextlib.suppress(Exception):  # a pool takes a lost connection back, and its proxy refuses all calls
+            return bool(self.connection.is_closed())
+        return True
+
+    async def _close(self) -> None:
+        self.connection.terminate()
+
+    async def _start(self) -> None:
+        self.transaction = self.transaction or self.connection.transaction()
+        await self.transaction.start()
+
+    async def prepare(self) -> None:
+        await self.execute(f"prepare transaction '{self.prepared_id}'; begin")
+        self.is_prepared = True
+        await self._end_transaction("rollback")  # of nothing
+        self._is_busy = False
+
+    async def _end_transaction(self, verb: str) -> None:
+        transaction, self.transaction = self.transaction, None  # it cannot be used again, even after a failure
+        if transaction is not None:
+            await getattr(transaction, verb)()
+        elif await self.has_transaction():
+            await self.execute(verb)
+
+    async def _end(self, verb: str) -> None:
+        await (
+            self.execute(f"{verb} prepared '{self.prepared_id}'") if self.is_prepared else self._end_transaction(verb)
+        )
 
 
 class MySql(Database):
-    """PyMySQL and aiomysql, with MariaDB or MySQL."""
+    """PyMySQL, mysqlclient and aiomysql, with MariaDB or MySQL."""
 
     CREATE = (
         "(xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null, "
@@ -210,6 +318,8 @@ class MySql(Database):
         "insert into {table} (xid, branch, state, token) values (?, ?, ?, ?) on duplicate key update calls = calls + 1"
     )
     NOW = "now(6)"
+    KINDS = ("mariadb", "mysql")
+    _xid = ""
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
@@ -220,8 +330,22 @@ class MySql(Database):
         await resolve(cursor.close())
         return tuple(row.values()) if isinstance(row, dict) else row
 
-    def has_transaction(self) -> bool:
-        return bool(self.connection.server_status & 1)  # SERVER_STATUS_IN_TRANS
+    async def has_transaction(self) -> bool:
+        # The drivers do not update their status after an error or a result set, and MySQL has no @@in_transaction.
+        # This assignment changes nothing, and both servers refuse it in a transaction.
+        try:
+            await self.execute(
+                "set /*M! @@tx_read_only = @@tx_read_only */ "
+                "/*!80000 @@transaction_read_only = @@transaction_read_only */"
+            )
+        except Exception as error:
+            if error.args[:1] != (ER_CANT_CHANGE_TX_CHARACTERISTICS,):
+                raise
+            return True
+        return False
+
+    def is_autocommitting(self) -> bool:
+        return bool(self.connection.get_autocommit())
 
     def is_closed(self) -> bool:
         return bool(self.connection.closed if self.is_async else not self.connection.open)
@@ -231,23 +355,28 @@ class MySql(Database):
         await resolve(self.connection.autocommit(on))
         return was
 
-    async def _execute_xa(self, verb: str) -> None:
-        gtrid, _, bqual = self.prepared_id.rpartition(":")
-        await self.execute(f"xa {verb} '{gtrid}', '{bqual}', {XA_FORMAT}")
-
     async def _start(self) -> None:
-        await (self._execute_xa("start") if self.prepared_id else self.execute("begin"))
+        if self.prepared_id:
+            gtrid, _, bqual = self.prepared_id.rpartition(":")
+            self._xid = f"'{gtrid}', '{bqual}', {XA_FORMAT}"
+        elif self.is_fenced:  # in an XA transaction, the server refuses every statement that would commit
+            self._xid = f"'local-{secrets.token_hex(16)}'"
+        await self.execute(f"xa start {self._xid}" if self._xid else "begin")
 
     async def prepare(self) -> None:
-        await self._execute_xa("end")
-        await self._execute_xa("prepare")
+        await self.execute(f"xa end {self._xid}")
+        await self.execute(f"xa prepare {self._xid}")
         self.is_prepared = True  # and still busy: while this session lives, MariaDB lets no other finish the branch
 
     async def _end(self, verb: str) -> None:
-        if self.prepared_id and not self.is_prepared:
+        if not self._xid:
+            await self.execute(verb)
+        elif self.is_prepared:
+            await self.execute(f"xa {verb} {self._xid}")
+        else:
             with contextlib.suppress(Exception):  # refused after a deadlock, and after itself
-                await self._execute_xa("end")
-        await (self._execute_xa(verb) if self.prepared_id else self.execute(verb))
+                await self.execute(f"xa end {self._xid}")
+            await self.execute(f"xa commit {self._xid} one phase" if verb == "commit" else f"xa rollback {self._xid}")
 
     async def enter_at(self, prepared_id: str) -> None:
         await self.execute("call assent_at_begin(?, null, null)", prepared_id)
@@ -275,21 +404,59 @@ class Sqlite(Database):
             cursor.row_factory = None
             return next(iter(cursor.execute(sql, values).fetchall()), None)
 
-    def has_transaction(self) -> bool:
-        return bool(self.connection.in_transaction)
+    def _get_mode(self) -> bool | None:
+        """The attribute `autocommit` of Python 3.12; None if `isolation_level` applies."""
+        mode = getattr(self.connection, "autocommit", None)
+        return mode if isinstance(mode, bool) else None
+
+    async def has_transaction(self) -> bool:
+        if self._get_mode() is not False or not self.connection.in_transaction:
+            return bool(self.connection.in_transaction)
+        # In this mode a BEGIN is always pending.  SQLite refuses a checkpoint once it has read or written.
+        try:
+            await self.execute("pragma wal_checkpoint(passive)")
+        except self.connection.OperationalError as error:
+            if error.sqlite_errorname != "SQLITE_LOCKED":
+                raise
+            return True
+        return False
+
+    def is_autocommitting(self) -> bool:
+        begins_implicitly = self._get_mode() is None and self.connection.isolation_level is not None
+        return not self.connection.in_transaction and not begins_implicitly
+
+    def is_closed(self) -> bool:
+        try:
+            return self.connection.total_changes is None
+        except self.connection.ProgrammingError:
+            return True
+
+    async def _set_autocommit(self, on: bool) -> bool:
+        was = self.connection.isolation_level is None
+        if was != on:
+            self.connection.isolation_level = None if on else "IMMEDIATE"
+        return was
 
     async def _start(self) -> None:
+        if self.connection.in_transaction:  # the pending BEGIN
+            await self.execute("rollback")
         await self.execute("begin immediate")
 
     async def _end(self, verb: str) -> None:
-        if verb == "commit" or self.has_transaction():
+        if self.connection.in_transaction:
             await self.execute(verb)
+        if self._get_mode() is False:
+            await self.execute("begin")
 
 
 DRIVERS: dict[tuple[str, str], tuple[type[Database], bool]] = {
-    ("psycopg", "Connection"): (PostgreSql, False),
-    ("psycopg", "AsyncConnection"): (PostgreSql, True),
+    ("psycopg", "Connection"): (Psycopg, False),
+    ("psycopg", "AsyncConnection"): (Psycopg, True),
+    ("psycopg2", "connection"): (Psycopg2, False),
+    ("asyncpg", "Connection"): (Asyncpg, True),
+    ("asyncpg", "PoolConnectionProxy"): (Asyncpg, True),
     ("pymysql", "Connection"): (MySql, False),
+    ("MySQLdb", "Connection"): (MySql, False),
     ("aiomysql", "Connection"): (MySql, True),
     ("sqlite3", "Connection"): (Sqlite, False),
 }
@@ -299,24 +466,16 @@ def list_classes(connection: object) -> list[tuple[str, str]]:
     return [(base.__module__.partition(".")[0], base.__name__) for base in type(connection).__mro__]
 
 
-def open_database(connection: Any) -> Database:
-    """Wrap a connection that has no transaction.  Nothing is sent."""
-    owner = None
-    if ("sqlalchemy", "Connection") in list_classes(connection):
-        owner, connection = connection, connection.connection.driver_connection
-    elif ("sqlalchemy", "AsyncConnection") in list_classes(connection):
-        owner, connection = connection, connection.sync_connection.connection.driver_connection
+def wrap_connection(connection: object) -> Database:
+    """Nothing is sent."""
     driver = next((DRIVERS[name] for name in list_classes(connection) if name in DRIVERS), None)
     if driver is None:
         raise TypeError(
-            f"{'.'.join(list_classes(connection)[0])} is not supported: pass a connection of psycopg, PyMySQL, "
-            "aiomysql or sqlite3, or a SQLAlchemy connection over one of them"
+            f"{'.'.join(list_classes(connection)[0])} is not supported: pass a connection of psycopg, psycopg2, "
+            "asyncpg, PyMySQL, mysqlclient, aiomysql or sqlite3; or over one of them a SQLAlchemy session or "
+            "connection, or the alias of a Django database"
         )
     kind, is_async = driver
     if is_async and is_blocking.get():
         raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
-    database = kind(connection, is_async)
-    database.owner = owner
-    if database.has_transaction() or (owner is not None and owner.in_transaction()):
-        raise ValueError("the connection already has a transaction: commit or roll it back first")
-    return database
+    return kind(connection, is_async)

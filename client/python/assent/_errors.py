@@ -28,6 +28,16 @@ class OutcomeUnknown(Exception):
         return f"the outcome of {self.xid or 'the request'} is unknown: {self.args[0]}"
 
 
+class AlreadyCommitted(OutcomeUnknown):
+    """The block did not run, because an earlier transaction with its xid has committed.
+
+    A handler of `OutcomeUnknown`, which asks for the state, also handles this case correctly.
+    """
+
+    def __str__(self) -> str:
+        return str(self.args[0])
+
+
 class Refused(Exception):
     """A participant refuses a call, and responds with the HTTP status `status`."""
 

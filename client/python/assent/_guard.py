@@ -4,12 +4,13 @@ import codecs
 import contextlib
 import dataclasses
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
-from ._blocking import make_blocking, make_blocking_context
+from ._blocking import make_blocking, make_blocking_context, shield
 from ._call import Call, Request, parse_call, verify_signature
-from ._database import GUARD_TABLE, Database, check_table_name, open_database
-from ._errors import Refused
+from ._database import ENDED, GUARD_TABLE, check_table_name
+from ._errors import Error, Refused
+from ._local import Local, open_local
 from ._rows import FIRST_STATES, Rows
 
 KEY_BYTES_MIN = 16
@@ -25,23 +26,82 @@ REFUSALS = {
 
 
 @contextlib.asynccontextmanager
-async def run_transaction(database: Database) -> AsyncIterator[None]:
+async def run_transaction(
+    local: Local, on_commit: Callable[[], Awaitable[object]] | None = None
+) -> AsyncIterator[None]:
+    """`on_commit` precedes the framework's hooks, which may fail."""
+    is_committed = False
     try:
-        await database.begin()
-        yield
-        await database.commit()
-    except BaseException:
-        await database.rollback()
-        raise
+        try:
+            await local.begin()
+            yield
+            await local.commit()
+            is_committed = True
+        except BaseException:
+            await local.rollback()
+            raise
+        finally:
+            await local.release()
+        if on_commit is not None:
+            await on_commit()
     finally:
-        await database.release()
+        await local.conclude(is_committed and local.runs_hooks)
 
 
-async def query_outcome(database: Database, table: str, call: Call) -> str:
+async def enter_alone(connection: object, table: str, call: Call) -> str:
+    """Enter the call in a transaction without work.  It follows a failed block, whose hooks must not run."""
+    local = await open_local(connection)
+    local.runs_hooks = False
+    async with run_transaction(local):
+        await local.database.limit_lock_wait()
+        return await Rows(local.database, table, call).enter()
+
+
+async def query_outcome(connection: object, table: str, call: Call) -> str:
     """Return COMMITTED, or bar the call's local transaction and return ABORTED."""
-    async with run_transaction(database):
-        await database.limit_lock_wait()
-        return await Rows(database, table, dataclasses.replace(call, op="query")).enter()
+    return await enter_alone(connection, table, dataclasses.replace(call, op="query"))
+
+
+async def finish_rows(local: Local, rows: Rows) -> bool:
+    try:
+        return await rows.finish()
+    except Exception as error:
+        if local.database.is_closed():
+            raise
+        raise Error("CONFLICT", ENDED) from error
+
+
+@contextlib.asynccontextmanager
+async def run_guarded(
+    local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
+) -> AsyncIterator[str]:
+    """Yield the verdict, and commit the block's work with the call's rows.
+
+    If the application commits inside the block, the rows say that the work is unfinished until the block returns.
+    If it rolls them back, and may have committed work afterwards, they are written again as unfinished.
+    """
+    verdict, may_have_escaped = "", False
+    try:
+        async with run_transaction(local, on_commit):
+            if call.op == "query":
+                await local.database.limit_lock_wait()
+            rows = Rows(local.database, table, call)
+            verdict = await rows.enter()
+            try:
+                yield verdict
+                await local.flush()
+            except BaseException:
+                may_have_escaped = local.is_autocommitting()
+                raise
+            if verdict not in REFUSALS:
+                has_transaction = await local.database.has_transaction()
+                if not await finish_rows(local, rows):
+                    may_have_escaped = not has_transaction
+                    raise Error("CONFLICT", ENDED)
+    finally:
+        if may_have_escaped and verdict == "RUN":
+            with shield():
+                await enter_alone(local.handle, table, call)
 
 
 def parse_key(key: str | bytes) -> bytes:
@@ -71,9 +131,9 @@ class AsyncGuard(BaseGuard):
 
     async def create_table(self, connection: object) -> None:
         """Create the table of guard rows unless it exists."""
-        database = open_database(connection)
-        async with run_transaction(database):
-            await database.create_guard_table(self._table)
+        local = await open_local(connection)
+        async with run_transaction(local):
+            await local.database.create_guard_table(self._table)
 
     @contextlib.asynccontextmanager
     async def enter(self, connection: object, request: Request) -> AsyncIterator[Call]:
@@ -87,15 +147,13 @@ class AsyncGuard(BaseGuard):
         call = parse_call(request)
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
-        database = open_database(connection)
-        async with run_transaction(database):
-            if call.op == "query":
-                await database.limit_lock_wait()
-            verdict = await Rows(database, self._table, call).enter()
-            if verdict not in REFUSALS:
-                await database.mark()
-                yield dataclasses.replace(call, first=verdict == "RUN")
-                await database.verify()
+        request._open_blocks.append(call)
+        try:
+            async with run_guarded(await open_local(connection), self._table, call) as verdict:
+                if verdict not in REFUSALS:
+                    yield dataclasses.replace(call, first=verdict == "RUN")
+        finally:
+            request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call
             raise Refused(f"{verdict}: {REFUSALS[verdict]}")
 

@@ -1,6 +1,10 @@
 """JSON with exact numbers: a `Decimal` is written as a number, and a fraction is read as a `Decimal`."""
 
+import dataclasses
+import datetime
+import enum
 import json
+import uuid
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
@@ -21,6 +25,16 @@ def encode(value: object) -> str:
         return "{" + ",".join(f"{encode(name)}:{encode(member)}" for name, member in value.items()) + "}"
     if isinstance(value, list | tuple):
         return "[" + ",".join(map(encode, value)) + "]"
+    if isinstance(value, uuid.UUID):
+        return encode(str(value))
+    if isinstance(value, datetime.date | datetime.time):
+        return encode(value.isoformat())
+    if isinstance(value, enum.Enum):
+        return encode(value.value)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return encode({field.name: getattr(value, field.name) for field in dataclasses.fields(value)})
+    if hasattr(value, "model_dump") and not isinstance(value, type):  # pydantic, in the form that the model reads
+        return encode(value.model_dump(mode="json", by_alias=True))
     return json.dumps(value, ensure_ascii=False, allow_nan=False)
 
 

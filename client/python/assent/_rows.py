@@ -7,6 +7,7 @@ from ._database import Database
 from ._errors import Error
 
 TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND = range(1, 7)
+# A negative state is that of work which has begun and not finished.  Only a commit inside the block stores one.
 CLAIMED = 1  # the token of a plain row that belongs to a scoped row
 
 # The state in which an operation leaves a branch that has none.
@@ -36,6 +37,8 @@ class Rows:
         self._table = table
         self._call = call
         self._first = FIRST_STATES[call.op]
+        self._initial = -TRIED if self._first == TRIED else self._first
+        self._state = self._initial  # as `enter()` left it
         self._has_scope = bool(call.incarnation or call.token)
         self._key = make_scoped_key(call) if self._has_scope else call.xid
         self._is_shared = False  # the state is in the plain row, the token in the scoped row
@@ -43,6 +46,14 @@ class Rows:
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
         row = await self._lock_branch()
+        if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
+            raise Error(
+                "CORRUPT",
+                f"the local transaction of {self._call.xid}, branch {self._call.branch}, ended before its work had "
+                f"finished, and a part may be committed: repair the data, then the state {row.state} in {self._table}",
+            )
+        if row is not None:
+            self._state = row.state
         if row is not None and row.state not in VERDICTS:
             raise Error("CORRUPT", f"the guard row of {self._call.xid} has the unknown state {row.state}")
         if self._call.op == "query":
@@ -52,13 +63,23 @@ class Rows:
         if 0 < self._call.token < row.token:
             return "STALE"
         verdict = VERDICTS[row.state][self._first]
-        state = row.state if verdict != "RUN" else CONFIRMED if self._first == UNBOUND else CANCELLED
+        self._state = state = row.state if verdict != "RUN" else -CONFIRMED if self._first == UNBOUND else -CANCELLED
         token = max(row.token, self._call.token)
         if self._is_shared and state != row.state:
             await self._update(self._call.xid, Row(state, CLAIMED))
         if token != row.token or (not self._is_shared and state != row.state):
             await self._update(self._key, Row(SHARED if self._is_shared else state, token))
         return verdict
+
+    async def finish(self) -> bool:
+        """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
+        key = self._call.xid if self._is_shared else self._key
+        found = await self._select(key)
+        if found is None or found[0] != self._state:
+            return False
+        if self._state < 0:
+            await self._update(key, Row(-self._state, found[1]))
+        return True
 
     async def write_evidence(self) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""
@@ -87,7 +108,7 @@ class Rows:
             row = Row(plain.state, token)
         if own.state == UNBOUND and row is None:  # a refused confirm fences nothing
             token = call.token
-        bound = Row(SHARED if self._is_shared else self._first, token)
+        bound = Row(SHARED if self._is_shared else self._initial, token)
         if bound != own:
             await self._update(self._key, bound)
         return row
@@ -99,7 +120,7 @@ class Rows:
 
     async def _lock_plain(self, token: int) -> Row | None:
         if self._first != UNBOUND:
-            return await self._insert_or_lock(self._call.xid, Row(self._first, token))
+            return await self._insert_or_lock(self._call.xid, Row(self._initial, token))
         found = await self._select(self._call.xid)
         return Row(*found[:2]) if found else None
 

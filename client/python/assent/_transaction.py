@@ -16,12 +16,13 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any, Literal, NamedTuple, TypeVar
 
 from . import _json
-from ._blocking import make_blocking, sleep
+from ._blocking import make_blocking, shield, sleep
 from ._call import Call, format_headers
-from ._database import Database, Sqlite, open_database
-from ._errors import Error, OutcomeUnknown
+from ._errors import AlreadyCommitted, Error, OutcomeUnknown
+from ._local import Local, open_local
+from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._state import POLL_SECONDS_MAX, State, await_end, limit_wait_ms, parse_state
+from ._state import POLL_SECONDS_MAX, State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
 Mode = Literal["XA", "AT", "TCC"]
@@ -30,6 +31,11 @@ Mode = Literal["XA", "AT", "TCC"]
 FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
+COMMITTED = ("COMMITTING", "COMMITTED")
+ESCAPED = (
+    "it is rolled back, but the application ended the local transaction at {} inside the block, "
+    "and its later statements there may have been committed"
+)
 
 log = logging.getLogger("assent")
 
@@ -42,26 +48,50 @@ async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict
         raise Error("UNREACHABLE", unknown.args[0]) from unknown
 
 
+def check_urls(fields: Mapping[str, Any], **urls: object) -> None:
+    """The cluster counts an operation without a URL as successful, and None is usually a missing setting."""
+    for name, url in urls.items():
+        if url is None and not fields.get("resource"):
+            raise TypeError(f'{name} is None: pass a URL, or "" for an operation that succeeds without a call')
+
+
 async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
-    begun = await post_undecided(transport, path, **fields)
-    if not begun["created"]:
-        raise Error("EXISTS", f"transaction {begun['xid']} exists and is {begun['status']}")
-    return begun
+    try:
+        begun = await post_undecided(transport, path, **fields)
+    except Error as refusal:
+        if refusal.code not in ("EXISTS", "TXN_DECIDED") or not fields.get("xid"):
+            raise
+        try:
+            state = await fetch_state(transport, fields["xid"])
+        except Error as error:
+            if error.code == "TXN_NOT_FOUND":  # the refusal is about something else, such as the parent
+                raise refusal from None
+            raise OutcomeUnknown(f"{refusal}; then {error}", fields["xid"]) from error
+    else:
+        if begun["created"]:
+            return begun
+        state = parse_state(begun)
+    message = f"transaction {state.xid} exists and is {state.status} {state.outcome}".rstrip()
+    if state.outcome or state.status not in ("ACTIVE", "ROLLING_BACK", "ROLLED_BACK", *COMMITTED):
+        raise OutcomeUnknown(message, state.xid)
+    raise AlreadyCommitted(message, state.xid) if state.status in COMMITTED else Error("EXISTS", message)
 
 
 async def report(transport: Transport, path: str, wait: float = 0, **fields: Any) -> State | None:
     """Tell the cluster what it would also find out by a timeout."""
     named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
     try:
-        return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
+        with shield():
+            return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
     except (Error, OutcomeUnknown) as error:
         log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
-        return None
+    return None
 
 
 class Member(NamedTuple):
     branch: str
-    database: Database
+    resource: str
+    local: Local
 
 
 class BaseTransaction:
@@ -79,6 +109,7 @@ class BaseTransaction:
         self._members: list[Member] = []
         self._branches: set[str] = set()
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
+        self._released: list[Local] = []
         self._is_open = True
 
     def _make_call(self, branch: str, op: str) -> Call:
@@ -99,18 +130,45 @@ class BaseTransaction:
         self._incomplete += 1
         return await post_undecided(self._transport, "transaction/branch", xid=self.xid, branch=branch, **fields)
 
+    def _check_escape(self, is_flushed: bool) -> None:
+        """Fail if the application has ended a branch with SQL, and may have committed work afterwards."""
+        for _, resource, local in self._members:
+            if local.is_working and (local.is_autocommitting() or (is_flushed and local.database.is_idle())):
+                raise OutcomeUnknown(ESCAPED.format(resource), self.xid)
+
+    async def _flush(self, is_nested: bool) -> None:
+        for member in self._members:
+            if member.local.is_working:
+                await member.local.flush()
+            if is_nested and member.local.has_hooks():
+                raise Error("UNSUPPORTED", "a nested transaction cannot run hooks: it commits after its block")
+        self._is_open = False
+        for member in self._members:  # a hook of one session may have changed another
+            member.local.check_flushed()
+
     async def _vote(self) -> None:
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
-        for member in self._members:
-            await member.database.verify()
-        for branch, database in self._members:
+        for _, resource, local in self._members:
+            await local.database.verify()
+            await check_access(self._transport, resource, local.database)
+        for branch, _, local in self._members:
             if self._mode == "AT":
-                await database.commit()
-            elif await Rows(database, self._guard_table, self._make_call(branch, "prepare")).write_evidence():
-                await database.prepare()
+                await local.commit()
+            elif await Rows(local.database, self._guard_table, self._make_call(branch, "prepare")).write_evidence():
+                await local.prepare()
             else:
                 raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
+
+    async def _commit(self, wait: float) -> None:
+        try:
+            await self._request_commit(wait)
+        except Error as error:  # and nothing else: after OutcomeUnknown or a cancellation it may have committed
+            await self._roll_back(error, wait)
+            raise
+        # A nested transaction has only voted.
+        if self.state.status in COMMITTED and self._mode == "XA" and self._members and await self._commit_branches():
+            self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
 
     async def _request_commit(self, wait: float) -> None:
         """Raise Error only if no attempt has committed."""
@@ -146,9 +204,9 @@ class BaseTransaction:
     async def _commit_branches(self) -> bool:
         """Return whether all have committed.  The leader commits the others."""
         committed = True
-        for branch, database in self._members:
+        for branch, _, local in self._members:
             try:
-                await database.commit()
+                await local.commit()
             except Exception as error:
                 log.warning("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
                 committed = False
@@ -157,7 +215,7 @@ class BaseTransaction:
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
         try:
             for member in self._members:
-                await member.database.rollback()
+                await member.local.rollback()
         finally:
             await self._release()
         # Only the type: the text of an exception may contain business data.  AT and TCC undo after the request.
@@ -169,7 +227,16 @@ class BaseTransaction:
         self._is_open = False
         async with contextlib.AsyncExitStack() as stack:  # a cancellation must not skip a connection
             while self._members:
-                stack.push_async_callback(self._members.pop().database.release)
+                self._released.append(self._members.pop().local)
+                stack.push_async_callback(self._released[-1].release)
+
+    async def _conclude(self) -> None:
+        async with contextlib.AsyncExitStack() as stack:  # a hook that fails must not skip the other frameworks
+            for local in self._released:
+                stack.push_async_callback(local.conclude, self._has_committed())
+
+    def _has_committed(self) -> bool:
+        return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
 
 
 T = TypeVar("T", bound=BaseTransaction)
@@ -186,25 +253,25 @@ async def run_global(
         wait = 0
     try:
         try:
-            yield tx
-            tx._is_open = False
-            await tx._vote()
-        except BaseException as error:
-            await tx._roll_back(error, wait)
-            raise
-        deadline = time.monotonic() + wait
-        try:
-            await tx._request_commit(wait)
-        except Error as error:  # and nothing else: after OutcomeUnknown or a cancellation it may have committed
-            await tx._roll_back(error, wait)
-            raise
-        # A nested transaction has only voted.
-        decided = tx.state.status in ("COMMITTING", "COMMITTED")
-        if decided and tx._mode == "XA" and tx._members and await tx._commit_branches():
-            tx.state = await report(transport, "transaction/finished", xid=tx.xid) or tx.state
+            try:
+                is_flushed = False
+                try:
+                    yield tx
+                    await tx._flush(bool(fields.get("parent")))
+                    is_flushed = True
+                finally:
+                    tx._check_escape(is_flushed)
+                await tx._vote()
+            except BaseException as error:
+                await tx._roll_back(error, wait)
+                raise
+            deadline = time.monotonic() + wait
+            await tx._commit(wait)
+        finally:
+            await tx._release()
+        tx.state = await await_end(transport, tx.state, deadline)
     finally:
-        await tx._release()
-    tx.state = await await_end(transport, tx.state, deadline)
+        await tx._conclude()
     if tx.state.outcome:
         log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
 
@@ -216,17 +283,28 @@ class AsyncTransaction(BaseTransaction):
         """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
         if self._mode == "TCC":
             raise ValueError("join() needs the mode XA or AT")
-        database = open_database(connection)
-        if isinstance(database, Sqlite):
-            raise TypeError("SQLite cannot be a branch of XA or AT")
         is_xa = self._mode == "XA"
-        payload = {"guard": self._guard_table} if is_xa else None
-        registered = await self._register(branch, resource=resource, payload=payload)
-        self._members.append(Member(registered["branch"], database))
-        await database.begin(registered["preparedId"] if is_xa else "")
+        try:
+            local = await open_local(connection)
+        except BaseException as error:
+            if not isinstance(error, TypeError | ValueError):  # after a refused argument, the caller may pass another
+                self._incomplete += 1
+            raise
+        try:
+            if not local.database.KINDS:
+                raise TypeError("SQLite cannot be a branch of XA or AT")
+            payload = {"guard": self._guard_table} if is_xa else None
+            registered = await self._register(branch, resource=resource, payload=payload)
+        except BaseException:
+            await local.release()
+            raise
+        self._members.append(Member(registered["branch"], resource, local))
+        await check_kind(self._transport, resource, local.database)
+        await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
-            await database.enter_at(registered["preparedId"])
-        await database.mark()
+            await local.database.enter_at(registered["preparedId"])
+        await local.database.mark()
+        local.is_working = True
         self._incomplete -= 1
 
     async def register(
@@ -234,6 +312,7 @@ class AsyncTransaction(BaseTransaction):
     ) -> dict[str, str]:
         """Register a TCC branch, and return the headers with which the application must then call its try."""
         urls = {"confirm_url": confirm_url, "cancel_url": cancel_url}
+        check_urls(fields, **urls)
         registered = await self._register(branch, payload=payload, **urls, **fields)
         self._incomplete -= 1
         return format_headers(self._make_call(registered["branch"], "try"))

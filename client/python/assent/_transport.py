@@ -1,5 +1,8 @@
 """Requests to a list of nodes: failover, leader redirects and retries under one idempotency key."""
 
+import asyncio
+import functools
+import os
 import random
 import secrets
 import ssl
@@ -116,6 +119,7 @@ class Transport:
         self._token = token
         self._timeout = timeout
         self._trace = trace
+        self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
         self._current = 0
         self._forward_until = 0.0
         headers = {b"Content-Type": b"application/json"}
@@ -124,13 +128,30 @@ class Transport:
         if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
             tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=64)
-        self._http = http(headers=headers, verify=tls, limits=limits, trust_env=False)
+        self._is_async = http is httpx.AsyncClient
+        self._create_pool = functools.partial(http, headers=headers, verify=tls, limits=limits, trust_env=False)
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], httpx.Client | httpx.AsyncClient] = {}
+
+    def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
+        return os.getpid(), asyncio.get_running_loop() if self._is_async else None
+
+    def _get_pool(self) -> httpx.Client | httpx.AsyncClient:
+        """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
+        key = self._get_pool_key()
+        if key not in self._pools:
+            for pid, loop in list(self._pools):
+                if loop is not None and loop.is_closed():
+                    self._pools.pop((pid, loop), None)
+            self._pools.setdefault(key, self._create_pool())
+        return self._pools[key]
 
     async def close(self) -> None:
-        if isinstance(self._http, httpx.Client):
-            self._http.close()
+        """Close the connections of this process and event loop."""
+        pool = self._get_pool()
+        if isinstance(pool, httpx.Client):
+            pool.close()
         else:
-            await self._http.aclose()
+            await pool.aclose()
 
     async def post(self, path: str, **fields: Any) -> dict[str, Any]:
         return await self.request("POST", path, _json.name_fields(**fields))
@@ -215,7 +236,7 @@ class Transport:
     ) -> httpx.Response:
         timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
         try:
-            sent = self._http.request(method, node.join(target), headers=headers, content=body, timeout=timeout)
+            sent = self._get_pool().request(method, node.join(target), headers=headers, content=body, timeout=timeout)
             response: httpx.Response = await resolve(sent)
         except httpx.RequestError as error:
             connected = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)

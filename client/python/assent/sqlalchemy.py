@@ -8,6 +8,8 @@ from sqlalchemy import Engine
 from sqlalchemy.orm import Session
 
 from . import AsyncTransaction, Transaction
+from ._sqlalchemy import mute_after_commit
+from ._transaction import BaseTransaction, log
 
 if TYPE_CHECKING:  # the import needs greenlet
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
@@ -22,6 +24,13 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
     return sorted(dict.fromkeys(binds.values()), key=lambda bind: bind[0])
 
 
+def _run_hooks(session: Session, tx: BaseTransaction) -> None:
+    if tx._has_committed():
+        session.dispatch.after_commit(session)
+    elif session.dispatch.after_commit:
+        log.warning("the after_commit listeners of %r do not run, because it is %s", tx.xid, tx.state.status)
+
+
 @contextlib.contextmanager
 def begin(
     transaction: contextlib.AbstractContextManager[Transaction], binds: Mapping[Any, tuple[str, Engine]], **options: Any
@@ -29,7 +38,8 @@ def begin(
     """Enter `transaction` and yield a session, which is flushed at the end of the block.
 
     `binds` maps classes, declarative bases or tables to a resource and its engine.  `options` go to the session,
-    whose `info["assent"]` is the transaction.  Its `commit()` and `rollback()` act on savepoints.
+    whose `info["assent"]` is the transaction.  Its `commit()` and `rollback()` act on savepoints, and its
+    `after_commit` listeners run once the transaction has committed.
     """
     with contextlib.ExitStack() as stack:
         connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
@@ -40,8 +50,10 @@ def begin(
         options = {"expire_on_commit": False} | options
         with Session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
-            yield session
-            session.commit()
+            with mute_after_commit(session):
+                yield session
+                session.commit()
+    _run_hooks(session, tx)
 
 
 @contextlib.asynccontextmanager
@@ -62,5 +74,7 @@ async def begin_async(
         options = {"expire_on_commit": False} | options
         async with AsyncSession(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
-            yield session
-            await session.commit()
+            with mute_after_commit(session.sync_session):
+                yield session
+                await session.commit()
+    await session.run_sync(_run_hooks, tx)

@@ -1,0 +1,97 @@
+"""Joins Django's transaction: the block is the outermost `atomic()` of one database."""
+
+import contextlib
+from typing import Any
+
+from django.conf import settings
+from django.db import connections, transaction
+
+from ._blocking import is_blocking
+from ._database import ENDED, wrap_connection
+from ._errors import Error
+from ._local import Local
+
+
+class DjangoLocal(Local):
+    """Django begins and ends a guarded block itself.  A branch begins and ends within its `atomic()`."""
+
+    def __init__(self, wrapper: Any) -> None:
+        super().__init__(wrapper, wrap_connection(wrapper.connection))
+        self._atomic: Any = None
+        self._hooks: list[Any] = []
+        # As for atomic(durable=True), the transaction of a TestCase does not count.
+        self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
+
+    async def check_idle(self) -> None:
+        if self._is_in_test:
+            return
+        if not self.handle.get_autocommit():
+            raise ValueError(
+                f"the database {self.handle.alias!r} already has a transaction: leave atomic() first, or exempt "
+                "the view from ATOMIC_REQUESTS with @assent.django.participant or @non_atomic_requests"
+            )
+        await super().check_idle()
+
+    async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
+        if is_fenced and self._is_in_test:
+            raise ValueError("a branch of XA or AT cannot be part of a TestCase's transaction: use TransactionTestCase")
+        atomic = transaction.atomic(self.handle.alias)
+        atomic.__enter__()
+        self._atomic = atomic
+        if is_fenced:
+            await super().begin(is_fenced, prepared_id)
+
+    async def flush(self) -> None:
+        # After set_rollback(True) or a caught error, atomic() would roll back without an exception.
+        if self.handle.needs_rollback or self.handle.connection is not self.database.connection:
+            raise Error("CONFLICT", ENDED)
+        if self.handle.atomic_blocks[-1:] != [self._atomic]:
+            raise Error("CONFLICT", "an atomic() that was entered inside the block is still open")
+
+    def has_hooks(self) -> bool:
+        return bool(self.handle.run_on_commit)
+
+    def _translate_errors(self) -> Any:
+        return self.handle.wrap_database_errors
+
+    def _exit_atomic(self, commits: bool) -> None:
+        atomic, self._atomic = self._atomic, None
+        if not self._is_in_test:
+            self.handle.run_on_commit = []
+        while self.handle.atomic_blocks and atomic in self.handle.atomic_blocks[:-1]:
+            self.handle.atomic_blocks[-1].__exit__(Error, None, None)
+        atomic.__exit__(None if commits else Error, None, None)
+
+    async def commit(self) -> None:
+        self._hooks = [] if self._is_in_test else self.handle.run_on_commit
+        if self.database.is_fenced:
+            await super().commit()
+        else:
+            self._exit_atomic(commits=True)
+
+    async def release(self) -> None:
+        if not await self.database.release():
+            with contextlib.suppress(Exception):
+                self.handle.close()
+        if self._atomic is not None:
+            with contextlib.suppress(Exception):  # Django has then closed the connection, and failed to open another
+                self._exit_atomic(commits=False)
+
+    async def conclude(self, is_committed: bool) -> None:
+        for _, hook, is_robust in self._hooks if is_committed else ():
+            self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
+
+
+def open_django(handle: Any) -> Local:
+    alias = handle if isinstance(handle, str) else getattr(handle, "alias", None)
+    if not settings.configured or alias not in connections:
+        kind = f"{type(handle).__module__}.{type(handle).__name__}"
+        raise TypeError(f"{kind} is not supported, unless it is the alias or connection of a database in DATABASES")
+    if not is_blocking.get():
+        raise TypeError("Django's transactions are synchronous: use Client or Guard, within sync_to_async()")
+    wrapper = connections[alias]
+    if not isinstance(handle, str) and handle != wrapper:
+        raise ValueError(f"the connection is not the one that Django uses for {alias!r} in this thread")
+    wrapper.close_if_health_check_failed()
+    wrapper.ensure_connection()
+    return DjangoLocal(wrapper)

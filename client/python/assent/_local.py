@@ -1,0 +1,88 @@
+"""A local transaction together with the framework that owns its connection, if there is one.
+
+    open --- begin --- work --- flush --- commit or rollback --- release --- conclude
+
+`release()` returns the connection.  `conclude()` follows once the outcome is known, which for a branch is later.
+"""
+
+import contextlib
+import sys
+from typing import Any
+
+from ._database import Database, list_classes, wrap_connection
+
+HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
+
+
+class Local:
+    """The transaction of a driver's connection.  Subclasses join that of a framework."""
+
+    def __init__(self, handle: Any, database: Database) -> None:
+        self.handle = handle  # what the application passed
+        self.database = database
+        self.runs_hooks = True
+        self.is_working = False  # the application's part of a branch has begun
+
+    async def check_idle(self) -> None:
+        if await self.database.has_transaction():
+            raise ValueError(HAS_TRANSACTION)
+
+    async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
+        await self.database.begin(is_fenced, prepared_id)
+
+    def is_autocommitting(self) -> bool:
+        """Whether the transaction has ended so that later statements have committed by themselves."""
+        return not self.database.is_closed() and self.database.is_autocommitting()
+
+    async def flush(self) -> None:
+        """Write the framework's pending changes, or fail if it has given up the transaction."""
+
+    def check_flushed(self) -> None:
+        """Fail if the framework has changes that were made after `flush()`."""
+
+    def has_hooks(self) -> bool:
+        return False
+
+    def _translate_errors(self) -> contextlib.AbstractContextManager[object]:
+        """Raise a driver's error as the framework's own commit would."""
+        return contextlib.nullcontext()
+
+    async def prepare(self) -> None:
+        with self._translate_errors():
+            await self.database.prepare()
+
+    async def commit(self) -> None:
+        with self._translate_errors():
+            await self.database.commit()
+
+    async def rollback(self) -> None:
+        """Never raises an Exception."""
+        await self.database.rollback()
+
+    async def release(self) -> None:
+        """Never raises an Exception.  It may be called without `begin()`."""
+        await self.database.release()
+
+    async def conclude(self, is_committed: bool) -> None:
+        """After a commit, run the framework's hooks."""
+
+
+async def open_local(handle: object) -> Local:
+    """Take a connection, session or alias that has no transaction.  The caller must call `release()`."""
+    packages = {package for package, _ in list_classes(handle)}
+    if "sqlalchemy" in packages:
+        from ._sqlalchemy import open_sqlalchemy
+
+        local = await open_sqlalchemy(handle)
+    elif "django" in packages or (isinstance(handle, str) and "django.db" in sys.modules):
+        from ._django import open_django
+
+        local = open_django(handle)
+    else:
+        local = Local(handle, wrap_connection(handle))
+    try:
+        await local.check_idle()
+    except BaseException:
+        await local.release()
+        raise
+    return local

@@ -1,0 +1,278 @@
+"""Joins the transaction of a SQLAlchemy connection or session.
+
+The driver's transaction begins and ends below SQLAlchemy, whose own commit or rollback then only ends its record of
+it.  For asyncio, the synchronous objects are used in a greenlet, as SQLAlchemy's `run_sync()` does.
+"""
+
+import contextlib
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar
+
+from sqlalchemy import Connection, RootTransaction, event, exc, util
+from sqlalchemy.orm import Session, SessionTransaction
+
+from ._blocking import is_blocking, run, shield
+from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
+from ._errors import Error
+from ._local import HAS_TRANSACTION, Local
+
+T = TypeVar("T")
+
+SECOND_DATABASE = "the session uses a second database: for XA or AT, see assent.sqlalchemy.begin()"
+
+# For each connection that is in a block, the sessions that have used it there.
+sessions: weakref.WeakKeyDictionary[Connection, list[Session]] = weakref.WeakKeyDictionary()
+
+
+@event.listens_for(Session, "after_begin")
+def record_session(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    if connection in sessions and session not in sessions[connection]:
+        sessions[connection].append(session)
+
+
+class MutedListeners:
+    """Stands in for the listeners of an event.  They can be added and removed, but are not called."""
+
+    def __init__(self, listeners: Any) -> None:
+        self._listeners = listeners
+
+    def __call__(self, session: Session) -> None:
+        pass
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._listeners, name)
+
+
+@contextlib.contextmanager
+def mute_after_commit(session: Session) -> Iterator[None]:
+    """SQLAlchemy also reports the release of a savepoint as `after_commit`."""
+    dispatch: Any = session.dispatch
+    listeners = dispatch.after_commit.for_modify(dispatch)
+    dispatch.after_commit = MutedListeners(listeners)
+    try:
+        yield
+    finally:
+        dispatch.after_commit = listeners
+
+
+class AdaptedTransaction:
+    """The transaction of SQLAlchemy's adapter for asyncpg, which has the engine's isolation level."""
+
+    def __init__(self, adapter: Any) -> None:
+        self._adapter = adapter
+
+    async def start(self) -> None:
+        await util.greenlet_spawn(lambda: self._adapter.cursor().execute("select 1"))
+
+    async def commit(self) -> None:
+        await util.greenlet_spawn(self._adapter.commit)
+
+    async def rollback(self) -> None:
+        await util.greenlet_spawn(self._adapter.rollback)
+
+
+async def call(is_async: bool, function: Callable[[], T]) -> T:
+    return await util.greenlet_spawn(function) if is_async else function()
+
+
+class ConnectionLocal(Local):
+    def __init__(self, handle: object, connection: Connection) -> None:
+        super().__init__(handle, wrap_connection(connection.connection.driver_connection))
+        self._connection = connection
+        self._root: RootTransaction | None = None
+        self._is_committed = False
+        self._listeners = contextlib.ExitStack()
+        adapter: Any = connection.connection.dbapi_connection
+        if isinstance(self.database, Asyncpg) and not adapter.autocommit:
+            self.database.transaction = AdaptedTransaction(adapter)
+
+    async def _call(self, function: Callable[[], T]) -> T:
+        return await call(self.database.is_async, function)
+
+    def _listen(self, target: object, name: str, listener: Callable[..., None]) -> None:
+        event.listen(target, name, listener)
+        self._listeners.callback(event.remove, target, name, listener)
+
+    def _refuse_commit(self, connection: Connection) -> None:
+        raise Error("CONFLICT", f"{NO_COMMIT}: do not call commit() inside it")
+
+    def _end_branch(self, connection: Connection) -> None:
+        """In a branch, the driver refuses the rollback that follows a failed flush, which would hide that failure."""
+        (util.await_only if self.database.is_async else run)(self.database.rollback())
+
+    async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
+        await super().begin(is_fenced, prepared_id)
+        sessions[self._connection] = []
+        self._listeners.callback(sessions.pop, self._connection)
+        if is_fenced:
+            self._listen(self._connection, "commit", self._refuse_commit)
+            self._listen(self._connection, "rollback", self._end_branch)
+        self._root = await self._call(self._connection.begin)  # last, because its listeners may run statements
+
+    def _is_active(self) -> bool:
+        return self._root is not None and self._root.is_active
+
+    def is_autocommitting(self) -> bool:
+        return self._is_active() and super().is_autocommitting()
+
+    async def flush(self) -> None:
+        if self.database.is_fenced and not self._is_active():
+            raise Error("CONFLICT", ENDED)
+        for session in sessions[self._connection]:
+            await self._call(session.flush)
+
+    async def commit(self) -> None:
+        await super().commit()
+        self._is_committed = True
+
+    def _end_record(self) -> None:
+        if self._is_committed:
+            self._connection.commit()
+        else:
+            self._connection.rollback()
+            self._connection.connection.rollback()  # SQLAlchemy sends none after a refused commit
+
+    async def release(self) -> None:
+        self._listeners.close()
+        if not self.database.is_begun:
+            return
+        is_usable = False
+        try:
+            is_usable = await self.database.release(lambda: self._call(self._end_record))
+        finally:
+            if not is_usable:
+                for step in self._connection.invalidate, self._end_record:
+                    with shield(), contextlib.suppress(Exception):
+                        await self._call(step)
+
+
+class SessionLocal(ConnectionLocal):
+    """The session works on one connection, whose transaction it can roll back but not commit."""
+
+    def __init__(self, handle: object, connection: Connection, session: Session, owns_connection: bool) -> None:
+        super().__init__(handle, connection)
+        self._session = session
+        self._owns_connection = owns_connection
+        self._transaction: SessionTransaction | None = None
+        self._refusal: Error | None = None  # kept, because the application may catch it
+        self._is_flushing = False
+        self._is_rolled_back = False
+
+    def _check_commit(self, session: Session) -> None:
+        if not self._is_flushing and not session.in_nested_transaction():
+            self._refusal = Error("CONFLICT", f"{NO_COMMIT}: call flush() inside it, not commit()")
+            raise self._refusal
+
+    def _check_transaction(self, session: Session, transaction: SessionTransaction) -> None:
+        if session.get_transaction() is not self._transaction:
+            self._refusal = Error("CONFLICT", ENDED)
+            raise self._refusal
+
+    def _check_connection(self, session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+        if connection is not self._connection:
+            self._refusal = self._refusal or Error("CONFLICT", SECOND_DATABASE)
+            raise self._refusal
+
+    def _join(self) -> None:
+        session, mode = self._session, self._session.join_transaction_mode
+        self._listeners.enter_context(mute_after_commit(session))
+        self._listen(session, "before_commit", self._check_commit)
+        self._listen(session, "after_begin", self._check_connection)
+        self._transaction = session.begin()
+        self._listen(session, "after_transaction_create", self._check_transaction)
+        session.join_transaction_mode = "rollback_only"
+        try:
+            session.connection({"bind": self._connection})  # which from now on also stands for its engine
+        finally:
+            session.join_transaction_mode = mode
+
+    async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
+        await super().begin(is_fenced, prepared_id)
+        await self._call(self._join)
+
+    async def flush(self) -> None:
+        if self._refusal is not None:
+            raise self._refusal
+        if self._transaction is None or not self._transaction.is_active or not self._is_active():
+            raise Error("CONFLICT", ENDED)
+        await super().flush()
+        # The first half of Session.commit(): before_commit, and flushes until nothing is left.  The session then
+        # refuses statements.  Its public form, prepare(), demands SQLAlchemy's own two-phase transactions.
+        self._is_flushing = True
+        try:
+            await self._call(self._transaction._prepare_impl)
+        finally:
+            self._is_flushing = False
+
+    def check_flushed(self) -> None:
+        session = self._session
+        if session.new or session.deleted or any(map(session.is_modified, session.dirty)):
+            raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
+
+    def has_hooks(self) -> bool:
+        listeners: Any = self._session.dispatch.after_commit
+        return bool(listeners.for_modify(self._session.dispatch))
+
+    @contextlib.contextmanager
+    def _translate_errors(self) -> Iterator[None]:
+        dialect = self._connection.dialect
+        try:
+            yield
+        except dialect.loaded_dbapi.Error as error:
+            raise exc.DBAPIError.instance(None, None, error, dialect.loaded_dbapi.Error, dialect=dialect) from error
+
+    async def rollback(self) -> None:
+        self._is_rolled_back = True
+        await super().rollback()
+
+    def _end_record(self) -> None:
+        if self._is_rolled_back and self._transaction is not None:
+            self._session.rollback()
+        super()._end_record()
+
+    async def release(self) -> None:
+        try:
+            await super().release()
+        finally:
+            if self._owns_connection:
+                with shield(), contextlib.suppress(Exception):
+                    await self._call(self._connection.close)
+
+    async def conclude(self, is_committed: bool) -> None:
+        if self._transaction is None or self._session.get_transaction() is not self._transaction:
+            return
+        try:
+            if is_committed:
+                await self._call(self._session.commit)
+        finally:
+            if self._session.get_transaction() is self._transaction:  # the outcome is unknown, or a hook has failed
+                await self._call(self._transaction.close)
+                self._session.expire_all()
+
+
+async def open_sqlalchemy(handle: Any) -> Local:
+    target = (
+        handle() if {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)} else handle
+    )
+    target = getattr(target, "sync_session", None) or getattr(target, "sync_connection", None) or target
+    if not isinstance(target, Connection | Session):
+        raise TypeError(f"SQLAlchemy's {type(handle).__name__} is not supported: pass a session or an open connection")
+    bind = target.get_bind() if isinstance(target, Session) else target
+    if bind.dialect.is_async and is_blocking.get():
+        raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
+    if target.in_transaction() or (isinstance(bind, Connection) and bind.in_transaction()):
+        raise ValueError(HAS_TRANSACTION)
+    if isinstance(target, Connection):  # one that was invalidated reconnects here
+        return await call(bind.dialect.is_async, lambda: ConnectionLocal(handle, target))
+    if target.twophase:
+        raise ValueError("a session with twophase=True is not supported: assent prepares the branches itself")
+
+    def open_session() -> Local:
+        with contextlib.ExitStack() as stack:
+            connection = bind if isinstance(bind, Connection) else stack.enter_context(bind.connect())
+            local = SessionLocal(handle, connection, target, connection is not bind)
+            stack.pop_all()
+            return local
+
+    return await call(bind.dialect.is_async, open_session)
