@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client/lib/internal.h"
+#include "patience.h"
 #include "stub.h"
 
 #define THREADS 6
@@ -56,7 +57,7 @@ static int set_up(void **state)
     stub_open(&w->stub, &w->loop, &w->model);
     assent_options_init(&w->options);
     w->options.endpoints = w->stub.address;
-    w->options.timeout_ms = w->options.silence_ms = w->options.connect_timeout_ms = 20000;
+    w->options.timeout_ms = w->options.silence_ms = w->options.connect_timeout_ms = PATIENCE_MS;
     w->options.backoff_min_ms = 1;
     w->options.backoff_max_ms = 5;
     assert_int_equal(assent_open(&w->client, &w->options), ASSENT_OK);

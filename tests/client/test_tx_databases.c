@@ -18,6 +18,7 @@
 #include "client/servers/pooler.h"
 #include "own_my.h"
 #include "own_pq.h"
+#include "patience.h"
 #include "skip.h"
 #include "tx_fake.h"
 
@@ -200,8 +201,7 @@ static void the_branch_of_another_session_is_committed_once_that_has_ended(void 
     int rc = assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS);
     assert_int_equal(rc, my_server.kind == GUARD_SERVER_MYSQL ? XA_OK : XA_RETRY); /* it detaches at once */
     mysql_close(other);
-    for (int i = 0; i < 1000 && rc == XA_RETRY; i++)
-        rc = assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS);
+    step_until(rc = assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS), rc != XA_RETRY);
     assert_int_equal(rc, XA_OK);
     assert_balances(1000, 5);
     assert_int_equal(assent_xa_mariadb_switch.xa_commit_entry(&xid, rmid, TMNOFLAGS), XAER_NOTA);

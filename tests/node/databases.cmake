@@ -1,6 +1,6 @@
 # Branches that are databases, against servers the tests start themselves; 77: not installed, skipped.
 add_library(databases_world STATIC databases/databases_world.c databases/world_at.c databases/wire.c)
-target_include_directories(databases_world PUBLIC databases)
+target_include_directories(databases_world PUBLIC databases ${CMAKE_SOURCE_DIR}/tests/lib)
 target_link_libraries(databases_world PUBLIC guard_server assent_databases assent_at PkgConfig::CMOCKA Threads::Threads)
 foreach(kind postgresql mariadb mysql)
     foreach(part "" _try _at _tls _broken _evidence _identity)

@@ -198,8 +198,7 @@ void world_interrupt(long session)
 
 void world_await_detach(void)
 {
-    for (int i = 0; !world_postgresql && !world_mysql && world_number(WORLD_ATTACHED) > 0; i++)
-        assert_true(i < 300);
+    wait_until(world_postgresql || world_mysql || world_number(WORLD_ATTACHED) == 0);
 }
 
 void world_ready(void)

@@ -13,6 +13,7 @@
 #include "client/servers/guard_server.h"
 #include "common/codec/prepared.h"
 #include "node/databases/databases.h"
+#include "patience.h"
 
 #define WORLD_TAG 0x1f3a9c04b2d7
 

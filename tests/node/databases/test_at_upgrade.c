@@ -129,8 +129,7 @@ static void wait_for_sleeper(void)
 {
     const char *sql = PG("select count(*) from pg_stat_activity where wait_event = 'PgSleep'",
                          "select count(*) from information_schema.processlist where state = 'User sleep'");
-    for (int i = 0; world_number(sql) == 0; i++)
-        assert_true(i < 100000);
+    wait_until(world_number(sql) != 0);
 }
 
 /* Rollbacks need only the new routines, and these do not wait for the open transaction. */

@@ -227,7 +227,7 @@ static void a_slow_statement_ends_with_the_time(void **state)
 {
     (void)state;
     struct got got = {.done = false};
-    const struct assent_bytes sql = bytes_of(PG("select pg_sleep(30)", "select sleep(30)"));
+    const struct assent_bytes sql = bytes_of(PG("select pg_sleep(30)", "select sleep(3600)"));
     /* A scan leaves an idle connection, so none of the time goes into a login or a reset. */
     databases_scan(world_db, bytes_of("bank"), 1, 60000, on_got, &got);
     assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_SUCCESS);
@@ -238,11 +238,10 @@ static void a_slow_statement_ends_with_the_time(void **state)
     assert_true(got.unreachable);
     assert_non_null(strstr(got.error, "100 ms"));
     /* MariaDB would not notice before the statement has ended */
-    uint64_t begun_ms = uv_now(&world_loop);
-    while (!world_postgresql &&
-           world_number(
-               "select count(*) from information_schema.processlist where info like 'select sleep%'") > 0)
-        assert_true(uv_now(&world_loop) - begun_ms < 20000);
+    if (!world_postgresql)
+        wait_until(
+            world_number(
+                "select count(*) from information_schema.processlist where info like 'select sleep%'") == 0);
 }
 
 static void a_list_that_is_cut_short_tells_how_far_it_came(void **state)

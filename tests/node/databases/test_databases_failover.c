@@ -81,8 +81,7 @@ static const char *ask(const struct guard_server *server, const char *sql)
 
 static void await_detach(const struct guard_server *server)
 {
-    for (int i = 0; strcmp(ask(server, WORLD_ATTACHED), "0") != 0; i++)
-        assert_true(i < 300);
+    wait_until(strcmp(ask(server, WORLD_ATTACHED), "0") == 0);
 }
 
 static void set_read_only(const struct guard_server *server, bool on)
@@ -94,8 +93,7 @@ static void set_read_only(const struct guard_server *server, bool on)
     ask(server, on ? "alter system set default_transaction_read_only = on"
                    : "alter system reset default_transaction_read_only");
     ask(server, "select pg_reload_conf()");
-    for (int i = 0; strcmp(ask(server, "show transaction_read_only"), on ? "on" : "off") != 0; i++)
-        assert_true(i < 1000);
+    wait_until(strcmp(ask(server, "show transaction_read_only"), on ? "on" : "off") == 0);
 }
 
 static void point_link_at(const struct guard_server *server)

@@ -433,13 +433,13 @@ static void a_cut_connection_is_called_again(void **state)
 static void through_crash(enum sm_op op, const struct branch *b, int steps)
 {
     struct got got;
-    world_start(op, b, 20000, &got);
+    world_start(op, b, 2 * PATIENCE_MS, &got);
     while (steps-- > 0 && !got.done)
         world_turn();
     world_crash();
-    uint64_t crashed_ns = uv_hrtime();
+    const int64_t end_ms = real_time_ms() + PATIENCE_MS;
     world_wait(&got);
-    assert_true(uv_hrtime() - crashed_ns < 15000000000u); /* it is noticed, and not only the time limit */
+    assert_true(real_time_ms() < end_ms); /* it is noticed, and not only the time limit */
     world_restart(NULL);
     for (int again = 0; got.outcome != SM_OUTCOME_SUCCESS || again == 0; again++) {
         assert_true(again < 100);

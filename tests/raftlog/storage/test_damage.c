@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
+#include "patience.h"
 #include "raftlog/storage/writer.h"
 
 #define PAGE   4096
@@ -140,7 +141,7 @@ static enum verdict judge(struct fixture *f, const struct sum *expected)
     pid_t child = fork();
     if (child == 0) {
         struct sum sum;
-        alarm(30);
+        alarm(PATIENCE_MS / 1000);
         int rc = read_all(f, &sum);
         if (rc != 0)
             _exit(strstr(f->err, f->dir) != NULL ? REFUSED : OTHER);

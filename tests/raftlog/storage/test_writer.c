@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "patience.h"
 #include "raftlog/storage/writer.h"
 
 static void entries_come_back_after_reopen(void **state)
@@ -365,7 +366,7 @@ static void survive_kills(struct fixture *f)
         fflush(NULL);
         pid_t child = fork();
         if (child == 0) {
-            alarm(60);
+            alarm(PATIENCE_MS / 1000);
             /* A failed assertion must not run the other tests here too. */
             setenv("CMOCKA_TEST_ABORT", "1", 1);
             close(fds[0]);

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/wait.h>
 
+#include "patience.h"
 #include "raftlog/storage/writer.h"
 
 /* The writer ends as a killed process does: nothing is closed. */
@@ -13,7 +14,7 @@ static void leave_a_journal(struct fixture *f, uint64_t last, uint32_t entry_byt
     pid_t child = fork();
     if (child == 0) {
         struct seen s = {0};
-        alarm(60);
+        alarm(PATIENCE_MS / 1000);
         setenv("CMOCKA_TEST_ABORT", "1", 1);
         start(&s, fixture_member(f));
         for (uint64_t i = 2; i <= last; i++) {
