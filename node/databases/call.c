@@ -103,6 +103,7 @@ static struct databases_request *create_call(struct databases *db, const struct 
     struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
     if (r == NULL)
         return NULL;
+    r->call.is_branch = true;
     r->call.at = at;
     r->call.inspects = inspects;
     if (!known || work->op == SM_OP_QUERY || work->op == SM_OP_CALLBACK)

@@ -128,11 +128,34 @@ static void apart(struct databases_request *r)
     call_clear(r, NULL);
 }
 
+static void on_replicated(struct databases_request *r, const struct conn_answer *a)
+{
+    struct conn_answer results = *a;
+    results.rows = &r->out;
+    if (a->class == CONN_DONE)
+        tell(r, &results);
+    else
+        barrier_fail(r, a); /* those that it has carried go on by themselves */
+}
+
+/* A repeated clear may write nothing.  One barrier serves all its branches. */
+static void await_replication(struct databases_request *r, struct rows *results)
+{
+    const struct assent_bytes *cells = rows_cells(results);
+    rows_reset(&r->out, results->columns, results->n);
+    for (uint32_t i = 0; i < results->n && rows_add(&r->out); i++)
+        for (uint32_t k = 0; k < results->columns; k++, cells++)
+            rows_put(&r->out, cells->base, cells->size);
+    barrier_await(r, on_replicated);
+}
+
 static void on_cleared(struct databases_request *r, const struct conn_answer *a)
 {
     bool together = !TAILQ_EMPTY(&r->carried);
     if (together && a->class != CONN_DONE && a->class != CONN_LOST && a->class != CONN_NO_TABLE)
         apart(r);
+    else if (a->class == CONN_DONE)
+        await_replication(r, a->rows);
     else
         tell(r, a);
 }

@@ -1,5 +1,5 @@
 /* Reads what a database knows of a branch, and changes nothing.  For xa:// the rules of evidence are those of
- * a commit that finds no branch (call_resolve.c). */
+ * a commit that finds no branch (call_resolve.c).  Evidence for a commit waits for a barrier (barrier.c). */
 #include "node/databases/databases_private.h"
 
 #include <assert.h>
@@ -11,17 +11,30 @@
 void call_end_inspection(struct databases_request *r, enum databases_evidence evidence)
 {
     r->answer.evidence = evidence;
+    r->replicated = !databases_can_commit(evidence); /* nothing commits because of it */
     task_end(r, SM_OUTCOME_SUCCESS);
+}
+
+static void on_obstacles_read(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE) {
+        task_fail(r, a);
+        return;
+    }
+    task_say(r, "%s", rows_text(a->rows, 0, 0));
+    call_end_inspection(r, r->error[0] != 0 ? DATABASES_UNFINISHABLE : DATABASES_PREPARED);
 }
 
 static void on_listed(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class != CONN_DONE)
         task_fail(r, a);
-    else if (call_is_listed(r, a))
-        call_end_inspection(r, DATABASES_PREPARED);
-    else
+    else if (!call_is_listed(r, a))
         call_read_traces(r);
+    else if (r->slot->kind == DIALECT_POSTGRESQL)
+        task_sql(r, DIALECT_OBSTACLE, on_obstacles_read);
+    else
+        call_end_inspection(r, DATABASES_PREPARED);
 }
 
 /* The table of AT branches has the states of guard rows. */

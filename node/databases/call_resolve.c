@@ -224,6 +224,7 @@ static bool needs_detach(const struct databases_request *r)
 static void verify_commit(struct databases_request *r)
 {
     r->call.acknowledged = true;
+    r->replicated = !needs_detach(r); /* MariaDB's OK in another session may be for nothing */
     if (!needs_detach(r))
         task_end(r, SM_OUTCOME_SUCCESS);
     else if (!r->call.noted) /* else the row is not the branch's own */
@@ -259,6 +260,7 @@ static void on_finished_there(struct databases_request *r, const struct conn_ans
         return;
     }
     r->slot->holds = false;
+    r->replicated = true;
     r->broken = a->class != CONN_DONE;
     if (wants_commit(r))
         task_end(r, SM_OUTCOME_SUCCESS);

@@ -34,15 +34,31 @@ void call_leave(struct databases_request *r, enum sm_outcome outcome)
     task_reset(r, on_reset);
 }
 
+/* After so many serialization failures in one call, the executor's back-off applies. */
+#define CONFLICTS_MAX 8
+
+static void restart_try(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE) {
+        r->begin(r, NULL);
+        return;
+    }
+    r->broken = true;
+    task_fail(r, a);
+}
+
 /* An error of the session, not of the statements: ERROR. */
 void call_again(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class == CONN_LOST) {
         task_fail(r, a);
-        return;
+    } else if (r->slot->kind == DIALECT_POSTGRESQL && strcmp(a->sqlstate, "40001") == 0 &&
+               r->call.conflicts++ < CONFLICTS_MAX) {
+        task_reset(r, restart_try); /* a new snapshot usually succeeds at once */
+    } else {
+        task_say(r, "%s", a->error);
+        call_leave(r, SM_OUTCOME_ERROR);
     }
-    task_say(r, "%s", a->error);
-    call_leave(r, SM_OUTCOME_ERROR);
 }
 
 /* ---- preparing ---- */
@@ -52,6 +68,25 @@ static void seen_keep(struct pool *pool, const char *seen)
 {
     bool fits = strlen(seen) < sizeof pool->at_seen;
     snprintf(pool->at_seen, sizeof pool->at_seen, "%s", fits ? seen : "");
+}
+
+static void on_prepare_found(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE) {
+        task_fail(r, a);
+    } else if (call_is_listed(r, a)) {
+        task_end(r, SM_OUTCOME_SUCCESS);
+    } else {
+        task_say(r, "the branch was prepared, but another connection does not find it");
+        task_end(r, SM_OUTCOME_ERROR);
+    }
+}
+
+/* The session that holds the branch cannot write a barrier, and the next one may be at another server. */
+static void find_prepare(struct databases_request *r, const struct conn_answer *a)
+{
+    assert(a == NULL);
+    task_sql(r, DIALECT_LISTED, on_prepare_found);
 }
 
 static void on_prepared(struct databases_request *r, const struct conn_answer *a)
@@ -73,7 +108,12 @@ static void on_prepared(struct databases_request *r, const struct conn_answer *a
         r->dirty = r->slot->kind != DIALECT_POSTGRESQL;
         if (r->call.at && r->dirty)
             seen_keep(r->pool, rows_text(a->rows, 0, 0));
-        task_end(r, SM_OUTCOME_SUCCESS);
+        r->replicated = r->call.at || !r->slot->conn->prepares_unreplicated;
+        r->begin = find_prepare;
+        if (r->replicated)
+            task_end(r, SM_OUTCOME_SUCCESS);
+        else
+            pool_exchange(r);
     }
 }
 

@@ -29,7 +29,18 @@ static const char postgresql_warnings[] =
     "(exists (select from pg_stat_replication) and (current_setting('synchronous_standby_names') = '' or "
     "current_setting('synchronous_commit') in ('off', 'local')), "
     "'replication is asynchronous (synchronous_standby_names, synchronous_commit): a failover can lose "
-    "branches')) w (applies, warning) where applies "
+    "branches'), "
+    "(current_setting('synchronous_standby_names') <> '' and "
+    "not exists (select from pg_stat_replication), "
+    "'synchronous_standby_names is set, but no standby is connected: branches wait for one'), "
+    "(current_setting('synchronous_standby_names') <> '' and current_setting('client_min_messages') = "
+    "'error', "
+    "'client_min_messages is error: an interrupted wait for the standby passes for an acknowledgement'), "
+    "(current_setting('synchronous_standby_names') <> '' and not (select "
+    "bool_and(has_function_privilege(oid, "
+    "'execute')) from pg_proc where proname = 'pg_logical_emit_message'), "
+    "'the role lacks EXECUTE on pg_logical_emit_message: it cannot verify that branches are replicated')"
+    ") w (applies, warning) where applies "
     "union select format('the role %I cannot finish the branches that %I has prepared', current_user, owner) "
     "from pg_prepared_xacts where database = current_database() and gid like 'assent:%' and "
     "owner <> current_user and current_setting('is_superuser') = 'off' order by 1";
@@ -47,7 +58,19 @@ static const char mariadb_warnings[] =
     "union all select count(*) > 0, concat('the account has ', group_concat(privilege_type separator ', '), "
     "': after a switch-over it can finish branches on the read-only former primary') "
     "from information_schema.user_privileges where privilege_type in ('SUPER', 'READ_ONLY ADMIN') and "
-    "replace(grantee, '''', '') = current_user()) w where applies";
+    "replace(grantee, '''', '') = current_user() "
+    "/*M! union all select @@rpl_semi_sync_master_enabled and (@@rpl_semi_sync_master_timeout < 3600000 or "
+    "not @@rpl_semi_sync_master_wait_no_slave), 'semi-synchronous replication falls back to asynchronous "
+    "(rpl_semi_sync_master_timeout, rpl_semi_sync_master_wait_no_slave): a failover can lose branches' "
+    "union all select @@rpl_semi_sync_master_enabled and @@rpl_semi_sync_master_wait_point = 'AFTER_COMMIT', "
+    "'rpl_semi_sync_master_wait_point is AFTER_COMMIT: XA PREPARE does not wait for the replica, so each "
+    "branch needs a second write. Set AFTER_SYNC' */ "
+    "union all select count(*) > 0, concat(count(*), ' routines or triggers, such as ', min(name), "
+    "', were created without a strict sql_mode: they store wrong values instead of failing') from ("
+    "select routine_name name, sql_mode from information_schema.routines where routine_schema = database() "
+    "union all select trigger_name, sql_mode from information_schema.triggers where trigger_schema = "
+    "database()"
+    ") stored_programs where sql_mode not like '%STRICT%' and name not like 'assent%') w where applies";
 
 /* PostgreSQL's error names the table but not the privilege.  $1: the error; $2: the statement. */
 static const char postgresql_missing[] =

@@ -99,7 +99,11 @@ struct conn {
     /* A pooler may give each transaction another server session, which other clients use too.  So nothing
      * may be left in the session, and nothing in it may be reset. */
     bool pooled;
-    bool leaving; /* the process ends: close() need not end what runs at the server */
+    bool synchronous; /* commits wait for a standby, as far as the server said at the login */
+    /* MariaDB: XA PREPARE does not wait, because rpl_semi_sync_master_wait_point is AFTER_COMMIT. */
+    bool prepares_unreplicated;
+    char isolation[24]; /* the default level of its transactions, as the server spells it */
+    bool leaving;       /* the process ends: close() need not end what runs at the server */
 };
 struct conn_driver {
     /* With tls "verify" it takes no address: its library checks the certificate against what it resolves. */

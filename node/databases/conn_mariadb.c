@@ -27,6 +27,12 @@
     "@@global.innodb_read_only, "                                                                            \
     "concat_ws(' ', uuid_short() >> 24, @@hostname, @@port, @@socket); commit"
 
+/* Which of these exist depends on the server, its version and its plugins. */
+#define SETTINGS                                                                                             \
+    "show variables where variable_name in ('tx_isolation', 'transaction_isolation', "                       \
+    "'rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'rpl_semi_sync_master_wait_point', "    \
+    "'log_bin')"
+
 #define STACK_BYTES (1024 * 1024) /* name services and TLS need some */
 
 /* ---- in the thread: connecting ---- */
@@ -54,6 +60,26 @@ static void plugins_set(struct mariadb *m)
     if (strcmp(m->target.tls, "verify") != 0)
         mysql_optionsv(m->handle, MARIADB_OPT_RESTRICTED_AUTH,
                        "mysql_native_password,client_ed25519,caching_sha2_password,parsec");
+}
+
+static bool read_settings(struct mariadb *m)
+{
+    struct conn_statement query = {.sql = {(const uint8_t *)SETTINGS, sizeof SETTINGS - 1}, .rows_max = 8};
+    bool logs = false, semi_sync = false, after_commit = false;
+    m->statement = &query;
+    const bool answered = maria_run_text(m);
+    m->statement = NULL;
+    for (uint32_t i = 0; answered && i < m->rows.n; i++) {
+        const char *name = rows_text(&m->rows, i, 0), *value = rows_text(&m->rows, i, 1);
+        if (strstr(name, "isolation") != NULL)
+            snprintf(m->conn.isolation, sizeof m->conn.isolation, "%s", value);
+        logs |= strcmp(name, "log_bin") == 0 && strcmp(value, "ON") == 0;
+        semi_sync |= strstr(name, "enabled") != NULL && strcmp(value, "ON") == 0;
+        after_commit |= strcmp(value, "AFTER_COMMIT") == 0;
+    }
+    m->conn.synchronous = logs && semi_sync;
+    m->conn.prepares_unreplicated = m->conn.synchronous && after_commit;
+    return answered;
 }
 
 static bool run_probe(struct mariadb *m)
@@ -95,7 +121,7 @@ static bool connect_try(struct mariadb *m, const char *password)
     bool closed = m->closed;
     m->fd = m->job == JOB_CONNECT ? mysql_get_socket(m->handle) : -1; /* closing interrupts the probe */
     pthread_mutex_unlock(&m->lock);
-    return (closed && !m->abandoned) || run_probe(m);
+    return (closed && !m->abandoned) || (maria_define_session(m) && read_settings(m) && run_probe(m));
 }
 
 static void connect_run(struct mariadb *m)
@@ -123,7 +149,8 @@ static void job_run(struct mariadb *m, enum job job)
 }
 
 /* The server notices only after the statement that nobody waits for it any more.  After a restart or a
- * failover the same id is another client's session. */
+ * failover the same id is another client's session.  With semi-synchronous replication nothing is killed:
+ * that would end the wait for the replica, and the server would report the commit as if it were replicated. */
 static void statement_end(struct mariadb *m, unsigned long id)
 {
     char password[CONN_PASSWORD_BYTES_MAX], error[CONN_ERROR_BYTES_MAX], sql[64];
@@ -132,7 +159,7 @@ static void statement_end(struct mariadb *m, unsigned long id)
     if (!conn_password(&m->target, password, sizeof password, error))
         return;
     snprintf(sql, sizeof sql, "kill query %lu", id);
-    if (connect_try(m, password) && strcmp(instance, m->instance) == 0)
+    if (connect_try(m, password) && strcmp(instance, m->instance) == 0 && !m->conn.synchronous)
         (void)mysql_query(m->handle, sql);
     explicit_bzero(password, sizeof password);
     mysql_close(m->handle);

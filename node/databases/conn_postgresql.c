@@ -20,7 +20,9 @@
 /* A pooler makes up the process id that it reports at login.  It also replays the parameters of an earlier
  * login, so libpq's target_session_attrs would take a promoted server for a standby.  Load balancers send
  * several statements to the primary. */
-#define PROBE "begin; select pg_backend_pid(), current_setting('transaction_read_only'); commit"
+#define PROBE                                                                                                \
+    "begin; select pg_backend_pid(), current_setting('transaction_read_only'), "                             \
+    "current_setting('synchronous_standby_names'), current_setting('transaction_isolation'); commit"
 
 /* The socket of one moment; it outlives the connection until its handle is closed. */
 struct watch {
@@ -241,10 +243,13 @@ static const char *ca_of(const struct conn_target *t)
     return PQlibVersion() >= 160000 ? "system" : "/etc/ssl/certs/ca-certificates.crt";
 }
 
-static void ignore_notice(void *data, const PGresult *notice)
+/* A cancel or a statement timeout ends the wait for a synchronous standby with a warning, and the statement
+ * succeeds.  That is no acknowledgement. */
+static void on_notice(void *data, const PGresult *notice)
 {
-    (void)data;
-    (void)notice;
+    const char *function = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
+    if (function != NULL && strcmp(function, "SyncRepWaitForLSN") == 0)
+        fail(data, CONN_LOST, "the wait for a synchronous standby was interrupted");
 }
 
 static void connect_start(struct postgresql *pg, const struct look_up *l)
@@ -283,7 +288,7 @@ static void connect_start(struct postgresql *pg, const struct look_up *l)
     keys[n] = values[n] = NULL;
     pg->handle = PQconnectStartParams(keys, values, 0);
     if (pg->handle != NULL)
-        PQsetNoticeReceiver(pg->handle, ignore_notice, NULL);
+        PQsetNoticeReceiver(pg->handle, on_notice, pg);
 }
 
 /* The server itself says "FATAL"; without that word nobody answered. */
@@ -303,6 +308,8 @@ static void read_probe(struct postgresql *pg)
 {
     pg->conn.pooled = strtol(rows_text(&pg->rows, 0, 0), NULL, 10) != PQbackendPID(pg->handle);
     pg->conn.read_only = strcmp(rows_text(&pg->rows, 0, 1), "on") == 0;
+    pg->conn.synchronous = *rows_text(&pg->rows, 0, 2) != 0;
+    snprintf(pg->conn.isolation, sizeof pg->conn.isolation, "%s", rows_text(&pg->rows, 0, 3));
     pg->names.off = pg->conn.pooled;
     pg->probing = false;
 }

@@ -39,7 +39,8 @@ enum databases_evidence {
     DATABASES_PREPARED,    /* it can follow either decision; in AT mode it has committed its undo rows */
     DATABASES_COMMITTED,
     DATABASES_ROLLED_BACK, /* a trace shows that it has not committed; it may never have run */
-    DATABASES_ABSENT       /* no trace.  An xa:// branch may have ended in either way */
+    DATABASES_ABSENT,      /* no trace.  An xa:// branch may have ended in either way */
+    DATABASES_UNFINISHABLE /* prepared, but by another role or in another database; `error` says which */
 };
 
 /* Can a decision to commit be carried out? */
@@ -64,6 +65,7 @@ struct databases_answer {
     enum databases_heuristic heuristic;
     enum databases_evidence evidence; /* of databases_inspect(), with SUCCESS */
     bool unreachable;                 /* nobody answered, or not in time */
+    bool unproven;                    /* with ERROR: the database responded, but what it shows cannot count */
     const char *error;                /* printable, one line, without the password; "" on success */
     /* Of databases_run() and databases_scan(): rows of the last statement, as texts; NULL is
      * {NULL, 0}.  At most `rows_max`; `more`: there were others. */

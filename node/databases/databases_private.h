@@ -3,6 +3,7 @@
  *   databases.c         opening, closing, which resources are in use
  *   pool.c              connections of one resource, and who waits for one
  *   task.c              one request, from its resource to its answer
+ *   barrier.c           waits until what a request has found is replicated
  *   call.c              branches: what is copied of the work
  *   call_identity.c     what a branch is called in its database
  *   call_resolve.c      confirm and cancel of xa://
@@ -105,6 +106,7 @@ enum task_state {
 /* A branch that is called. */
 struct task_call {
     enum sm_op op;
+    bool is_branch;       /* false for other requests, which use some of these fields too */
     bool at;              /* at://, else xa:// */
     bool guarded;         /* its guard row is a part of it: without the row it has not committed */
     bool retried;         /* the table of guard rows was made meanwhile */
@@ -116,6 +118,7 @@ struct task_call {
     uint32_t quiet_polls; /* of these, the last ones that found none */
     uint32_t number;      /* of a statement, from 1 */
     uint32_t pauses;      /* so often it has waited for another session to end */
+    uint32_t conflicts;   /* serialization failures of the try */
     uint32_t opening;     /* so many statements of the list come before those of the branch */
     uint32_t closing;     /* the position of the first one that follows them */
     bool may_commit;      /* MariaDB: one of the branch's statements could end a transaction */
@@ -151,6 +154,13 @@ struct databases_request {
     bool asked;             /* a statement was answered on this connection */
     bool several;           /* a list of statements runs */
     bool broken;            /* the connection is lost */
+    /* The result of the call is the server's own acknowledgement, or a barrier has followed it.  Otherwise
+     * task_end() puts a barrier before a success. */
+    bool replicated;
+    struct {
+        task_step next;
+        bool waits, created_table;
+    } barrier;
     uint32_t rows_max;
     struct rows out;       /* rows that are made here */
     struct rows catalogue; /* check.c: where a statement is from, and its text */
@@ -175,6 +185,8 @@ struct pool *pool_get(struct databases *db, struct assent_bytes name, char error
 void pool_enter(struct databases_request *r);
 /* Give back the connection, or the place in the queue.  `broken`: it must not be used again. */
 void pool_leave(struct databases_request *r, bool broken);
+/* Give back the connection, and begin again on another one. */
+void pool_exchange(struct databases_request *r);
 /* Try once more on a new connection. */
 void pool_renew(struct databases_request *r);
 /* Close the connections that no request has. */
@@ -208,7 +220,7 @@ void task_script(struct databases_request *r, task_step next);
 /* Run a text without parameters. */
 void task_sql(struct databases_request *r, enum dialect_text text, task_step next);
 void task_reset(struct databases_request *r, task_step next);
-/* Answer, give back the connection, free. */
+/* Answer, give back the connection, free.  The success of a call may first wait for a barrier. */
 void task_end(struct databases_request *r, enum sm_outcome outcome);
 /* The same with rows: SUCCESS. */
 void task_end_with_rows(struct databases_request *r, struct rows *rows);
@@ -219,6 +231,15 @@ void task_drop(struct databases_request *r);
 struct assent_bytes task_copy(char **at, struct assent_bytes text);
 /* Set the sentence of the answer. */
 void task_say(struct databases_request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* ---- barrier.c ---- */
+
+#define BARRIER_STALLED_ERROR "no synchronous standby acknowledges writes"
+/* Wait until all that the connection has seen is replicated; `next` gets CONN_DONE then.  Rolls back an open
+ * transaction, and replaces the rows of the last response. */
+void barrier_await(struct databases_request *r, task_step next);
+/* End the request after a barrier that failed. */
+void barrier_fail(struct databases_request *r, const struct conn_answer *a);
 
 /* ---- databases.c ---- */
 

@@ -25,15 +25,15 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "insert into {table} as b (xid, branch, state, token) "                                                  \
     "select {xid}, {branch}, " #state ", {token} " condition                                                 \
     "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
-#define POSTGRESQL_BEGIN                                                                                     \
-    "begin isolation level read committed; set local lock_timeout = {wait_ms}; "                             \
-    "set local statement_timeout = {limit_ms}"
+#define POSTGRESQL_SET "; set local lock_timeout = {wait_ms}; set local statement_timeout = {limit_ms}"
+/* For the coordinator's own rows.  A branch runs at the session's level, or at a higher one: {isolation}. */
+#define POSTGRESQL_BEGIN "begin isolation level read committed" POSTGRESQL_SET
 /* The same without a statement for each.  {$...} is a value beside the statement, so that its text is always
  * the same.  A name that is prepared already gives an error (22012). */
 #define POSTGRESQL_LIMITS                                                                                    \
     "set_config('lock_timeout', {$wait_ms}, true), set_config('statement_timeout', {$limit_ms}, true)"
 #define POSTGRESQL_FIRST                                                                                     \
-    "begin isolation level read committed\n"                                                                 \
+    "begin{isolation}\n"                                                                                     \
     "insert into {table} (xid, branch, state, token) select {$xid}, {$branch}, "                             \
     "1 / (not exists (select from pg_prepared_xact() where gid = {$name}))::int, {$token}::bigint "          \
     "where (" POSTGRESQL_LIMITS ") is not null"
@@ -62,7 +62,7 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "insert into {table} (xid, branch, state, token) values ({xid}, {branch}, " #state ", {token}) "         \
     "on duplicate key update calls = calls + 1; " MARIADB_READ " for update"
 #define MARIADB_FIRST                                                                                        \
-    MARIADB_SET "xa start {name}; insert into {table} (xid, branch, state, token) "                          \
+    MARIADB_SET "{isolation}xa start {name}; insert into {table} (xid, branch, state, token) "               \
                 "values ({xid}, {branch}, 1, {token})"
 #define MARIADB_CREATE(collation)                                                                            \
     "create table if not exists {table} (xid varchar(128) not null, branch varchar(128) not null, "          \
@@ -92,19 +92,28 @@ static_assert(ASSENT_GUARD_SHARED == 5 && ASSENT_GUARD_CLAIMED == 1, "as these t
 
 static const char *const texts[DIALECT_TEXT_NR][2] = {
     [DIALECT_TRY_FIRST] = {POSTGRESQL_FIRST, MARIADB_FIRST},
-    [DIALECT_TRY] = {POSTGRESQL_BEGIN "; " POSTGRESQL_PUT(
+    [DIALECT_TRY] = {"begin{isolation}" POSTGRESQL_SET "; " POSTGRESQL_PUT(
                          1, "where not exists (select from pg_prepared_xact() where gid = {name}) "),
-                     MARIADB_SET "xa start {name}; " MARIADB_PUT(1)},
+                     MARIADB_SET "{isolation}xa start {name}; " MARIADB_PUT(1)},
     [DIALECT_PREPARE] = {"prepare transaction {name}" POSTGRESQL_CLEAN, "xa end {name}; xa prepare {name}"},
     /* Nobody would hear what at/postgresql.sql watches for. */
-    [DIALECT_AT_BEGIN] = {"begin isolation level read committed\nselect " POSTGRESQL_LIMITS
+    [DIALECT_AT_BEGIN] = {"begin{isolation}\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",
-                          MARIADB_SET "set {seen}; {start}"},
+                          MARIADB_SET "set {seen}; {isolation}{start}"},
     [DIALECT_AT_COMMIT] = {"commit; discard temp" POSTGRESQL_CLEAN,
                            "{commit}; select concat(@assent_at_second, @assent_at_seen)"},
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
     [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid in ({spellings})", "xa recover"},
+    [DIALECT_OBSTACLE] =
+        {"select case when database <> current_database() "
+         "then format('it is prepared in the database %I, but the resource is %I', database, "
+         "current_database()) "
+         "else format('it is prepared by the role %I, and the role %I of the resource cannot finish it', "
+         "owner, current_user) end from pg_prepared_xacts where gid = {name} and (database <> "
+         "current_database() "
+         "or owner is distinct from current_user and current_setting('is_superuser') = 'off')",
+         ""},
     /* A promoted standby gives the numbers that it has not received to other transactions. */
     [DIALECT_STATUS] = {"select status from pg_xact_status('{transaction}') as status where case status "
                         "when 'committed' then pg_walfile_name(pg_current_wal_lsn()) like '00000001%' "
@@ -227,6 +236,14 @@ static void put_local_transaction(struct text *out, bool start, const struct dia
     text_cstr(out, " one phase");
 }
 
+static void put_isolation(struct text *out, enum dialect_kind kind, const char *level)
+{
+    if (level != NULL && kind == DIALECT_POSTGRESQL)
+        text_printf(out, " isolation level %s", level);
+    else if (level != NULL)
+        text_printf(out, "set session transaction isolation level %s; ", level);
+}
+
 static bool key_is(const char *key, size_t size, const char *name)
 {
     return strlen(name) == size && memcmp(key, name, size) == 0;
@@ -264,6 +281,8 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
         seen_put(out, b->seen);
     else if (key_is(key, size, "start") || key_is(key, size, "commit"))
         put_local_transaction(out, *key == 's', b);
+    else if (key_is(key, size, "isolation"))
+        put_isolation(out, kind, b->isolation);
     else if (key_is(key, size, "reset"))
         text_cstr(out, b->pooled ? "" : POSTGRESQL_RESET);
     else if (key_is(key, size, "name"))

@@ -32,7 +32,8 @@ enum dialect_text {
     DIALECT_AT_COMMIT, /* MariaDB: one row, for the next AT_BEGIN on any connection */
     DIALECT_COMMIT,
     DIALECT_ROLLBACK,
-    DIALECT_LISTED, /* rows for dialect_listed() */
+    DIALECT_LISTED,   /* rows for dialect_listed() */
+    DIALECT_OBSTACLE, /* PostgreSQL: a row if this session cannot finish the prepared branch, with the reason */
     /* PostgreSQL: the status of the recorded transaction.  No row: the number may be of another one. */
     DIALECT_STATUS,
     DIALECT_CLOSING,       /* MariaDB: one pause and poll of common/mariadb_detach.h */
@@ -69,6 +70,7 @@ struct dialect_branch {
     const char *table;       /* of guard rows; a name that sql_check_table_name() takes */
     const char *seen;        /* what the last DIALECT_AT_COMMIT gave on MariaDB; "": none */
     const char *transaction; /* digits: PostgreSQL's number of the branch's transaction */
+    const char *isolation;   /* of a try, in SQL; NULL: the session's default */
     uint32_t wait_ms;        /* for a lock */
     uint32_t limit_ms;       /* of a statement, where the server has such a limit */
     uint32_t rows_max;       /* of a scan */

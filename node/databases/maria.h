@@ -44,6 +44,8 @@ bool maria_fail_stmt(struct mariadb *m, MYSQL_STMT *stmt);
 
 /* ---- maria_run.c: for the thread ---- */
 
+/* Set what assent relies on in a new session.  False: the answer has the error. */
+bool maria_define_session(struct mariadb *m);
 void maria_reset_session(struct mariadb *m);
 /* Run m->statement, a text without values.  False: the answer has the error. */
 bool maria_run_text(struct mariadb *m);

@@ -199,13 +199,25 @@ static void prepared_run(struct mariadb *m)
 
 /* ---- lists ---- */
 
+/* Whatever the server's defaults are: a read leaves no snapshot open, COMMIT only commits, and a value that
+ * does not fit is an error. */
+bool maria_define_session(struct mariadb *m)
+{
+    static const char sql[] =
+        "set autocommit = 1, completion_type = 0, "
+        "sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO')";
+    return mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 || maria_fail_conn(m);
+}
+
 /* In MySQL a branch that was in a deadlock outlives that: the next statement still fails with 1614. */
 void maria_reset_session(struct mariadb *m)
 {
     if (m->deadlocked)
         maria_fail(m, CONN_LOST, "the session was in a deadlock, and is given up");
+    else if (mysql_reset_connection(m->handle) != 0)
+        maria_fail_conn(m);
     else
-        (void)(mysql_reset_connection(m->handle) == 0 || maria_fail_conn(m));
+        (void)maria_define_session(m);
 }
 
 /* One by one, up to the first that is not as it should be. */

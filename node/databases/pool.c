@@ -374,6 +374,12 @@ void pool_close_unused(struct pool *pool)
             slot_close(slot);
 }
 
+void pool_exchange(struct databases_request *r)
+{
+    slot_leave(r, false);
+    pool_enter(r);
+}
+
 void pool_renew(struct databases_request *r)
 {
     slot_leave(r, true);

@@ -50,9 +50,23 @@ static void leave(struct databases_request *r)
     uv_close((uv_handle_t *)&r->timer, on_closed);
 }
 
+static void on_replicated(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE)
+        task_end(r, SM_OUTCOME_SUCCESS);
+    else
+        barrier_fail(r, a);
+}
+
 void task_end(struct databases_request *r, enum sm_outcome outcome)
 {
     assert(r->state != TASK_ENDED);
+    if (outcome == SM_OUTCOME_SUCCESS && r->call.is_branch && r->slot != NULL && !r->replicated) {
+        barrier_await(r, on_replicated);
+        return;
+    }
+    if (outcome != SM_OUTCOME_SUCCESS)
+        r->answer.heuristic = DATABASES_AS_DECIDED;
     TAILQ_REMOVE(&r->db->requests, r, all);
     uv_timer_stop(&r->timer);
     clear_leave(r);
@@ -122,6 +136,8 @@ static void on_timeout(uv_timer_t *timer)
         task_say(r, "%s does not answer%s%s", r->pool->target.servers,
                  *dial_error(r->slot->dial) != 0 ? " on all addresses; another one: " : "",
                  dial_error(r->slot->dial));
+    else if (r->barrier.waits && !r->replicated)
+        task_say(r, BARRIER_STALLED_ERROR " within %u ms", r->timeout_ms);
     else
         task_say(r, "the database did not finish within %u ms", r->timeout_ms);
     /* after a first answer it is a lock, or much work */

@@ -56,6 +56,9 @@ static void on_inspected(void *data, const struct databases_answer *answer)
     if (answer->outcome != SM_OUTCOME_SUCCESS || answer->evidence == DATABASES_UNKNOWN) {
         snprintf(error, sizeof(error), "cannot verify that the branch is prepared: %.200s", answer->error);
         call_answered(c, SM_OUTCOME_ERROR, error);
+    } else if (answer->evidence == DATABASES_UNFINISHABLE) {
+        snprintf(error, sizeof(error), "the branch cannot commit: %.200s", answer->error);
+        call_answered(c, SM_OUTCOME_FAILURE, error);
     } else if (!databases_can_commit(answer->evidence)) {
         call_answered(c, SM_OUTCOME_FAILURE, "the service answered success, but the branch is not prepared");
     } else {

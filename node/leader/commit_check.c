@@ -57,13 +57,15 @@ static void on_rolled_back(struct raftlog_propose *req, int status, struct assen
         fail_check(check, status == ASSENT_UNKNOWN_OUTCOME ? ASSENT_NOT_LEADER : status, "");
 }
 
-static void propose_rollback(struct commit_check *check)
+/* `why` may be empty. */
+static void propose_rollback(struct commit_check *check, const char *why)
 {
     struct command_session session = {.kind = SESSION_NONE};
     const struct assent_bytes xid = scoped_name(check->xid, &session.ns);
-    char reason[sizeof SM_REASON_UNPREPARED + sizeof check->branch];
+    char reason[sizeof SM_REASON_UNPREPARED + sizeof check->branch + 256];
     struct codec_writer w;
-    snprintf(reason, sizeof reason, SM_REASON_UNPREPARED "%s", check->branch);
+    snprintf(reason, sizeof reason, SM_REASON_UNPREPARED "%s%s%.250s", check->branch, *why != 0 ? ": " : "",
+             why);
     codec_writer_init(&w);
     command_begin(&w, COMMAND_TXN_ROLLBACK, &session, TXN_ROLLBACK_REASON + 1);
     codec_text(&w, xid);
@@ -129,13 +131,13 @@ static void on_inspected(void *data, const struct databases_answer *answer)
     struct commit_check *check = data;
     LIST_REMOVE(check, link);
     const bool answered = answer->outcome == SM_OUTCOME_SUCCESS;
-    if (!answered && check->required) {
+    if (!answered && (check->required || answer->unproven)) {
         char detail[sizeof check->branch + DATABASES_ERROR_BYTES_MAX + 64];
         snprintf(detail, sizeof detail, "cannot verify that %s is prepared: %s", check->branch,
                  answer->error);
         fail_check(check, ASSENT_BUSY, detail);
     } else if (answered && !databases_can_commit(answer->evidence)) {
-        propose_rollback(check);
+        propose_rollback(check, answer->evidence == DATABASES_UNFINISHABLE ? answer->error : "");
     } else {
         const int status = inspect_next(check);
         if (status == ASSENT_NOT_FOUND)

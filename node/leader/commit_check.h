@@ -3,6 +3,8 @@
  *
  *     every branch is prepared ----> the commit is proposed
  *     one is not ------------------> a rollback is proposed, then the commit, which the log refuses
+ *     one cannot be finished ------> the same
+ *     one is not yet replicated ---> BUSY, and nothing is proposed
  *     a database cannot be asked --> with `prepared: false`, BUSY, and nothing is proposed
  *
  * Without the field, the request itself counts as the vote of a branch that cannot be verified, as released

@@ -272,11 +272,10 @@ static const char *suggest(const struct evidence *e)
 
 static void write_result(struct codec_writer *w, const struct evidence *e)
 {
-    static const char *const names[] = {[DATABASES_UNKNOWN] = "UNKNOWN",
-                                        [DATABASES_PREPARED] = "PREPARED",
-                                        [DATABASES_COMMITTED] = "COMMITTED",
-                                        [DATABASES_ROLLED_BACK] = "ROLLED_BACK",
-                                        [DATABASES_ABSENT] = "ABSENT"};
+    static const char *const names[] = {
+        [DATABASES_UNKNOWN] = "UNKNOWN",     [DATABASES_PREPARED] = "PREPARED",
+        [DATABASES_COMMITTED] = "COMMITTED", [DATABASES_ROLLED_BACK] = "ROLLED_BACK",
+        [DATABASES_ABSENT] = "ABSENT",       [DATABASES_UNFINISHABLE] = "PREPARED"};
     codec_writer_init(w);
     codec_list(w, 3);
     codec_uint(w, ASSENT_OK);

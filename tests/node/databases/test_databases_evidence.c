@@ -10,6 +10,7 @@
 #include "databases_world.h"
 #include "free_port.h"
 #include "skip.h"
+#include "world_at.h"
 
 #define GUARDED "{\"guard\": \"assent_branch\"}"
 
@@ -170,6 +171,192 @@ static void a_lost_commit_is_repeated_until_the_server_shows_the_branch_again(vo
     assert_int_equal(count_rows(&b), 1);
 }
 
+/* ---- what verification accepts ---- */
+
+struct inspection {
+    struct got got;
+    enum databases_evidence evidence;
+    bool unproven;
+};
+
+static void on_inspected(void *data, const struct databases_answer *answer)
+{
+    struct inspection *i = data;
+    i->evidence = answer->evidence;
+    i->unproven = answer->unproven;
+    on_got(&i->got, answer);
+}
+
+static struct inspection inspect(const struct branch *b, uint32_t timeout_ms)
+{
+    struct inspection i = {.got.done = false};
+    const struct sm_work work = {.xid = bytes_of(b->xid),
+                                 .branch = bytes_of(b->branch),
+                                 .url = bytes_of(b->at ? "at://bank" : "xa://bank")};
+    uv_update_time(&world_loop);
+    assert_non_null(databases_inspect(world_db, &work, timeout_ms, on_inspected, &i));
+    world_wait(&i.got);
+    return i;
+}
+
+static void expect_unfinishable(const struct branch *b, const char *why)
+{
+    const struct inspection i = inspect(b, 20000);
+    assert_int_equal(i.evidence, DATABASES_UNFINISHABLE);
+    if (strstr(i.got.error, why) == NULL)
+        fail_msg("%s", i.got.error);
+}
+
+static void a_branch_of_another_role_or_database_is_no_vote(void **state)
+{
+    const struct branch b = {.xid = "foreign", .branch = "debit"};
+    (void)state;
+    only_for(world_postgresql, "PostgreSQL");
+    world_exec("create role clerk login");
+    world_prepare(&b, write_work(&b));
+    use_account("clerk");
+    expect_unfinishable(&b, "by the role guard");
+    world_resource.database = bytes_of("template1");
+    use_account("guard");
+    expect_unfinishable(&b, "in the database postgres");
+    world_resource.database = bytes_of("postgres");
+    use_account("guard");
+    assert_int_equal(inspect(&b, 20000).evidence, DATABASES_PREPARED);
+    expect_success(world_call(SM_OP_CANCEL, &b), DATABASES_AS_DECIDED);
+}
+
+static void the_servers_defaults_do_not_change_the_session(void **state)
+{
+    const struct branch overflow = {
+        .xid = "overflow", .branch = "b", .statements = "insert into tiny values (999)"};
+    const struct branch at = {
+        .xid = "fresh", .branch = "b", .statements = "insert into tiny values (1)", .at = true};
+    (void)state;
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    world_exec("create table tiny (n tinyint primary key)");
+    world_enrol("tiny");
+    world_exec("set global sql_mode = '', global autocommit = 0, global completion_type = 'CHAIN'");
+    world_reopen();
+    for (int i = 0; i < 2; i++) /* on a new session, and on one that was reset */
+        assert_int_equal(world_call(SM_OP_TRY, &overflow)->outcome, SM_OUTCOME_FAILURE);
+    assert_int_equal(inspect(&at, 20000).evidence, DATABASES_ABSENT);
+    expect_success(world_call(SM_OP_TRY, &at), DATABASES_AS_DECIDED);
+    assert_int_equal(inspect(&at, 20000).evidence, DATABASES_PREPARED);
+    expect_success(world_call(SM_OP_CONFIRM, &at), DATABASES_AS_DECIDED);
+    assert_int_equal(world_number("select @@autocommit and @@completion_type = 'NO_CHAIN'"), 1);
+    world_exec("set global sql_mode = default, global autocommit = 1, global completion_type = default");
+}
+
+/* ---- synchronous replication without a standby ---- */
+
+static void require_standby(bool required)
+{
+    if (world_postgresql) {
+        world_exec("alter system set synchronous_standby_names = '%s'", required ? "missing" : "");
+        world_exec("select pg_reload_conf()");
+        /* Sessions wait only after the checkpointer has read the setting. */
+        while (world_number("select length(current_setting('synchronous_standby_names'))") !=
+               (required ? 7 : 0))
+            guard_server_wait(&world_server);
+        world_exec("checkpoint");
+    } else {
+        world_exec("set global rpl_semi_sync_master_enabled = %d", required);
+    }
+    world_reopen();
+}
+
+/* The call is repeated until it has found the state of its first attempt and stops at the barrier. */
+static void expect_wait_at_barrier(enum sm_op op, const struct branch *b)
+{
+    struct got got = {.done = false};
+    for (uint32_t timeout_ms = 100; strstr(got.error, "no synchronous standby") == NULL; timeout_ms *= 2) {
+        assert_true(timeout_ms < 60000);
+        world_start(op, b, timeout_ms, &got);
+        assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_ERROR);
+    }
+}
+
+static void expect_unproven(const struct branch *b)
+{
+    struct inspection i = {.unproven = false};
+    for (uint32_t timeout_ms = 100; !i.unproven; timeout_ms *= 2) {
+        assert_true(timeout_ms < 60000);
+        i = inspect(b, timeout_ms);
+        assert_int_equal(i.got.outcome, SM_OUTCOME_ERROR);
+    }
+}
+
+/* Make the server show what it has not replicated, as an operator's cancel does. */
+static void interrupt_wait(void)
+{
+    long session;
+    while ((session = world_number(
+                PG("select coalesce(max(pid), 0) from pg_stat_activity where wait_event = 'SyncRep'",
+                   "select coalesce(max(id), 0) from information_schema.processlist "
+                   "where state like '%semi-sync%'"))) == 0)
+        guard_server_wait(&world_server);
+    world_interrupt(session);
+}
+
+static void a_state_that_is_only_visible_does_not_count(void **state)
+{
+    static const char *const semi_sync[] = {"--log-bin=binlog", "--binlog-format=row",
+                                            "--rpl-semi-sync-master-timeout=4000000000",
+                                            "--rpl-semi-sync-master-wait-point=AFTER_SYNC", NULL};
+    static const struct {
+        struct branch b;
+        enum sm_op op;
+    } rows[] = {
+        {{"prepare", "b", .statements = "insert into work values ('prepare')"}, SM_OP_TRY},
+        {{"commit", "b", .statements = "insert into work values ('commit')"}, SM_OP_CONFIRM},
+        {{"at", "b", .statements = "insert into undone values (1)", .at = true}, SM_OP_TRY},
+    };
+    (void)state;
+    only_for(!world_mysql, "PostgreSQL and MariaDB");
+    world_exec("create table undone (n int primary key)");
+    world_enrol("undone");
+    if (!world_postgresql) {
+        world_exec("flush logs");
+        world_crash();
+        world_restart(semi_sync);
+    }
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct branch *b = &rows[i].b;
+        struct got first;
+        if (rows[i].op == SM_OP_CONFIRM)
+            expect_success(world_call(SM_OP_TRY, b), DATABASES_AS_DECIDED);
+        require_standby(true);
+        struct databases_request *request = world_start(rows[i].op, b, 60000, &first);
+        interrupt_wait();
+        if (world_postgresql) /* MariaDB does not say that its wait was interrupted */
+            assert_int_equal(world_wait(&first)->outcome, SM_OUTCOME_ERROR);
+        else if (!first.done)
+            databases_drop(request);
+        expect_wait_at_barrier(rows[i].op, b);
+        if (rows[i].op == SM_OP_TRY)
+            expect_unproven(b);
+        require_standby(false);
+        expect_success(world_finish(rows[i].op, b), DATABASES_AS_DECIDED);
+        expect_success(world_finish(SM_OP_CONFIRM, b), DATABASES_AS_DECIDED);
+    }
+    assert_int_equal(world_number("select count(*) from assent_branch where xid = ''"), 0);
+}
+
+/* After the case above, which has switched the binary log on. */
+static void a_prepare_that_does_not_wait_for_the_replica_gets_a_barrier(void **state)
+{
+    const struct branch b = {
+        .xid = "early", .branch = "b", .statements = "insert into work values ('early')"};
+    (void)state;
+    only_for(!world_postgresql && !world_mysql, "MariaDB");
+    world_exec("set global rpl_semi_sync_master_wait_point = AFTER_COMMIT");
+    require_standby(true);
+    expect_wait_at_barrier(SM_OP_TRY, &b);
+    world_crash();
+    world_restart(NULL);
+    expect_success(world_finish(SM_OP_CANCEL, &b), DATABASES_AS_DECIDED);
+}
+
 /* ---- failover ---- */
 
 struct numbered {
@@ -287,6 +474,10 @@ int main(void)
         cmocka_unit_test(an_ok_of_mysql_without_detaching_is_unverified),
         cmocka_unit_test(an_ok_without_a_row_or_the_process_list_is_unverified),
         cmocka_unit_test(a_lost_commit_is_repeated_until_the_server_shows_the_branch_again),
+        cmocka_unit_test(a_branch_of_another_role_or_database_is_no_vote),
+        cmocka_unit_test(the_servers_defaults_do_not_change_the_session),
+        cmocka_unit_test(a_state_that_is_only_visible_does_not_count),
+        cmocka_unit_test(a_prepare_that_does_not_wait_for_the_replica_gets_a_barrier),
         /* These leave the resource at a server of their own. */
         cmocka_unit_test(a_reused_transaction_number_proves_no_commit),
         cmocka_unit_test(a_replica_that_lags_shows_what_it_has_lost),
