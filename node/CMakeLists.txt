@@ -15,6 +15,7 @@ add_library(assent_databases STATIC
     databases/at_upgrade.c
     databases/barrier.c
     databases/call.c
+    databases/call_admit.c
     databases/call_at.c
     databases/call_clear.c
     databases/call_identity.c
@@ -27,6 +28,7 @@ add_library(assent_databases STATIC
     databases/dialect.c
     databases/conn.c
     databases/conn_missing.c
+    databases/identify.c
     databases/joined.c
     databases/named.c
     databases/names.c
@@ -207,6 +209,7 @@ add_library(assent_node STATIC
     config/secrets.c
     config/serves.c
     leader/business_check.c
+    leader/binder.c
     leader/commit_check.c
     leader/evidence.c
     leader/fault_call.c

@@ -11,6 +11,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/capacity.h"
+#include "node/leader/binder.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/replica/node_time.h"
@@ -402,5 +403,7 @@ struct databases_config node_app_databases(struct node *node)
                                      .data = node,
                                      .resource = resource_of,
                                      .tag = tag_of,
-                                     .statements = list_statements};
+                                     .statements = list_statements,
+                                     .load_binding = binder_load,
+                                     .bind = binder_report};
 }

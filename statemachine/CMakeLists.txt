@@ -15,6 +15,7 @@ add_library(assent_statemachine STATIC
     admin/call_limits.c
     admin/hooks.c
     admin/level.c
+    admin/resource_bind.c
     admin/resource_remove.c
     admin/settings_command.c
     archive/configure.c
@@ -40,6 +41,7 @@ add_library(assent_statemachine STATIC
     freeze/rows.c
     identities/identity.c
     identities/identity_query.c
+    resources/binding.c
     resources/resource.c
     store/store.c
     store/store_compress.c

@@ -190,7 +190,7 @@ static const struct row rows[] = {
      "show a database's connection settings", .query = QUERY_RESOURCES},
     {"resource", "add", "POST", BASE "/resource/{resource}", "resource",
      "register a database, or replace its registration",
-     .fields = "kind address database user passwordFile passwordVariable tls pool",
+     .fields = "kind address database user passwordFile passwordVariable tls pool force",
      .example = "bank-a kind=postgresql address=127.0.0.1:5432 \\\n"
                 "      database=bank user=assent passwordFile=/etc/assent/bank-a.pw",
      .more =
@@ -198,7 +198,8 @@ static const struct row rows[] = {
          "the writable server is used, or the path of a Unix socket. Each node reads the password from "
          "passwordFile, or from the environment variable passwordVariable. tls is disable, prefer "
          "(default), require or verify. pool limits the connections per node (default 16). "
-         "kind=application, without other fields, registers a resource that only applications connect to.",
+         "kind=application, without other fields, registers a resource that only applications connect to. "
+         "force=true moves a resource although its open branches may be in another database.",
      .command = COMMAND_RESOURCE_PUT},
     {"resource", "test", "POST", BASE "/resource/{resource}/test", "resource",
      "test a database's connection from every node", .looks = true,

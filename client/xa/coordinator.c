@@ -60,6 +60,30 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
     return rc;
 }
 
+static void copy_member(char *out, size_t size, const struct assent_reply *reply, const char *name)
+{
+    const struct assent_bytes text = assent_value_bytes(assent_value_get(reply->data, name));
+    snprintf(out, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
+}
+
+int assent_xa_coordinator_describe(struct assent_client *client, const char *resource,
+                                   struct xa_resource *out, char detail[XA_DETAIL_BYTES])
+{
+    struct assent_reply reply;
+    struct assent_request *request = assent_request_query("resource_kind");
+    if (request != NULL)
+        (void)assent_request_text(request, "resource", resource);
+    const int rc = ask(client, request, &reply, detail);
+    memset(out, 0, sizeof *out);
+    if (rc == ASSENT_OK) {
+        copy_member(out->role, sizeof out->role, &reply, "user");
+        copy_member(out->database, sizeof out->database, &reply, "database");
+        copy_member(out->location, sizeof out->location, &reply, "location");
+    }
+    assent_reply_close(&reply);
+    return assent_xa_lacks_resolve(rc) ? ASSENT_OK : rc; /* an older cluster lacks this query too */
+}
+
 /* Append a member to a JSON object; `value` needs no escapes. */
 static void member(char *json, size_t size, const char *name, const char *value)
 {

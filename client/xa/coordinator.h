@@ -27,6 +27,13 @@ struct xa_coordinator_branch {
     const char *guard;  /* the table of its guard row; "": none */
 };
 
+/* How the cluster logs in to a resource.  An empty text is not known. */
+struct xa_resource {
+    char role[256], database[256];
+    char location[256]; /* PostgreSQL: "system identifier:oid of the database" */
+};
+int assent_xa_coordinator_describe(struct assent_client *client, const char *resource,
+                                   struct xa_resource *out, char detail[XA_DETAIL_BYTES]);
 /* What names of prepared branches begin with.  ASSENT_NOT_FOUND: there are no resources.  Without a
  * `resource` it takes the role operator; with one the role client, but older nodes lack that query. */
 int assent_xa_coordinator_tag(struct assent_client *client, const char *resource, uint64_t *tag,

@@ -37,6 +37,9 @@ struct xa_kept {
     bool wrote;        /* MariaDB: the last statement told that the branch wrote */
     bool table;        /* a guard row could be written */
     uint32_t function; /* PostgreSQL's number of pg_current_xact_id_if_assigned(); 0: not known */
+    /* The resource that check() has accepted for this connection, and the connection's session. */
+    char checked[PREPARED_PART_BYTES_MAX + 1];
+    unsigned long checked_session;
 };
 
 struct xa_branch {
@@ -55,6 +58,8 @@ struct xa_branch {
     struct assent_guard_result said;
 };
 
+struct xa_resource;
+
 struct xa_driver {
     /* While a branch is prepared, the session that prepared it takes no other work. */
     bool keeps_session;
@@ -62,6 +67,10 @@ struct xa_driver {
     int (*start)(struct xa_branch *b);
     /* After the work: did it write?  An error: the branch can only be rolled back. */
     int (*vote)(struct xa_branch *b, enum xa_vote *vote);
+    /* Could the cluster finish the branch once it is prepared?  ASSENT_INVALID if not.  Both are NULL where any
+     * account can finish any branch of the server. */
+    int (*check)(struct xa_branch *b, const struct xa_resource *resource);
+    unsigned long (*get_session)(const struct xa_branch *b);
     /* Write the guard row of a branch that wrote and get it ready for the act that follows. */
     int (*ready)(struct xa_branch *b, enum xa_act next);
     /* Send the statement of an act; then wait for its end.  In between others may be sent

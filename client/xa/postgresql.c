@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "assent/xa.h"
+#include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
 
 /* How often, and with what pause, a transaction that still runs in a session without a client
@@ -127,6 +128,50 @@ static int pq_vote(struct xa_branch *b, enum xa_vote *vote)
     snprintf(b->number, sizeof b->number, "%llu", (unsigned long long)number);
     b->guarded = true;
     return ASSENT_OK;
+}
+
+/* Only the role that has prepared a transaction, or a superuser, can finish it, and only in its database. */
+static const char obstacle_sql[] =
+    "select case when current_database() <> $2::text then format('the connection is to the database %I, but "
+    "the "
+    "resource is %I', current_database(), $2::text) when current_user <> $1::text and not exists (select "
+    "from "
+    "pg_roles where rolname = $1::text and rolsuper) then format('the cluster logs in as %I and cannot "
+    "finish a "
+    "branch of the role %I: connect as the former, or use SET ROLE', $1::text, current_user) end, "
+    "has_function_privilege('pg_catalog.pg_control_system()', 'execute')";
+static const char location_sql[] =
+    "select system_identifier || ':' || oid from pg_control_system(), pg_database "
+    "where datname = current_database()";
+
+static int check_location(struct xa_branch *b, const char *location)
+{
+    PGresult *answer;
+    int rc = run(b, location_sql, 0, NULL, &answer);
+    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 0), location) != 0)
+        rc = refused(b, ASSENT_INVALID, "the connection is to another server than the resource");
+    PQclear(answer);
+    return rc;
+}
+
+static int pq_check(struct xa_branch *b, const struct xa_resource *resource)
+{
+    const char *const values[] = {resource->role, resource->database};
+    PGresult *answer;
+    if (resource->role[0] == '\0')
+        return ASSENT_OK;
+    int rc = run(b, obstacle_sql, 2, values, &answer);
+    if (rc == ASSENT_OK && !PQgetisnull(answer, 0, 0))
+        rc = refused(b, ASSENT_INVALID, PQgetvalue(answer, 0, 0));
+    else if (rc == ASSENT_OK && resource->location[0] != '\0' && PQgetvalue(answer, 0, 1)[0] == 't')
+        rc = check_location(b, resource->location);
+    PQclear(answer);
+    return rc;
+}
+
+static unsigned long pq_get_session(const struct xa_branch *b)
+{
+    return (unsigned long)PQbackendPID(b->conn);
 }
 
 /* In one phase the number of the transaction replaces a missing row, though not after a crash. */
@@ -254,10 +299,25 @@ static int ask_by_number(struct xa_branch *b, bool *committed)
     return refused(b, ASSENT_UNKNOWN_OUTCOME, "the server is still at work on the commit");
 }
 
+/* A commit is visible as soon as its wait for a synchronous standby is interrupted.  It is replicated once a
+ * later write is acknowledged.  The guard's own question is such a write. */
+static int await_replication(struct xa_branch *b)
+{
+    PGresult *answer;
+    const int rc = run(b,
+                       "select pg_logical_emit_message(true, 'assent', ''::text) "
+                       "where current_setting('synchronous_standby_names') <> ''",
+                       0, NULL, &answer);
+    PQclear(answer);
+    return rc == ASSENT_OK ? rc : ASSENT_UNKNOWN_OUTCOME;
+}
+
 static int pq_outcome(struct xa_branch *b, bool *committed)
 {
-    if (!b->guarded)
-        return ask_by_number(b, committed);
+    if (!b->guarded) {
+        const int rc = ask_by_number(b, committed);
+        return rc == ASSENT_OK && *committed ? await_replication(b) : rc;
+    }
     int rc = assent_guard_pq_outcome(b->conn, &b->call, OUTCOME_WAIT_MS, &b->said);
     if (rc != ASSENT_OK || b->said.outcome == ASSENT_GUARD_UNDECIDED)
         return ASSENT_UNKNOWN_OUTCOME;
@@ -273,6 +333,8 @@ static void pq_leave(struct xa_branch *b)
 const struct xa_driver assent_xa_pq_driver = {
     .start = pq_start,
     .vote = pq_vote,
+    .check = pq_check,
+    .get_session = pq_get_session,
     .ready = pq_ready,
     .send = pq_send,
     .result = pq_result,

@@ -441,9 +441,35 @@ static int tell(struct assent_xa *xa)
     return assent_xa_coordinator_begin(xa->client, xa->xid, xa->timeout_ms, branches, n, xa->detail);
 }
 
+/* If this program dies, the cluster has to finish the branch.  Each connection is checked once. */
+static int check_member(struct assent_xa *xa, struct member *m)
+{
+    struct xa_kept *kept = &m->db.kept;
+    struct xa_resource resource;
+    const unsigned long session = m->driver->get_session(&m->db);
+    if (kept->checked_session == session && strcmp(kept->checked, m->resource) == 0)
+        return ASSENT_OK;
+    int rc = assent_xa_coordinator_describe(xa->client, m->resource, &resource, xa->detail);
+    if (rc != ASSENT_OK)
+        return rc;
+    rc = m->driver->check(&m->db, &resource);
+    if (rc == ASSENT_UNREACHABLE)
+        move(m, GONE);
+    if (rc != ASSENT_OK)
+        return complain(xa, m, rc);
+    memcpy(kept->checked, m->resource, sizeof kept->checked);
+    kept->checked_session = session;
+    return ASSENT_OK;
+}
+
 static int two_phases(struct assent_xa *xa)
 {
-    int rc = ready(xa, XA_ACT_PREPARE);
+    int rc = ASSENT_OK;
+    for (uint32_t i = 0; i < xa->n && rc == ASSENT_OK; i++)
+        if (xa->members[i].stage == AT_WORK && xa->members[i].driver->check != NULL)
+            rc = check_member(xa, &xa->members[i]);
+    if (rc == ASSENT_OK)
+        rc = ready(xa, XA_ACT_PREPARE);
     if (rc == ASSENT_OK)
         rc = tell(xa);
     if (rc == ASSENT_OK)

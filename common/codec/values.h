@@ -23,6 +23,7 @@
 #define WORDS_RESOLUTION    "siblings last_write largest"
 #define WORDS_DATABASE_KIND "postgresql mariadb mysql application"
 #define WORDS_DATABASE_TLS  "prefer disable require verify"
+#define WORDS_ISOLATION     "READ_COMMITTED REPEATABLE_READ SERIALIZABLE"
 #define WORDS_CLOCK_KIND    "lamport vector version sequence"
 #define WORDS_ROLE          "viewer client operator admin"
 

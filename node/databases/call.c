@@ -62,8 +62,12 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
     struct assent_bytes xid;
     c->op = work->op;
     c->token = work->token;
+    c->options = sm_try_options_decode(work->statements);
     r->repeatable = true;
-    if (!work_copy(r, work, &xid)) {
+    r->identification = IDENTIFY_REQUIRE;
+    if (c->options.merged) {
+        task_refuse(r, SM_OUTCOME_SUCCESS, "%s", c->inspects ? "it is a part of the branch before it" : "");
+    } else if (!work_copy(r, work, &xid)) {
         task_refuse(r, SM_OUTCOME_ERROR, "no memory");
     } else if (!traces_read(c, work)) {
         task_refuse(r, SM_OUTCOME_ERROR, "the payload's member \"guard\" is no name of a table");

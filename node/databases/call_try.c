@@ -34,8 +34,15 @@ void call_leave(struct databases_request *r, enum sm_outcome outcome)
     task_reset(r, on_reset);
 }
 
-/* After so many serialization failures in one call, the executor's back-off applies. */
+/* After so many conflicts in one call, the executor's back-off applies. */
 #define CONFLICTS_MAX 8
+
+/* A serialization failure, or max_prepared_transactions.  Both usually pass at once. */
+static bool is_conflict(const struct databases_request *r, const struct conn_answer *a)
+{
+    return r->slot->kind == DIALECT_POSTGRESQL &&
+           (strcmp(a->sqlstate, "40001") == 0 || strcmp(a->sqlstate, "53200") == 0);
+}
 
 static void restart_try(struct databases_request *r, const struct conn_answer *a)
 {
@@ -52,9 +59,8 @@ void call_again(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class == CONN_LOST) {
         task_fail(r, a);
-    } else if (r->slot->kind == DIALECT_POSTGRESQL && strcmp(a->sqlstate, "40001") == 0 &&
-               r->call.conflicts++ < CONFLICTS_MAX) {
-        task_reset(r, restart_try); /* a new snapshot usually succeeds at once */
+    } else if (is_conflict(r, a) && r->call.conflicts++ < CONFLICTS_MAX) {
+        task_reset(r, restart_try);
     } else {
         task_say(r, "%s", a->error);
         call_leave(r, SM_OUTCOME_ERROR);
@@ -358,6 +364,10 @@ static void on_first(struct databases_request *r, const struct conn_answer *a)
 void call_try(struct databases_request *r, const struct conn_answer *a)
 {
     assert(a == NULL);
+    if (r->call.options.slots > 0 && !r->call.admitted) {
+        call_admit(r);
+        return;
+    }
     r->dirty = true;
     script_reset(&r->script);
     task_write(r, DIALECT_TRY_FIRST);

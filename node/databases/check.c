@@ -30,6 +30,8 @@ static const char postgresql_warnings[] =
     "current_setting('synchronous_commit') in ('off', 'local')), "
     "'replication is asynchronous (synchronous_standby_names, synchronous_commit): a failover can lose "
     "branches'), "
+    "(current_setting('max_prepared_transactions')::int - (select count(*) from pg_prepared_xacts) < 16, "
+    "'fewer than 16 of max_prepared_transactions are free: concurrent transactions wait for each other'), "
     "(current_setting('synchronous_standby_names') <> '' and "
     "not exists (select from pg_stat_replication), "
     "'synchronous_standby_names is set, but no standby is connected: branches wait for one'), "
@@ -246,6 +248,9 @@ static void on_settings_read(struct databases_request *r, const struct conn_answ
     for (uint32_t i = 0; a->class == CONN_DONE && i < a->rows->n; i++)
         add_line(r, rows_text(a->rows, i, 0));
     warn_of_wrong_kind(r);
+    if (r->slot->identified && r->slot->found.identity[0] == 0)
+        add_line(r, "the account cannot create or read the table " DATABASES_IDENTITY_TABLE
+                    ": assent may not recognize this database after a move or an upgrade");
     rows_reset(&r->catalogue, 2, STATEMENTS_CHECKED);
     r->run_at = 0;
     if (config->statements != NULL)
@@ -362,6 +367,7 @@ struct databases_request *databases_test(struct databases *db, struct assent_byt
     if (r == NULL)
         return NULL;
     r->fresh = r->accepts_read_only = true;
+    r->identification = IDENTIFY_REQUIRE;
     snprintf(r->call.table, sizeof r->call.table, "%s", ASSENT_GUARD_BRANCH_TABLE);
     task_start(r, begin_test);
     return r;

@@ -20,6 +20,10 @@
 
 #define DATABASES_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 
+/* The table that holds the identity of a database (statemachine/binding.h). */
+#define DATABASES_IDENTITY_TABLE "assent_database"
+
+struct sm_binding;
 struct databases;
 struct databases_request; /* one request under way */
 
@@ -93,6 +97,10 @@ struct databases_config {
     uint64_t (*tag)(void *data); /* sm_resources_tag() */
     /* sm_resource_statements(); NULL: databases_test() checks no statements. */
     void (*statements)(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data);
+    /* sm_binding_load().  NULL, or false: databases are not identified. */
+    bool (*load_binding)(void *data, struct assent_bytes resource, struct sm_binding *out);
+    /* Report a database that differs from the binding.  False: it is another one, and branches are open. */
+    bool (*bind)(void *data, struct assent_bytes resource, uint64_t revision, const struct sm_binding *found);
 };
 
 /* Copies `config`.  ASSENT_NOMEM. */

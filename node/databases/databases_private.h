@@ -4,11 +4,13 @@
  *   pool.c              connections of one resource, and who waits for one
  *   task.c              one request, from its resource to its answer
  *   barrier.c           waits until what a request has found is replicated
+ *   identify.c          checks that a connection leads to the database that has the branches
  *   call.c              branches: what is copied of the work
  *   call_identity.c     what a branch is called in its database
  *   call_resolve.c      confirm and cancel of xa://
  *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
+ *   call_admit.c        keeps some of max_prepared_transactions for transactions that have begun
  *   call_at.c           at://
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
  *   call_clear.c        confirm of at://, for many at a time
@@ -33,6 +35,8 @@
 #include "node/databases/dial.h"
 #include "node/databases/dialect.h"
 #include "node/databases/script.h"
+#include "statemachine/binding.h"
+#include "statemachine/try_options.h"
 
 struct pool;
 TAILQ_HEAD(slots, slot);
@@ -54,6 +58,8 @@ struct slot {
     bool clears; /* it has cleared branches last */
     bool holds;  /* MariaDB: it has prepared this branch, and only this connection can finish it */
     struct prepared_name held;
+    struct sm_binding found; /* its database */
+    bool identified;         /* `found` is complete */
 };
 
 /* Connections of one resource. */
@@ -87,6 +93,7 @@ struct databases {
     void (*closed)(void *data);
     void *closed_data;
     struct databases_metrics metrics;
+    uint64_t admitted, admitted_ended; /* tries that call_admit() has let in; of these, ended */
 };
 
 /* How often a call waits so, 10 ms each. */
@@ -103,26 +110,36 @@ enum task_state {
     TASK_ENDED
 };
 
+/* What a request does about the identity of its database. */
+enum task_identification {
+    IDENTIFY_NEVER,
+    IDENTIFY_REPORT, /* reads and reports it, and runs in any database */
+    IDENTIFY_REQUIRE /* also creates it, and fails in another database than that of the open branches */
+};
+
 /* A branch that is called. */
 struct task_call {
     enum sm_op op;
-    bool is_branch;       /* false for other requests, which use some of these fields too */
-    bool at;              /* at://, else xa:// */
-    bool guarded;         /* its guard row is a part of it: without the row it has not committed */
-    bool retried;         /* the table of guard rows was made meanwhile */
-    bool noted;           /* the coordinator has written a guard row itself */
-    bool inspects;        /* it only reads what a confirm would find */
-    bool acknowledged;    /* MariaDB has answered OK to a commit outside the session of the branch */
-    bool detaches;        /* the server detaches branches when it prepares them */
-    uint32_t polls;       /* for closing sessions */
-    uint32_t quiet_polls; /* of these, the last ones that found none */
-    uint32_t number;      /* of a statement, from 1 */
-    uint32_t pauses;      /* so often it has waited for another session to end */
-    uint32_t conflicts;   /* serialization failures of the try */
-    uint32_t opening;     /* so many statements of the list come before those of the branch */
-    uint32_t closing;     /* the position of the first one that follows them */
-    bool may_commit;      /* MariaDB: one of the branch's statements could end a transaction */
-    task_step opened;     /* gets the answer if one of these ended the list */
+    struct sm_try_options options;
+    bool admitted;
+    uint64_t admitted_ended; /* of the module, when the prepared transactions were counted */
+    bool is_branch;          /* false for other requests, which use some of these fields too */
+    bool at;                 /* at://, else xa:// */
+    bool guarded;            /* its guard row is a part of it: without the row it has not committed */
+    bool retried;            /* the table of guard rows was made meanwhile */
+    bool noted;              /* the coordinator has written a guard row itself */
+    bool inspects;           /* it only reads what a confirm would find */
+    bool acknowledged;       /* MariaDB has answered OK to a commit outside the session of the branch */
+    bool detaches;           /* the server detaches branches when it prepares them */
+    uint32_t polls;          /* for closing sessions */
+    uint32_t quiet_polls;    /* of these, the last ones that found none */
+    uint32_t number;         /* of a statement, from 1 */
+    uint32_t pauses;         /* so often it has waited for another session to end */
+    uint32_t conflicts;      /* so often the try has begun again */
+    uint32_t opening;        /* so many statements of the list come before those of the branch */
+    task_step opened;        /* gets the answer if one of these ended the list */
+    uint32_t closing;        /* the position of the first one that follows them */
+    bool may_commit;         /* MariaDB: one of the branch's statements could end a transaction */
     struct prepared_name name;
     struct prepared_name alias;      /* the name without the incarnation, if a program may have used it */
     enum prepared_spelling spelling; /* of `name`, once the database has listed it */
@@ -146,8 +163,10 @@ struct databases_request {
     uint32_t timeout_ms; /* of the whole */
     task_step begin;     /* on a fresh connection; `a` is NULL */
     task_step next;
-    bool patient;           /* may wait for locks of other branches, so it leaves connections to others */
-    bool repeatable;        /* may begin again when a kept connection was dead */
+    bool patient;    /* may wait for locks of other branches, so it leaves connections to others */
+    bool repeatable; /* may begin again when a kept connection was dead */
+    enum task_identification identification;
+    bool created_identity;
     bool fresh;             /* wants a new connection, for its login */
     bool accepts_read_only; /* runs on a read-only server too, if there is no other */
     bool dirty;             /* the session has to be reset before somebody else uses it */
@@ -232,6 +251,11 @@ struct assent_bytes task_copy(char **at, struct assent_bytes text);
 /* Set the sentence of the answer. */
 void task_say(struct databases_request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* ---- identify.c ---- */
+
+/* Go on with r->begin if the connection's database is the right one; else end the request. */
+void identify_database(struct databases_request *r);
+
 /* ---- barrier.c ---- */
 
 #define BARRIER_STALLED_ERROR "no synchronous standby acknowledges writes"
@@ -254,6 +278,8 @@ void call_resolve(struct databases_request *r, const struct conn_answer *a);
 void call_read_traces(struct databases_request *r);
 void call_inspect(struct databases_request *r, const struct conn_answer *a);
 void call_end_inspection(struct databases_request *r, enum databases_evidence evidence);
+/* Go on with call_try() when the server has space for all branches of the transaction. */
+void call_admit(struct databases_request *r);
 void call_try(struct databases_request *r, const struct conn_answer *a);
 /* Write the statements of a try behind what opens its transaction (perhaps nothing), then what prepares or
  * commits it, and run all.  `opened` gets the answer if something before the statements went wrong.  False:

@@ -142,6 +142,9 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
         {"insert into {table} (xid, branch, state, token) select '', '', 0, 0 where false",
          "insert into {table} (xid, branch, state, token) "
          "select '', '', 0, 0 from dual where false"},
+    [DIALECT_SLOTS] = {"select count(*), current_setting('max_prepared_transactions'), "
+                       "count(*) filter (where gid = {name}) from pg_prepared_xact()",
+                       ""},
     [DIALECT_PAUSE] = {"select pg_sleep(0.01)", "select sleep(0.01)"},
     [DIALECT_SCAN] = {"select gid, (extract(epoch from clock_timestamp() - prepared) * 1000)::bigint, owner, "
                       "database from pg_prepared_xacts where database = current_database() "

@@ -45,9 +45,10 @@ enum dialect_text {
     DIALECT_GUARD_CREATE,
     DIALECT_GUARD_TABLE, /* the same for people: only what makes the table */
     DIALECT_GUARD_PROBE, /* changes nothing, and fails if no row could be written */
-    DIALECT_PAUSE,       /* 10 ms */
-    DIALECT_SCAN,        /* rows for dialect_listed() */
-    DIALECT_TEST,        /* one row: version, what must not be "0", what must be "0" */
+    DIALECT_SLOTS, /* PostgreSQL: one row: prepared transactions, their limit, 1 if the branch is among them */
+    DIALECT_PAUSE, /* 10 ms */
+    DIALECT_SCAN,  /* rows for dialect_listed() */
+    DIALECT_TEST,  /* one row: version, what must not be "0", what must be "0" */
     DIALECT_TEXT_NR
 };
 

@@ -80,6 +80,7 @@ static struct databases_request *create_scan(struct databases *db, struct assent
     r->repeatable = true;
     r->rows_max = rows_max;
     r->call.at = with_at;
+    r->identification = IDENTIFY_REPORT;
     task_start(r, scan_begin);
     return r;
 }

@@ -46,6 +46,7 @@ static void leave(struct databases_request *r)
     if (r->pool != NULL)
         pool_leave(r, r->broken);
     r->state = TASK_ENDED;
+    r->db->admitted_ended += r->call.admitted;
     clear_left(r);
     uv_close((uv_handle_t *)&r->timer, on_closed);
 }
@@ -235,7 +236,7 @@ void task_connected(struct databases_request *r, const struct conn_answer *a)
     r->state = TASK_RUNNING;
     r->asked = false;
     task_limit(r);
-    r->begin(r, NULL);
+    identify_database(r);
 }
 
 /* ---- statements ---- */
@@ -269,6 +270,20 @@ void task_run(struct databases_request *r, const struct conn_statement *list, ui
     r->slot->conn->driver->run(r->slot->conn, list, n, on_answer, r);
 }
 
+/* The higher of the level that the branch names and the session's default; NULL: it names none. */
+static const char *choose_isolation(const struct databases_request *r)
+{
+    static const char *const levels[] = {[SM_READ_COMMITTED] = "read committed",
+                                         [SM_REPEATABLE_READ] = "repeatable read",
+                                         [SM_SERIALIZABLE] = "serializable"};
+    const char *configured = r->slot->conn->isolation;
+    const enum sm_isolation named = r->call.options.isolation;
+    const enum sm_isolation lowest = strncasecmp(configured, "read", 4) == 0          ? SM_READ_COMMITTED
+                                     : strncasecmp(configured, "repeatable", 10) == 0 ? SM_REPEATABLE_READ
+                                                                                      : SM_SERIALIZABLE;
+    return named == SM_ISOLATION_DEFAULT ? NULL : levels[named > lowest ? named : lowest];
+}
+
 void task_write(struct databases_request *r, enum dialect_text text)
 {
     uint32_t limit = left_ms(r) + 1, wait = limit / 2 + 1;
@@ -280,6 +295,7 @@ void task_write(struct databases_request *r, enum dialect_text text)
                                           .branch = r->call.branch,
                                           .token = r->call.token,
                                           .table = r->call.table,
+                                          .isolation = choose_isolation(r),
                                           .seen = r->pool->at_seen,
                                           .may_commit = r->call.may_commit,
                                           .pooled = r->slot->conn->pooled,

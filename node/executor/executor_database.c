@@ -1,10 +1,12 @@
 /* The call of a branch that is a registered database: the same slots, time limits and reports as over
  * HTTP; what it does there is the business of databases.h. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/planted.h"
 #include "node/executor/executor_private.h"
+#include "statemachine/try_options.h"
 
 void database_try_place(struct place *place)
 {
@@ -33,6 +35,35 @@ static void on_database(void *data, const struct databases_answer *answer)
     call_answered(c, outcome, error);
 }
 
+/* Append the statements of the branches that are merged into this one.  Gives the block that holds them all,
+ * to be freed; NULL: no memory. */
+static uint8_t *merge_statements(struct call *c, struct sm_work *work)
+{
+    struct sm *sm = c->ex->config.sm;
+    struct sm_work_cursor cursor = {.size = 0};
+    struct sm_work part = *work;
+    uint8_t *all = NULL;
+    size_t size = 0;
+    sm_work_begin(sm, &cursor);
+    for (;;) {
+        uint8_t *longer = realloc(all, size + part.statements.size);
+        if (longer == NULL)
+            free(all);
+        all = longer;
+        if (all == NULL)
+            break;
+        memcpy(all + size, part.statements.base, part.statements.size);
+        size += part.statements.size;
+        if (!sm_try_options_decode(part.statements).followed)
+            break;
+        const bool found = sm_work_of_branch(sm, &cursor, work->xid, part.ordinal + 1, &part);
+        assert(found);
+    }
+    sm_work_end(sm, &cursor);
+    work->statements = (struct assent_bytes){all, size};
+    return all;
+}
+
 const char *database_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms)
 {
     struct databases *databases = c->ex->config.databases;
@@ -42,7 +73,15 @@ const char *database_call(struct call *c, const struct sm_work *work, uint32_t t
     if (PLANTED(ONE_SIDE_COMMITS) && work->op == SM_OP_CONFIRM && work->url.size > 5 &&
         work->url.base[5] == 'm')
         call.op = SM_OP_CANCEL;
+    const struct sm_try_options options = sm_try_options_decode(work->statements);
+    uint8_t *merged = NULL;
+    if (work->op == SM_OP_TRY && options.followed && !options.merged) {
+        merged = merge_statements(c, &call);
+        if (merged == NULL)
+            return "out of memory";
+    }
     c->database = databases_call(databases, &call, timeout_ms, on_database, c);
+    free(merged);
     return c->database != NULL ? NULL : "out of memory";
 }
 

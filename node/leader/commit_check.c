@@ -11,6 +11,7 @@
 #include "node/databases/databases.h"
 #include "node/replica/context.h"
 #include "node/seal/seal.h"
+#include "statemachine/binding.h"
 
 /* For one branch; below what an HTTP request may take. */
 #define TIMEOUT_MS 5000u
@@ -23,6 +24,7 @@ struct commit_check {
     struct databases_request *request;
     struct raftlog_propose rollback;
     bool required;                    /* an unreachable database fails the commit */
+    bool vouched;                     /* the client has seen each prepare succeed */
     uint32_t next;                    /* ordinal of the next branch */
     char branch[256];                 /* the one that is inspected, for messages */
     struct assent_bytes command, xid; /* in `copies`; the xid as stored */
@@ -104,6 +106,19 @@ static int inspect_branch(struct commit_check *check, struct sm_work *work)
     return ASSENT_OK;
 }
 
+/* A client cannot vouch for replication: a prepare also succeeds when its wait for the standby is
+ * interrupted, and MariaDB's may not wait at all. */
+static bool needs_inspection(const struct commit_check *check, const struct sm_work *work)
+{
+    const size_t scheme = sizeof "xa://" - 1;
+    struct sm_binding binding;
+    if (!database_url(work->url) || !check->vouched)
+        return database_url(work->url);
+    sm_binding_load(check->node->sm, (struct assent_bytes){work->url.base + scheme, work->url.size - scheme},
+                    &binding);
+    return binding.synchronous;
+}
+
 /* Begin with the next branch at a database.  ASSENT_NOT_FOUND: nothing is left to verify. */
 static int inspect_next(struct commit_check *check)
 {
@@ -119,7 +134,7 @@ static int inspect_next(struct commit_check *check)
         sm_work_begin(node->sm, &cursor);
         while (status == ASSENT_NOT_FOUND &&
                sm_work_of_branch(node->sm, &cursor, check->xid, check->next++, &work))
-            if (database_url(work.url))
+            if (needs_inspection(check, &work))
                 status = inspect_branch(check, &work);
         sm_work_end(node->sm, &cursor);
     }
@@ -167,9 +182,10 @@ static int start_check(struct node *node, struct raftlog_propose *req, struct as
     struct command command;
     char why[128];
     codec_arena_init(&arena);
-    const bool wanted = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK &&
-                        !codec_as_bool(codec_at(command.args, TXN_COMMIT_PREPARED));
-    const bool required = wanted && codec_kind(codec_at(command.args, TXN_COMMIT_PREPARED)) == CODEC_BOOL;
+    const bool wanted = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK;
+    const bool vouched = wanted && codec_as_bool(codec_at(command.args, TXN_COMMIT_PREPARED));
+    const bool required =
+        wanted && !vouched && codec_kind(codec_at(command.args, TXN_COMMIT_PREPARED)) == CODEC_BOOL;
     struct commit_check *check =
         wanted ? create_check(bytes, codec_as_bytes(codec_at(command.args, TXN_COMMIT_XID))) : NULL;
     codec_arena_close(&arena);
@@ -179,6 +195,7 @@ static int start_check(struct node *node, struct raftlog_propose *req, struct as
     check->req = req;
     check->cb = cb;
     check->required = required;
+    check->vouched = vouched;
     const int status = inspect_next(check);
     if (status != ASSENT_OK)
         free(check);

@@ -1,5 +1,6 @@
 /* Before a commit goes into the log, the leader verifies that every branch at a registered database is
- * prepared there, unless the client vouches for that with the field `prepared`.
+ * prepared there, unless the client vouches for that with the field `prepared`.  Databases with
+ * synchronous replication are verified even then.
  *
  *     every branch is prepared ----> the commit is proposed
  *     one is not ------------------> a rollback is proposed, then the commit, which the log refuses

@@ -18,6 +18,8 @@ int resource_remove(struct apply *a)
         database_used(a->txn, name, who, sizeof(who)))
         return refuse(a, ASSENT_CONFLICT, "%s uses it; `force` removes it all the same", who);
     resource_delete(a->txn, name);
+    if (a->level >= LEVEL_BINDINGS && !database_has_branches(a->txn, name, who, sizeof(who)))
+        binding_delete(a->txn, name);
     audit_act(a, "resource_remove", (struct assent_bytes){NULL, 0}, name, RESOURCE_REMOVE_BY);
     codec_map(a->out, 1);
     codec_pair_text(a->out, "resource", name);

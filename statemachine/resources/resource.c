@@ -270,7 +270,7 @@ static void put_on_record(struct apply *a, const struct sm_resource *r)
 
 /* Register a database, or say anew where it is and how to log in.  Who says the same again, as
  * programs that set machines up do, changes nothing: connections stay. */
-int resource_put(struct apply *a)
+int resource_register(struct apply *a, const char *user)
 {
     struct sm_resource r = {.name = arg_bytes(a->command, RESOURCE_PUT_RESOURCE), .revision = a->token}, old;
     char address[ADDRESS_ROOM];
@@ -290,9 +290,12 @@ int resource_put(struct apply *a)
     const bool there = resource_load(a->txn, r.name, &old);
     if (!there && store_count(a->txn, STORE_RESOURCES) >= RESOURCES_MAX)
         return refuse(a, ASSENT_LIMIT, "%d resources are registered, which is the most", RESOURCES_MAX);
-    if (there && resource_same(&r, &old))
+    const bool same = there && resource_same(&r, &old);
+    if (same)
         r.revision = old.revision;
-    else
+    if (a->level >= LEVEL_BINDINGS && (rv = binding_move(a, there ? &old : NULL, &r, user)) != ASSENT_OK)
+        return rv;
+    if (!same)
         resource_save(a, &r);
     tag_take(a);
     put_on_record(a, &r);
@@ -400,13 +403,17 @@ int query_resource_kind(struct apply *a)
     if (!resource_load(a->txn, name, &r))
         return resource_refuse_unknown(a, name);
     const bool postgresql = bytes_equal(r.kind, bytes_of("postgresql"));
-    codec_map(a->out, postgresql ? 5 : 3);
+    struct sm_binding bound;
+    binding_load(a->txn, name, &bound);
+    codec_map(a->out, postgresql ? 7 : 4);
     codec_pair_text(a->out, "resource", r.name);
     codec_pair_text(a->out, "kind", r.kind);
     if (postgresql) {
-        codec_pair_text(a->out, "user", r.user);
-        codec_pair_text(a->out, "database", r.database);
+        codec_pair_text(a->out, "user", bound.role[0] != 0 ? bytes_of(bound.role) : r.user);
+        codec_pair_text(a->out, "database", bound.database[0] != 0 ? bytes_of(bound.database) : r.database);
+        codec_pair_cstr(a->out, "location", bound.location);
     }
+    codec_pair_cstr(a->out, "identity", bound.identity);
     write_tag(a);
     return ASSENT_OK;
 }

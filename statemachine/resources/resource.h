@@ -11,13 +11,26 @@
 #define STATEMACHINE_RESOURCE_H
 
 #include "statemachine/apply.h"
+#include "statemachine/binding.h"
 
 /* `out` borrows from the store, until the next write or the end of `txn`.  False: there is none. */
 bool resource_load(struct store_txn *txn, struct assent_bytes name, struct sm_resource *out);
 void resource_delete(struct store_txn *txn, struct assent_bytes name);
 /* The refusal NOT_FOUND. */
 int resource_refuse_unknown(struct apply *a, struct assent_bytes name);
+/* Apply COMMAND_RESOURCE_PUT.  `user` names an unfinished transaction with a branch there; NULL: none. */
+int resource_register(struct apply *a, const char *user);
 /* 0 before the first resource. */
 uint64_t resources_tag(struct store_txn *txn);
+
+/* ---- binding.c ---- */
+
+void binding_load(struct store_txn *txn, struct assent_bytes resource, struct sm_binding *out);
+void binding_save(struct store_txn *txn, struct assent_bytes resource, const struct sm_binding *binding);
+void binding_delete(struct store_txn *txn, struct assent_bytes resource);
+/* The part of COMMAND_RESOURCE_PUT that concerns the binding: keep it for the branches of `user`, release it
+ * if there are none, or refuse.  `from` is NULL for a new resource. */
+int binding_move(struct apply *a, const struct sm_resource *from, const struct sm_resource *to,
+                 const char *user);
 
 #endif /* STATEMACHINE_RESOURCE_H */

@@ -14,6 +14,7 @@
 #define STATEMACHINE_BRANCH_H
 
 #include "statemachine/transactions/txn.h"
+#include "statemachine/try_options.h"
 
 /* Numbers are stored and never reused. */
 enum branch_status {
@@ -65,7 +66,8 @@ struct branch_plan {
     uint32_t retry_given;           /* from a command: the values it names, as retry_given() has them */
     uint32_t acknowledge_ms;        /* 202 waits for an acknowledgement so long; 0: 202 is ONGOING */
     struct assent_bytes statements; /* as stored: walk with sm_work_statement() */
-    const struct codec_node *statement_list;                      /* as in the command */
+    const struct codec_node *statement_list; /* as in the command */
+    struct sm_try_options try_options;
     char database_url[sizeof("xa://") + RESOURCE_NAME_BYTES_MAX]; /* private: database.h */
 
     bool keep_result;                     /* these three: result.h */

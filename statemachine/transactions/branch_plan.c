@@ -235,12 +235,15 @@ static size_t plan_statements_size(const struct branch_plan *p, size_t sources)
 
 static void plan_statements_put(struct row_writer *w, const struct branch_plan *p)
 {
+    const size_t first = w->size + 4;
     if (p->statement_list == NULL) {
         row_put_bytes(w, p->statements);
-        return;
+    } else {
+        row_put_u32(w, (uint32_t)statements_size(p->statement_list));
+        statements_put(w, p->statement_list);
     }
-    row_put_u32(w, (uint32_t)statements_size(p->statement_list));
-    statements_put(w, p->statement_list);
+    if (w->size > first)
+        w->base[first] = (uint8_t)((w->base[first] & 1) | sm_try_options_encode(p->try_options));
 }
 
 #define PLAN_BYTES_SMALL 1024
@@ -295,6 +298,7 @@ uint64_t branch_hash_plan(const struct branch_plan *plan, uint64_t seed)
     p.registered_us = 0;
     p.payload.size = 0;
     p.business_data = false;
+    p.try_options = (struct sm_try_options){.isolation = p.try_options.isolation};
     p.retry = (struct retry_policy){0};
     const struct row_writer w = encode_plan(&p, small);
     const uint64_t hash = store_hash(row_written(&w), seed);
@@ -364,6 +368,7 @@ static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
     p->acknowledge_ms = row_take_u32(&r);
     if (r.size > 0)
         p->statements = row_take_bytes(&r);
+    p->try_options = sm_try_options_decode(p->statements);
     p->sources = r;
 }
 
@@ -484,7 +489,8 @@ bool branch_same(struct apply *a, struct assent_bytes xid, const struct txn *t, 
            bytes_equal(there.url[SM_OP_TRY], p->url[SM_OP_TRY]) && there.protocol == p->protocol &&
            there.protocol_given == p->protocol_given && there.acknowledge_ms == p->acknowledge_ms &&
            policy_same(a, t, &there, p) && bytes_equal(there.payload, p->payload) &&
-           statements_same(there.statements, p->statement_list) && there.keep_result == p->keep_result &&
+           statements_same(there.statements, p->statement_list) &&
+           there.try_options.isolation == p->try_options.isolation && there.keep_result == p->keep_result &&
            result_sources_same(there.sources, p->source_list) &&
            branch_headers_same(there.headers, p->header_map);
 }

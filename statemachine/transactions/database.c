@@ -48,12 +48,31 @@ static int resource_parse(struct apply *a, const struct codec_node *args, uint32
     return ASSENT_OK;
 }
 
+static int parse_isolation(struct apply *a, struct assent_bytes word, struct branch_plan *p)
+{
+    static const char *const words[] = {[SM_READ_COMMITTED] = "READ_COMMITTED",
+                                        [SM_REPEATABLE_READ] = "REPEATABLE_READ",
+                                        [SM_SERIALIZABLE] = "SERIALIZABLE"};
+    if (word.size == 0)
+        return ASSENT_OK;
+    if (codec_size(p->statement_list) == 0)
+        return refuse(a, ASSENT_INVALID, "isolation: only a branch with statements has a level");
+    for (enum sm_isolation level = SM_READ_COMMITTED; level <= SM_SERIALIZABLE; level++)
+        if (bytes_equal(word, bytes_of(words[level]))) {
+            p->try_options.isolation = level;
+            return ASSENT_OK;
+        }
+    return refuse(a, ASSENT_INVALID, "isolation: READ_COMMITTED, REPEATABLE_READ or SERIALIZABLE");
+}
+
 int database_parse(struct apply *a, const struct codec_node *args, uint32_t skip, enum txn_mode mode,
                    struct branch_plan *p)
 {
     int rv = resource_parse(a, args, skip, mode, p);
     p->statement_list = field(args, TXN_BRANCH_STATEMENTS, skip);
     uint32_t n = codec_size(p->statement_list);
+    if (rv == ASSENT_OK)
+        rv = parse_isolation(a, codec_as_bytes(field(args, TXN_BRANCH_ISOLATION, skip)), p);
     if (rv != ASSENT_OK || n == 0)
         return rv;
     if (!a->catalogue)
@@ -162,6 +181,64 @@ uint32_t *database_order(const struct codec_node *list)
     return order;
 }
 
+/* ---- tries that would wait for their own transaction ---- */
+
+static bool can_merge(const struct branch_plan *before, const struct branch_plan *p)
+{
+    return codec_size(before->statement_list) > 0 && codec_size(p->statement_list) > 0 &&
+           bytes_equal(before->url[SM_OP_TRY], p->url[SM_OP_TRY]) &&
+           bytes_equal(before->payload, p->payload) && before->timeout_ms == p->timeout_ms &&
+           before->try_options.isolation == p->try_options.isolation;
+}
+
+static void merge_branches(struct branch_plan *plans, uint32_t n)
+{
+    uint32_t statements = 0; /* of the current local transaction */
+    for (uint32_t i = 0; i < n; i++) {
+        const uint32_t own = codec_size(plans[i].statement_list);
+        if (i > 0 && can_merge(&plans[i - 1], &plans[i]) && statements + own <= STATEMENTS_MAX)
+            plans[i - 1].try_options.followed = plans[i].try_options.merged = true;
+        else
+            statements = 0;
+        statements += own;
+    }
+}
+
+/* The address of the PostgreSQL server in which the coordinator prepares the branch; empty: none. */
+static struct assent_bytes find_preparing_server(struct apply *a, const struct branch_plan *p)
+{
+    struct sm_resource resource;
+    if (codec_size(p->statement_list) > 0 && !p->try_options.merged && p->url[SM_OP_TRY].base[0] == 'x' &&
+        resource_load(a->txn, database_of(p->url[SM_OP_TRY]), &resource) &&
+        bytes_equal(resource.kind, bytes_of("postgresql")))
+        return resource.address;
+    return (struct assent_bytes){NULL, 0};
+}
+
+#define SLOT_BRANCHES_MAX 64 /* later branches are not counted */
+
+static void count_slots(struct apply *a, struct branch_plan *plans, uint32_t n)
+{
+    struct assent_bytes servers[SLOT_BRANCHES_MAX];
+    for (uint32_t i = 0; i < n && i < SLOT_BRANCHES_MAX; i++) {
+        uint32_t first = 0;
+        servers[i] = find_preparing_server(a, &plans[i]);
+        while (first < i && !bytes_equal(servers[first], servers[i]))
+            first++;
+        uint8_t *slots = &plans[first].try_options.slots;
+        if (servers[i].size > 0 && first < i && *slots < SM_TRY_SLOTS_MAX)
+            *slots = (uint8_t)(*slots == 0 ? 2 : *slots + 1);
+    }
+}
+
+void database_arrange(struct apply *a, const struct txn *t, struct branch_plan *plans, uint32_t n)
+{
+    if (a->level < LEVEL_TRY_OPTIONS || t->order != TXN_TRIES || n < 2)
+        return;
+    merge_branches(plans, n);
+    count_slots(a, plans, n);
+}
+
 /* ---- statements ---- */
 
 size_t statements_size(const struct codec_node *list)
@@ -185,7 +262,7 @@ bool sm_work_statement(struct assent_bytes *statements, struct assent_bytes *sql
 {
     if (statements->size == 0)
         return false;
-    *any = row_take_u8(statements) != 0;
+    *any = (row_take_u8(statements) & 1) != 0;
     *sql = row_take_bytes(statements);
     return true;
 }

@@ -45,10 +45,14 @@ int database_check_all(struct apply *a, struct assent_bytes xid, const struct tx
  *
  * Gives the positions in the list, the caller's to free; NULL: none has statements. */
 uint32_t *database_order(const struct codec_node *list);
+/* Set the options (try_options.h) that keep the branches, in that order, from waiting for each other. */
+void database_arrange(struct apply *a, const struct txn *t, struct branch_plan *plans, uint32_t n);
 
 /* Does a business type name this resource, or a branch of a transaction that has not ended?  `who` says
  * which.  Where there are too many transactions to look at, nobody can tell, and that counts as use. */
 bool database_used(struct store_txn *store, struct assent_bytes resource, char *who, size_t size);
+/* The same for transactions only. */
+bool database_has_branches(struct store_txn *store, struct assent_bytes resource, char *who, size_t size);
 /* business.c's part: the first type that does, borrowed from the store. */
 bool business_uses(struct store_txn *store, struct assent_bytes resource, struct assent_bytes *type);
 

@@ -33,12 +33,17 @@ static bool txn_uses(void *data, struct store_txn *store, struct assent_bytes xi
 
 bool database_used(struct store_txn *store, struct assent_bytes resource, char *who, size_t size)
 {
-    struct look l = {resource, LOOKS_MAX, who, size};
     struct assent_bytes type;
     if (business_uses(store, resource, &type)) {
         snprintf(who, size, "the business type %.*s", (int)type.size, (const char *)type.base);
         return true;
     }
+    return database_has_branches(store, resource, who, size);
+}
+
+bool database_has_branches(struct store_txn *store, struct assent_bytes resource, char *who, size_t size)
+{
+    struct look l = {resource, LOOKS_MAX, who, size};
     return txn_unfinished_find(store, TXN_MODE_XA, txn_uses, &l) ||
            txn_unfinished_find(store, TXN_MODE_AT, txn_uses, &l) ||
            txn_unfinished_find(store, TXN_MODE_TCC, txn_uses, &l);

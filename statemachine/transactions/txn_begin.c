@@ -298,8 +298,8 @@ static int begin_answer(struct apply *a, struct assent_bytes xid, const struct t
     return ASSENT_OK;
 }
 
-static int begin_write(struct apply *a, struct assent_bytes xid, struct txn *t,
-                       const struct branch_plan *plans, uint32_t n)
+static int begin_write(struct apply *a, struct assent_bytes xid, struct txn *t, struct branch_plan *plans,
+                       uint32_t n)
 {
     int rv = nest_check(a, t);
     if (rv == ASSENT_OK)
@@ -310,6 +310,7 @@ static int begin_write(struct apply *a, struct assent_bytes xid, struct txn *t,
         t->status = TXN_RUNNING;
         t->token = a->token;
     }
+    database_arrange(a, t, plans, n);
     txn_write(a, xid, t, plans, n, TXN_BEGIN_OPTIONS);
     nest_join(a, xid, t);
     if (t->execute)

@@ -361,6 +361,31 @@ static void what_the_cluster_refuses_is_never_prepared(void **state)
     assert_free();
 }
 
+static void what_the_cluster_could_not_finish_is_never_prepared(void **state)
+{
+    static const struct {
+        struct xa_resource resource;
+        const char *why;
+    } rows[] = {{{"plain", "postgres", ""}, "cannot finish a branch of the role guard"},
+                {{"guard", "template1", ""}, "the resource is template1"},
+                {{"guard", "postgres", "1:5"}, "another server"}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        cluster.resource = rows[i].resource;
+        move_money();
+        assert_int_equal(assent_xa_commit(xa), ASSENT_INVALID);
+        assert_non_null(strstr(assent_xa_detail(xa), rows[i].why));
+        assert_int_equal(cluster.begins, 0);
+        assert_free();
+    }
+    snprintf(cluster.resource.location, sizeof cluster.resource.location, "%ld:%ld",
+             pq_number(pg, "select system_identifier from pg_control_system()"),
+             pq_number(pg, "select oid from pg_database where datname = 'postgres'"));
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_balances(990, 1010);
+}
+
 static void without_an_answer_the_cluster_is_asked_again(void **state)
 {
     (void)state;
@@ -708,6 +733,7 @@ int main(int argc, char **argv)
         CLAIM(a_failed_statement_rolls_everything_back),
         CLAIM(a_refused_prepare_rolls_everything_back),
         CLAIM(what_the_cluster_refuses_is_never_prepared),
+        CLAIM(what_the_cluster_could_not_finish_is_never_prepared),
         CLAIM(without_an_answer_the_cluster_is_asked_again),
         CLAIM(a_rollback_of_the_cluster_is_followed),
         CLAIM(a_branch_that_the_leader_has_committed_is_no_error),

@@ -17,6 +17,14 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
     return ASSENT_OK;
 }
 
+int assent_xa_coordinator_describe(struct assent_client *client, const char *resource,
+                                   struct xa_resource *out, char detail[XA_DETAIL_BYTES])
+{
+    (void)client, (void)resource, (void)detail;
+    *out = cluster.resource;
+    return ASSENT_OK;
+}
+
 int assent_xa_coordinator_begin(struct assent_client *client, const char *xid, uint32_t timeout_ms,
                                 const struct xa_coordinator_branch *branches, uint32_t n,
                                 char detail[XA_DETAIL_BYTES])

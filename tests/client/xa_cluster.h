@@ -6,10 +6,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client/xa/coordinator.h"
+
 #define XA_CLUSTER_TAG UINT64_C(0x1f3a9c04b2d7)
 
 struct xa_cluster {
     /* the script */
+    struct xa_resource resource;        /* of every resource */
     int begin;                          /* code of the next begins */
     int commits[4];                     /* codes of the next commits, in order; ASSENT_OK behind them */
     void (*at_commit)(const char *xid); /* runs before a commit is answered; may be NULL */

@@ -71,6 +71,17 @@ static const struct field resource_put_fields[] = {
     [RESOURCE_PUT_TLS] = WORD("tls", 0, WORDS_DATABASE_TLS),
     [RESOURCE_PUT_POOL] = UINT("pool", 0, RESOURCE_POOL_MAX),
     WHO_AND_WHY(RESOURCE_PUT_BY),
+    [RESOURCE_PUT_FORCE] = BOOL("force", SINCE(11)),
+    END,
+};
+static const struct field resource_bind_fields[] = {
+    [RESOURCE_BIND_RESOURCE] = DATABASE(REQ),
+    [RESOURCE_BIND_REVISION] = UINT("revision", 0, 0),
+    [RESOURCE_BIND_IDENTITY] = TEXT("identity", 0, BINDING_TEXT_BYTES_MAX),
+    [RESOURCE_BIND_LOCATION] = TEXT("location", 0, BINDING_TEXT_BYTES_MAX),
+    [RESOURCE_BIND_ROLE] = TEXT("role", 0, BINDING_TEXT_BYTES_MAX),
+    [RESOURCE_BIND_DATABASE] = TEXT("database", 0, BINDING_TEXT_BYTES_MAX),
+    [RESOURCE_BIND_SYNCHRONOUS] = BOOL("synchronous", 0),
     END,
 };
 static const struct field resource_remove_fields[] = {

@@ -23,6 +23,8 @@
     /* a database whose branches the cluster finishes itself */ \
     X(COMMAND_RESOURCE_PUT, 79, resource_put, FOR_ALL(ADMIN), 3, EFFECT_BEGINS) \
     X(COMMAND_RESOURCE_REMOVE, 80, resource_remove, FOR_ALL(ADMIN), 3, EFFECT_FREES) \
+    /* the leader has identified the database behind a resource: statemachine/binding.h */ \
+    X(COMMAND_RESOURCE_BIND, 99, resource_bind, INTERNAL, 11, EFFECT_FREES) \
     /* who may log in, and what they may do then; also what lowers a role, and lets in who makes room */ \
     X(COMMAND_IDENTITY_PUT, 82, identity_put, FOR_ALL(ADMIN), 4, EFFECT_DECIDES) \
     /* a stolen token has to go at once */ \
@@ -102,7 +104,18 @@ enum {
     RESOURCE_PUT_TLS,
     RESOURCE_PUT_POOL,
     RESOURCE_PUT_BY,
-    RESOURCE_PUT_REASON
+    RESOURCE_PUT_REASON,
+    RESOURCE_PUT_FORCE /* although open branches may be in another database */
+};
+#define BINDING_TEXT_BYTES_MAX 255
+enum {
+    RESOURCE_BIND_RESOURCE,
+    RESOURCE_BIND_REVISION, /* of the resource when the connection was opened */
+    RESOURCE_BIND_IDENTITY,
+    RESOURCE_BIND_LOCATION,
+    RESOURCE_BIND_ROLE,
+    RESOURCE_BIND_DATABASE,
+    RESOURCE_BIND_SYNCHRONOUS
 };
 enum {
     RESOURCE_REMOVE_RESOURCE,

@@ -103,7 +103,8 @@ static const struct field statement_fields[] = {
                              OBJECTS("statements", SINCE(3), STATEMENTS_MAX, statement_fields),              \
                          [TXN_BRANCH_LOCKS - (at)] = TEXT("locks", SINCE(5), LOCKS_BYTES_MAX),               \
                          [TXN_BRANCH_FAIL_FAST - (at)] = BOOL("failFast", SINCE(5)),                         \
-                         RESULT_OPTION_FIELDS(TXN_BRANCH_KEEP_RESULT - (at))
+                         RESULT_OPTION_FIELDS(TXN_BRANCH_KEEP_RESULT - (at)),                                \
+                         [TXN_BRANCH_ISOLATION - (at)] = WORD("isolation", SINCE(11), WORDS_ISOLATION)
 static const struct field branch_fields[] = {BRANCH_FIELDS(TXN_BRANCH_BRANCH), END};
 static const struct field txn_branch_fields[] = {
     [TXN_BRANCH_XID] = XID("xid", REQ),

@@ -104,7 +104,7 @@ enum { STATEMENT_SQL, STATEMENT_ANY /* it may change no row */ };
 #define STATEMENT_BYTES_MAX (16u * 1024)
 /* Options of a branch or a step.  They follow its own fields, from position TXN_BRANCH_OPTIONS or
  * SAGA_STEP_OPTIONS on, and the list is closed: the next position is taken in both.  A new field of
- * a branch gets the position after TXN_BRANCH_USE_RESULTS, one of a step the position after
+ * a branch gets the position after TXN_BRANCH_ISOLATION, one of a step the position after
  * SAGA_STEP_USE_RESULTS. */
 enum branch_option {
     BRANCH_OPTION_PROTOCOL,      /* "http" (absent) or "json-rpc" */
@@ -125,6 +125,7 @@ enum branch_option {
 /* Step results, of a branch here and of a step below: `useResults` is the next position. */
 #define TXN_BRANCH_KEEP_RESULT 18
 #define TXN_BRANCH_USE_RESULTS 19
+#define TXN_BRANCH_ISOLATION   20           /* the lowest level at which its statements run */
 #define RESULT_BYTES_MAX       (64u * 1024) /* as JSON text */
 #define RESULT_SOURCES_MAX     16           /* names in `useResults`: a MiB of results */
 /* Longest list of rows: as many as one transaction may hold, with keys of 60 bytes. */

@@ -204,7 +204,7 @@ SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND),
       TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
       WORD("tls", WORDS_DATABASE_TLS), UINT("pool"), UINT("revision"), TIME("changedUs"));
 SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), MAYBE(TEXT, "user"),
-      MAYBE(TEXT, "database"), TEXT("tag"));
+      MAYBE(TEXT, "database"), MAYBE(TEXT, "location"), TEXT("identity"), TEXT("tag"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
 SHAPE(resource_tested, "ResourceTested", TEXT("resource"), UINT("node"), TEXT("version"), UINT("tookUs"),
       MAYBE(TEXT, "advice"), MAYBE(NAMES, "warnings"));

@@ -14,7 +14,8 @@ static const char postgresql_tables[] =
     "select c.oid::regclass from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = "
     "c.relnamespace where n.nspname = coalesce(nullif($1, ''), current_schema()) and n.nspname <> "
     "'assent_at' "
-    "and c.relkind in ('r', 'p') and not c.relispartition and c.relname <> '" ASSENT_GUARD_BRANCH_TABLE "' "
+    "and c.relkind in ('r', 'p') and not c.relispartition and c.relname not in ('" ASSENT_GUARD_BRANCH_TABLE
+    "', 'assent_database') "
     "and not exists (select from pg_catalog.pg_attribute where attrelid = c.oid and attname = "
     "'rollback_info') "
     "and not exists (select from pg_catalog.pg_depend where classid = 'pg_catalog.pg_class'::regclass "
@@ -22,7 +23,8 @@ static const char postgresql_tables[] =
 static const char mariadb_tables[] =
     "select table_name from information_schema.tables where table_schema = database() "
     "and cast(? as binary) in ('', database()) and table_type in ('BASE TABLE', 'SYSTEM VERSIONED') "
-    "and left(table_name, 10) <> 'assent_at_' and table_name <> '" ASSENT_GUARD_BRANCH_TABLE "' "
+    "and left(table_name, 10) <> 'assent_at_' and table_name not in ('" ASSENT_GUARD_BRANCH_TABLE
+    "', 'assent_database') "
     "and table_name not in (select table_name from information_schema.columns "
     "where table_schema = database() and column_name = 'rollback_info') order by 1";
 

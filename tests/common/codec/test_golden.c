@@ -76,6 +76,7 @@ static const struct {
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'7','confirmUrl':'','cancelUrl':'seata://a/AT/r','locks':'t:1',"
                          "'failFast':true}"},
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','keepResult':true,'useResults':['a']}"},
+    {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','isolation':'SERIALIZABLE'}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'7','payload':{'a':1},'over':true}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'b','result':[1]}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x'}"},
@@ -172,8 +173,11 @@ static const struct {
     {COMMAND_RESOURCE_PUT,
      "{'resource':'r','kind':'mariadb','address':'h:1','database':'d','user':'u','passwordFile':'/f',"
      "'passwordVariable':'V','tls':'verify','pool':8,'by':'ann','reason':'r'}"},
+    {COMMAND_RESOURCE_PUT, "{'resource':'r','kind':'mariadb','address':'h:1','user':'u','force':true}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','by':'ann','reason':'r'}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','force':true}"},
+    {COMMAND_RESOURCE_BIND, "{'resource':'r','revision':1,'identity':'i','location':'l','role':'o','database'"
+                            ":'d','synchronous':true}"},
     {COMMAND_INVENTORY_REMOVE, "{'kind':'lamport','name':'n','by':'ann','reason':'r'}"},
     {COMMAND_IDENTITY_PUT, "{'identity':'i','role':'viewer','grants':[{'namespace':'n','role':'client'}],"
                            "'tokenHash':'0a','subject':'CN=i','by':'ann','reason':'r'}"},

@@ -249,6 +249,10 @@ static void the_servers_defaults_do_not_change_the_session(void **state)
 
 /* ---- synchronous replication without a standby ---- */
 
+static const char *const semi_sync[] = {"--log-bin=binlog", "--binlog-format=row",
+                                        "--rpl-semi-sync-master-timeout=4000000000",
+                                        "--rpl-semi-sync-master-wait-point=AFTER_SYNC", NULL};
+
 static void require_standby(bool required)
 {
     if (world_postgresql) {
@@ -262,6 +266,11 @@ static void require_standby(bool required)
     } else {
         world_exec("set global rpl_semi_sync_master_enabled = %d", required);
     }
+    while (!required &&
+           world_number(PG("select count(*) from pg_stat_activity where wait_event = 'SyncRep'",
+                           "select count(*) from information_schema.processlist where info like 'commit%'")) >
+               0)
+        guard_server_wait(&world_server); /* abandoned barriers end */
     world_reopen();
 }
 
@@ -270,7 +279,8 @@ static void expect_wait_at_barrier(enum sm_op op, const struct branch *b)
 {
     struct got got = {.done = false};
     for (uint32_t timeout_ms = 100; strstr(got.error, "no synchronous standby") == NULL; timeout_ms *= 2) {
-        assert_true(timeout_ms < 60000);
+        if (timeout_ms > 30000)
+            fail_msg("%s: %s", b->xid, got.error);
         world_start(op, b, timeout_ms, &got);
         assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_ERROR);
     }
@@ -300,9 +310,6 @@ static void interrupt_wait(void)
 
 static void a_state_that_is_only_visible_does_not_count(void **state)
 {
-    static const char *const semi_sync[] = {"--log-bin=binlog", "--binlog-format=row",
-                                            "--rpl-semi-sync-master-timeout=4000000000",
-                                            "--rpl-semi-sync-master-wait-point=AFTER_SYNC", NULL};
     static const struct {
         struct branch b;
         enum sm_op op;
@@ -320,6 +327,9 @@ static void a_state_that_is_only_visible_does_not_count(void **state)
         world_crash();
         world_restart(semi_sync);
     }
+    /* MariaDB's first AT branch also waits when it fills the cache of a sequence. */
+    const struct branch warm = {"warm", "b", .statements = "insert into undone values (0)", .at = true};
+    expect_success(world_call(SM_OP_TRY, &warm), DATABASES_AS_DECIDED);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct branch *b = &rows[i].b;
         struct got first;
@@ -353,7 +363,7 @@ static void a_prepare_that_does_not_wait_for_the_replica_gets_a_barrier(void **s
     require_standby(true);
     expect_wait_at_barrier(SM_OP_TRY, &b);
     world_crash();
-    world_restart(NULL);
+    world_restart(semi_sync); /* which leaves it disabled */
     expect_success(world_finish(SM_OP_CANCEL, &b), DATABASES_AS_DECIDED);
 }
 

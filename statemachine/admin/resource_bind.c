@@ -1,0 +1,52 @@
+/* The commands that decide which database a resource leads to.  Open branches keep it where it is. */
+#include <stdio.h>
+
+#include "statemachine/apply_admin.h"
+#include "statemachine/resources/resource.h"
+#include "statemachine/transactions/database.h"
+
+#define USER_BYTES_MAX 200
+
+int resource_put(struct apply *a)
+{
+    char user[USER_BYTES_MAX];
+    const bool used =
+        a->level >= LEVEL_BINDINGS &&
+        database_has_branches(a->txn, arg_bytes(a->command, RESOURCE_PUT_RESOURCE), user, sizeof user);
+    return resource_register(a, used ? user : NULL);
+}
+
+static void copy_field(const struct apply *a, uint32_t field, char out[BINDING_TEXT_BYTES_MAX + 1])
+{
+    const struct assent_bytes text = arg_bytes(a->command, field);
+    if (text.size > 0)
+        snprintf(out, BINDING_TEXT_BYTES_MAX + 1, "%.*s", (int)text.size, (const char *)text.base);
+}
+
+int resource_bind(struct apply *a)
+{
+    const struct assent_bytes name = arg_bytes(a->command, RESOURCE_BIND_RESOURCE);
+    struct sm_binding bound, found = {.synchronous = arg_bool(a->command, RESOURCE_BIND_SYNCHRONOUS, false)};
+    struct sm_resource resource;
+    char user[USER_BYTES_MAX];
+    if (!resource_load(a->txn, name, &resource))
+        return resource_refuse_unknown(a, name);
+    if (resource.revision != arg_uint(a->command, RESOURCE_BIND_REVISION, 0))
+        return refuse(a, ASSENT_CONFLICT, "the resource has changed");
+    copy_field(a, RESOURCE_BIND_IDENTITY, found.identity);
+    copy_field(a, RESOURCE_BIND_LOCATION, found.location);
+    copy_field(a, RESOURCE_BIND_ROLE, found.role);
+    copy_field(a, RESOURCE_BIND_DATABASE, found.database);
+    binding_load(a->txn, name, &bound);
+    if (!sm_binding_matches(&bound, &found) && database_has_branches(a->txn, name, user, sizeof user))
+        return refuse(a, ASSENT_CONFLICT, "%s has a branch in another database", user);
+    binding_save(a->txn, name, &found);
+    codec_map(a->out, 0);
+    return ASSENT_OK;
+}
+
+bool sm_resource_has_branches(struct sm *sm, struct assent_bytes resource)
+{
+    char user[USER_BYTES_MAX];
+    return database_has_branches(sm_read(sm), resource, user, sizeof user);
+}

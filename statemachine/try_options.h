@@ -1,0 +1,44 @@
+/* How the statements of a branch run.  The options are stored in the flag byte of its first statement, whose
+ * lowest bit is `any`. */
+#ifndef STATEMACHINE_TRY_OPTIONS_H
+#define STATEMACHINE_TRY_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "assent/types.h"
+
+enum { LEVEL_TRY_OPTIONS = 11 };
+
+/* In ascending order. */
+enum sm_isolation { SM_ISOLATION_DEFAULT, SM_READ_COMMITTED, SM_REPEATABLE_READ, SM_SERIALIZABLE };
+
+#define SM_TRY_SLOTS_MAX 7
+
+struct sm_try_options {
+    enum sm_isolation isolation;
+    /* Adjacent branches in one database share a local transaction.  A prepared branch that waited for its
+     * sibling's lock would be a deadlock that the database cannot see. */
+    bool merged;   /* the branch before it runs its statements, so its own calls do nothing */
+    bool followed; /* the next branch is merged */
+    /* Of a transaction's first branch in a PostgreSQL server: how many it prepares there, if several. */
+    uint8_t slots;
+};
+
+static inline uint8_t sm_try_options_encode(struct sm_try_options o)
+{
+    return (uint8_t)((unsigned)o.isolation << 1 | (unsigned)o.merged << 3 | (unsigned)o.followed << 4 |
+                     (unsigned)o.slots << 5);
+}
+
+/* `statements`: as in struct sm_work. */
+static inline struct sm_try_options sm_try_options_decode(struct assent_bytes statements)
+{
+    const unsigned byte = statements.size > 0 ? statements.base[0] : 0;
+    return (struct sm_try_options){.isolation = (enum sm_isolation)(byte >> 1 & 3),
+                                   .merged = (byte >> 3 & 1) != 0,
+                                   .followed = (byte >> 4 & 1) != 0,
+                                   .slots = (uint8_t)(byte >> 5)};
+}
+
+#endif /* STATEMACHINE_TRY_OPTIONS_H */
