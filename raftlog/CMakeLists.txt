@@ -19,6 +19,7 @@ add_library(assent_raftlog STATIC
     consensus/core_update.c
     consensus/disk_wait.c
     consensus/guard.c
+    consensus/inflight.c
     consensus/membership.c
     consensus/memlog.c
     consensus/read_index.c

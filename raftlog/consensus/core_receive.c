@@ -203,6 +203,14 @@ static int receive_vote_request(struct core *c, struct raft_message *m)
     return rv;
 }
 
+static int receive_append_result(struct core *c, struct raft_message *m)
+{
+    struct core_peer *peer = core_peer(c, m->server_id);
+    if (peer != NULL && m->append_entries_result.rejected > 0)
+        inflight_forget(&peer->inflight, core_match_index(c, peer->id));
+    return receive(c, m, false);
+}
+
 static int receive_raft(struct core *c, const struct message *in, const char *address)
 {
     struct raft_message m = in->raft.raft;
@@ -213,6 +221,8 @@ static int receive_raft(struct core *c, const struct message *in, const char *ad
     switch (m.type) {
     case RAFT_APPEND_ENTRIES:
         return receive_append(c, &m, in->raft.entries);
+    case RAFT_APPEND_ENTRIES_RESULT:
+        return receive_append_result(c, &m);
     case RAFT_INSTALL_SNAPSHOT:
         return receive_install(c, &m, &in->raft.manifest);
     case RAFT_REQUEST_VOTE:

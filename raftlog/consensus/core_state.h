@@ -6,6 +6,7 @@
  *   core_update.c   one raft_step() and everything its update asks for, in order
  *   core_apply.c    committed entries to the application
  *   recall.c        entries whose payload is on the disk only
+ *   inflight.c      entries that need not be sent again
  *   disk_wait.c     votes on their way to the disk; a leader whose disk hangs
  *   membership.c    one change or transfer at a time
  *   read_index.c    linearizable reads
@@ -17,6 +18,7 @@
 #include "raftlog/consensus/core.h"
 #include "raftlog/consensus/disk_wait.h"
 #include "raftlog/consensus/guard.h"
+#include "raftlog/consensus/inflight.h"
 #include "raftlog/consensus/membership.h"
 #include "raftlog/consensus/memlog.h"
 #include "raftlog/consensus/read_index.h"
@@ -42,6 +44,7 @@ struct core_peer {
     uint64_t acked_term;
     uint64_t offered_index, offered_ms; /* newest InstallSnapshot that left */
     uint64_t wants; /* an append to it lacked the payloads from this entry on; 0: none did */
+    struct inflight inflight;
 };
 
 /* A snapshot offered to us by a leader: fetched, then injected, then installed. */

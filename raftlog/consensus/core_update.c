@@ -126,8 +126,17 @@ static uint32_t frame_entries(const struct core *c, uint32_t from, uint32_t n)
 
 void core_send_append(struct core *c, const struct raft_message *m)
 {
-    const struct raft_append_entries *a = &m->append_entries;
+    struct raft_append_entries unsent = m->append_entries;
+    const struct raft_append_entries *a = &unsent;
     struct core_peer *peer = core_peer(c, m->server_id);
+    const uint64_t match = core_match_index(c, m->server_id);
+    const uint32_t skipped =
+        peer != NULL ? inflight_count_sent(&peer->inflight, match, a->prev_log_index, a->n_entries) : 0;
+    if (skipped > 0) {
+        unsent.prev_log_index += skipped;
+        unsent.prev_log_term = memlog_term(&c->log, unsent.prev_log_index);
+        unsent.n_entries -= skipped;
+    }
     uint32_t n = a->n_entries;
     if (core_reserve(c, n) != 0)
         return; /* a lost message */
@@ -141,9 +150,11 @@ void core_send_append(struct core *c, const struct raft_message *m)
         if (n == 0 && c->submitting && peer->left_ms + c->config.heartbeat_ms / 2 > c->now_ms)
             return;
         peer->left_ms = c->now_ms;
+        inflight_add(&peer->inflight, match, a->prev_log_index, n);
     }
     struct message out = {.type = MESSAGE_RAFT, .from = c->config.id};
     out.raft.raft = *m;
+    out.raft.raft.append_entries = unsent;
     out.raft.raft.append_entries.entries = NULL;
     uint32_t sent = 0;
     do {
@@ -351,6 +362,8 @@ static void note_state(struct core *c, uint64_t barrier)
         for (uint32_t i = 0; i < c->peers_n; i++)
             c->peers[i].offered_index = c->peers[i].wants = 0;
     }
+    for (uint32_t i = 0; i < c->peers_n && !won; i++) /* a new leader has sent its first entries already */
+        c->peers[i].inflight = (struct inflight){0};
     read_index_role_changed(c);
 }
 

@@ -197,6 +197,8 @@ uint64_t cluster_applied_everywhere(const struct cluster *c);
 uint64_t cluster_committed(const struct cluster *c);
 uint64_t cluster_committed_term(const struct cluster *c, uint64_t index);
 uint64_t cluster_messages(const struct cluster *c, enum raft_message_type type);
+/* Entries in all AppendEntries messages so far. */
+uint64_t cluster_entries_sent(const struct cluster *c);
 uint64_t cluster_ticks(const struct cluster *c, uint32_t id);
 /* How often a node read entries again that had left its memory. */
 uint64_t cluster_recalls(const struct cluster *c);

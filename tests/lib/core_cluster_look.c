@@ -121,6 +121,11 @@ uint64_t cluster_committed_term(const struct cluster *c, uint64_t index)
     return index < c->committed_capacity ? c->committed[index].term : 0;
 }
 
+uint64_t cluster_entries_sent(const struct cluster *c)
+{
+    return c->entries_sent;
+}
+
 uint64_t cluster_messages(const struct cluster *c, enum raft_message_type type)
 {
     return c->messages[type];

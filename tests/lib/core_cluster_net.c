@@ -87,6 +87,8 @@ void io_send(void *data, uint64_t to, const char *address, const struct message 
         return;
     if (message->type == MESSAGE_RAFT)
         c->messages[message->raft.raft.type]++;
+    if (message->type == MESSAGE_RAFT && message->raft.raft.type == RAFT_APPEND_ENTRIES)
+        c->entries_sent += message->raft.raft.append_entries.n_entries;
     if (to < 1 || to > c->o.nodes)
         return;
     watch_leaving(c, n, (uint32_t)to, message);

@@ -168,7 +168,7 @@ struct cluster {
     uint32_t reads_n, reads_done;
     uint32_t members_n, members_done;
     int member_status;
-    uint64_t messages[16], recalls;
+    uint64_t messages[16], entries_sent, recalls;
     uint64_t broken_links, inner_crashes, disk_errors; /* that happened */
     struct assent_bytes bootstrap;
     uint64_t trace;

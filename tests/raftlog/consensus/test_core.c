@@ -187,6 +187,43 @@ static void a_follower_far_behind_gets_entries_that_left_the_memory(void **state
     cluster_close(c);
 }
 
+/* The link keeps the order of its messages, as a connection does. */
+static void entries_on_a_slow_link_are_sent_once(void **state)
+{
+    (void)state;
+    struct cluster_options o;
+    cluster_options_init(&o, 3, 7);
+    o.net_us_min = o.net_us_max = 1000;
+    struct cluster *c = cluster_new(&o);
+    cluster_start_all(c);
+    assert_true(cluster_run_until(c, has_leader, NULL, 10000));
+    replicate(c, 5);
+    const uint32_t leader = cluster_leader(c), slow = leader % 3 + 1;
+    uint64_t before = cluster_entries_sent(c);
+    cluster_freeze_disk(c, slow, true);
+    cluster_clog(c, slow, leader, 3000000);
+    for (uint32_t i = 0; i < 40; i++) {
+        assert_int_equal(cluster_submit(c, leader, 1), 0);
+        cluster_run(c, 50);
+    }
+    cluster_freeze_disk(c, slow, false);
+    cluster_run(c, 2000);
+    assert_int_equal(cluster_applied_everywhere(c), cluster_status(c, leader).last_index);
+    assert_int_equal(cluster_entries_sent(c) - before, 2 * 40);
+
+    /* What is really lost is sent again, once. */
+    before = cluster_entries_sent(c);
+    cluster_stop(c, slow);
+    assert_int_equal(cluster_submit(c, leader, 10), 0);
+    cluster_run(c, 2000);
+    cluster_start(c, slow);
+    cluster_run(c, 2000);
+    assert_int_equal(cluster_applied_everywhere(c), cluster_status(c, leader).last_index);
+    assert_int_equal(cluster_entries_sent(c) - before, 3 * 10);
+    assert_sound(c);
+    cluster_close(c);
+}
+
 static void member(struct cluster *c, enum raftlog_change change, uint64_t id)
 {
     static uint32_t done;
@@ -444,6 +481,7 @@ int main(void)
         cmocka_unit_test(a_clean_stop_keeps_the_application_a_crash_does_not),
         cmocka_unit_test(a_node_far_behind_gets_a_snapshot),
         cmocka_unit_test(a_follower_far_behind_gets_entries_that_left_the_memory),
+        cmocka_unit_test(entries_on_a_slow_link_are_sent_once),
         cmocka_unit_test(nodes_join_are_promoted_demoted_and_removed),
         cmocka_unit_test(leadership_moves_where_it_is_sent),
         cmocka_unit_test(a_leader_whose_entries_are_refused_is_replaced),
