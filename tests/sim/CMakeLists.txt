@@ -6,7 +6,7 @@ target_compile_definitions(sim_world PUBLIC ASSENT_MARKS)
 target_include_directories(sim_world PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib
     $<TARGET_PROPERTY:assent_statemachine,INTERFACE_INCLUDE_DIRECTORIES>
     $<TARGET_PROPERTY:PkgConfig::LIBUV,INTERFACE_INCLUDE_DIRECTORIES>)
-assent_archives(sim_world executor grpc_wire json seal statemachine codec chain)
+assent_archives(sim_world executor call grpc_wire json seal statemachine codec chain)
 target_link_libraries(sim_world PUBLIC core_cluster assent_headers PkgConfig::MSGPACK PkgConfig::NETTLE PkgConfig::LIBXXHASH
     PkgConfig::JANSSON PkgConfig::LIBCURL)
 
