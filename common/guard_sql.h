@@ -7,8 +7,9 @@
 
 /* ---- all databases ---- */
 
+#define GUARD_SQL_INTO(table) "insert into " table " (xid, branch, state, token) "
 #define GUARD_SQL_INSERT(table, xid, branch, state, token)                                                   \
-    "insert into " table " (xid, branch, state, token) values (" xid ", " branch ", " state ", " token ")"
+    GUARD_SQL_INTO(table) "values (" xid ", " branch ", " state ", " token ")"
 #define GUARD_SQL_WHERE(xid, branch) " where xid = " xid " and branch = " branch
 #define GUARD_SQL_SELECT(columns, table, xid, branch)                                                        \
     "select " columns " from " table GUARD_SQL_WHERE(xid, branch)
@@ -26,9 +27,11 @@
 /* A PUT inserts the row or locks it exclusively.  `calls` is 1 only if it has inserted the row. */
 #define GUARD_SQL_PUT_COLUMNS "state, token, calls"
 #define GUARD_SQL_RETURNING   " returning " GUARD_SQL_PUT_COLUMNS
+/* For a table with the alias b. */
+#define GUARD_SQL_ON_CONFLICT                                                                                \
+    "on conflict (xid, branch) do update set calls = b.calls + 1" GUARD_SQL_RETURNING
 #define GUARD_SQL_UPSERT(table, xid, branch, state, token)                                                   \
-    GUARD_SQL_INSERT(table " as b", xid, branch, state, token)                                               \
-    " on conflict (xid, branch) do update set calls = b.calls + 1" GUARD_SQL_RETURNING
+    GUARD_SQL_INSERT(table " as b", xid, branch, state, token) " " GUARD_SQL_ON_CONFLICT
 
 /* ---- PostgreSQL; the parameters are xid, branch, state and token ---- */
 

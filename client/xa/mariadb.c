@@ -12,6 +12,7 @@
 
 #include "assent/xa.h"
 #include "client/xa/driver.h"
+#include "common/guard_sql.h"
 
 /* How long the answer to "did it commit?" may wait for a session that still holds the row. */
 #define OUTCOME_WAIT_MS 2000
@@ -152,12 +153,11 @@ static int mariadb_vote(struct xa_branch *b, enum xa_vote *vote)
     return rc;
 }
 
-/* The columns of client/guard/mariadb.c.  The xid is new, so only a tombstone can be there before. */
+/* The xid is new, so only a tombstone can be there before. */
 static int row_send(struct xa_branch *b)
 {
     char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + 160];
-    size_t n =
-        (size_t)sprintf(sql, "insert into %s (xid, branch, state, token) values (_utf8mb4 ", b->call.table);
+    size_t n = (size_t)sprintf(sql, GUARD_SQL_INTO("%s") "values (_utf8mb4 ", b->call.table);
     n += put_hex(sql + n, b->call.gid, strlen(b->call.gid));
     n += (size_t)sprintf(sql + n, ",_utf8mb4 ");
     n += put_hex(sql + n, b->call.branch, strlen(b->call.branch));

@@ -15,6 +15,7 @@
 #include "assent/xa.h"
 #include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
+#include "common/guard_sql.h"
 
 /* How often, and with what pause, a transaction that still runs in a session without a client
  * is looked at: together 2 s. */
@@ -195,11 +196,10 @@ static int row_write(struct xa_branch *b, char *sql, size_t size)
 {
     char *xid = PQescapeLiteral(b->conn, b->call.gid, strlen(b->call.gid));
     char *branch = PQescapeLiteral(b->conn, b->call.branch, strlen(b->call.branch));
-    int n =
-        xid == NULL || branch == NULL
-            ? -1
-            : snprintf(sql, size, "insert into %s (xid, branch, state, token) values (%s, %s, %d, %llu); ",
-                       b->call.table, xid, branch, ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
+    int n = xid == NULL || branch == NULL
+                ? -1
+                : snprintf(sql, size, GUARD_SQL_INSERT("%s", "%s", "%s", "%d", "%llu") "; ", b->call.table,
+                           xid, branch, ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
     PQfreemem(xid);
     PQfreemem(branch);
     return n;

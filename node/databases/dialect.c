@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/guard_sql.h"
 #include "common/mariadb_detach.h"
 
 const struct dialect dialects[DIALECT_NR] = {
@@ -19,12 +20,14 @@ const struct dialect dialects[DIALECT_NR] = {
 static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_GUARD_TOMBSTONE == 4,
               "as the texts below write them");
 
-/* The columns of client/guard/postgresql.c.  pg_prepared_xact() is what the view pg_prepared_xacts asks; the
- * planner takes 0.2 ms for the joins of the view. */
+#define GUARD_INTO GUARD_SQL_INTO("{table}")
+#define GUARD_READ GUARD_SQL_SELECT(GUARD_SQL_PUT_COLUMNS, "{table}", "{xid}", "{branch}")
+
+/* pg_prepared_xact() is what the view pg_prepared_xacts asks; the planner takes 0.2 ms for the joins of the
+ * view. */
 #define POSTGRESQL_PUT(state, condition)                                                                     \
-    "insert into {table} as b (xid, branch, state, token) "                                                  \
-    "select {xid}, {branch}, " #state ", {token} " condition                                                 \
-    "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
+    GUARD_SQL_INTO("{table} as b")                                                                           \
+    "select {xid}, {branch}, " #state ", {token} " condition GUARD_SQL_ON_CONFLICT
 #define POSTGRESQL_SET "; set local lock_timeout = {wait_ms}; set local statement_timeout = {limit_ms}"
 /* For the coordinator's own rows.  A branch runs at the session's level, or at a higher one: {isolation}. */
 #define POSTGRESQL_BEGIN "begin isolation level read committed" POSTGRESQL_SET
@@ -33,19 +36,14 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
 #define POSTGRESQL_LIMITS                                                                                    \
     "set_config('lock_timeout', {$wait_ms}, true), set_config('statement_timeout', {$limit_ms}, true)"
 #define POSTGRESQL_FIRST                                                                                     \
-    "begin{isolation}\n"                                                                                     \
-    "insert into {table} (xid, branch, state, token) select {$xid}, {$branch}, "                             \
+    "begin{isolation}\n" GUARD_INTO "select {$xid}, {$branch}, "                                             \
     "1 / (not exists (select from pg_prepared_xact() where gid = {$name}))::int, {$token}::bigint "          \
     "where (" POSTGRESQL_LIMITS ") is not null"
 /* What statements of a user may leave in the session. */
 #define POSTGRESQL_CLEAN "{reset}; select pg_advisory_unlock_all()"
 /* Not behind a pooler: it would undo the client's encoding and the pooler's own settings, for all clients. */
 #define POSTGRESQL_RESET "; set session authorization default; reset all"
-#define POSTGRESQL_TABLE                                                                                     \
-    "create table if not exists {table} (xid varchar(128), branch varchar(128), state smallint not null, "   \
-    "token bigint not null, calls integer not null default 1, "                                              \
-    "create_time timestamp with time zone not null default now(), "                                          \
-    "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
+#define POSTGRESQL_TABLE GUARD_SQL_POSTGRESQL_CREATE("{table}")
 #define POSTGRESQL_CREATE                                                                                    \
     "begin; set local lock_timeout = {wait_ms}; select pg_advisory_xact_lock(hashtext('assent "              \
     "guard')); " POSTGRESQL_TABLE "; commit"
@@ -54,21 +52,14 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
  * without a round trip; maria_error.c knows it. */
 #define MARIADB_WRITABLE                                                                                     \
     "set autocommit = if(concat(@@global.read_only) in ('0', 'OFF'), 'ON', '--read-only')"
-/* The columns of client/guard/mariadb.c.  MySQL has no RETURNING, and another name for the
- * collation in which "a" and "a " differ. */
-#define MARIADB_SET  MARIADB_WRITABLE ", innodb_lock_wait_timeout = {wait_s}; "
-#define MARIADB_READ "select state, token, calls from {table} where xid = {xid} and branch = {branch}"
-#define MARIADB_PUT(state)                                                                                   \
-    "insert into {table} (xid, branch, state, token) values ({xid}, {branch}, " #state ", {token}) "         \
-    "on duplicate key update calls = calls + 1; " MARIADB_READ " for update"
+#define MARIADB_SET           MARIADB_WRITABLE ", innodb_lock_wait_timeout = {wait_s}; "
+#define MARIADB_UPSERT(state) GUARD_SQL_MYSQL_PUT("{table}", "{xid}", "{branch}", #state, "{token}")
+/* MySQL has no RETURNING. */
+#define MARIADB_PUT(state) MARIADB_UPSERT(state) "; " GUARD_READ " for update"
 #define MARIADB_FIRST                                                                                        \
-    MARIADB_SET "{isolation}xa start {name}; insert into {table} (xid, branch, state, token) "               \
-                "values ({xid}, {branch}, 1, {token})"
-#define MARIADB_CREATE(collation)                                                                            \
-    "create table if not exists {table} (xid varchar(128) not null, branch varchar(128) not null, "          \
-    "state smallint not null, token bigint not null, calls int not null default 1, "                         \
-    "create_time datetime(6) not null default now(6), update_time datetime(6) not null default now(6), "     \
-    "primary key (xid, branch)) engine=InnoDB default charset=utf8mb4 collate=" collation
+    MARIADB_SET                                                                                              \
+        "{isolation}xa start {name}; " GUARD_SQL_INSERT("{table}", "{xid}", "{branch}", "1", "{token}")
+#define MARIADB_CREATE(collation) GUARD_SQL_MYSQL_CREATE("{table}", GUARD_SQL_MYSQL_COLUMNS, collation)
 
 /* A branch that an application has prepared may have its state in the plain row
  * (docs/reference/branch-identity.md). */
@@ -83,8 +74,8 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
 #define SHARED_WAIT(key)                                                                                     \
     "select 1 from {table} where xid = " key " and branch = {branch} lock in share mode; "
 #define SHARED_BAR                                                                                           \
-    "insert into {table} (xid, branch, state, token) values ({scoped}, {branch}, 4, {token}), "              \
-    "({xid}, {branch}, 4, {token}), ({adopted}, {branch}, 4, 1), ({joined}, {branch}, 4, 1) "
+    GUARD_INTO "values ({scoped}, {branch}, 4, {token}), "                                                   \
+               "({xid}, {branch}, 4, {token}), ({adopted}, {branch}, 4, 1), ({joined}, {branch}, 4, 1) "
 static_assert(ASSENT_GUARD_SHARED == 5 && ASSENT_GUARD_CLAIMED == 1, "as these texts write them");
 
 #define SERVER_POSTGRESQL 0
@@ -124,24 +115,21 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
         {"", "select version() like '%MariaDB%', count(*) from information_schema.innodb_cmp"},
     [DIALECT_GUARD_BAR] = {POSTGRESQL_BEGIN "; " POSTGRESQL_PUT(4, "") "; commit",
                            MARIADB_SET MARIADB_PUT(4)},
-    [DIALECT_GUARD_READ] = {"select state, token, calls from {table} where xid = {xid} and branch = {branch}",
-                            MARIADB_SET MARIADB_READ " lock in share mode"},
+    [DIALECT_GUARD_READ] = {GUARD_READ, MARIADB_SET GUARD_READ " lock in share mode"},
     /* PostgreSQL writes it to the disk with the commit that follows.  The branch may hold a row of its own,
      * of which the orphan scan does not know: then the insert times out. */
     [DIALECT_NOTE] =
-        {"insert into {table} (xid, branch, state, token) select {xid}, {branch}, 2, {token} "
+        {GUARD_INTO
+         "select {xid}, {branch}, 2, {token} "
          "where (set_config('synchronous_commit', 'off', true), set_config('lock_timeout', '100', true)) "
          "is not null on conflict do nothing",
-         MARIADB_SET "insert into {table} (xid, branch, state, token) values ({xid}, {branch}, 2, "
-                     "{token}) on duplicate key update calls = calls + 1"},
+         MARIADB_SET MARIADB_UPSERT(2)},
     [DIALECT_NOTE_UNDO] = {"delete from {table} where xid = {xid} and branch = {branch} and state = 2",
                            "delete from {table} where xid = {xid} and branch = {branch} and state = 2"},
-    [DIALECT_GUARD_CREATE] = {POSTGRESQL_CREATE, MARIADB_CREATE("utf8mb4_nopad_bin")},
-    [DIALECT_GUARD_TABLE] = {POSTGRESQL_TABLE, MARIADB_CREATE("utf8mb4_nopad_bin")},
-    [DIALECT_GUARD_PROBE] =
-        {"insert into {table} (xid, branch, state, token) select '', '', 0, 0 where false",
-         "insert into {table} (xid, branch, state, token) "
-         "select '', '', 0, 0 from dual where false"},
+    [DIALECT_GUARD_CREATE] = {POSTGRESQL_CREATE, MARIADB_CREATE(GUARD_SQL_MARIADB_COLLATION)},
+    [DIALECT_GUARD_TABLE] = {POSTGRESQL_TABLE, MARIADB_CREATE(GUARD_SQL_MARIADB_COLLATION)},
+    [DIALECT_GUARD_PROBE] = {GUARD_INTO "select '', '', 0, 0 where false",
+                             GUARD_INTO "select '', '', 0, 0 from dual where false"},
     [DIALECT_SLOTS] = {"select count(*), current_setting('max_prepared_transactions'), "
                        "count(*) filter (where gid = {name}) from pg_prepared_xact()",
                        ""},
@@ -334,7 +322,7 @@ void dialect_write(struct script *out, enum dialect_kind kind, enum dialect_text
     if (shared_texts[text][server] != NULL && branch->shared.plain.size > 0)
         at = shared_texts[text][server];
     if ((text == DIALECT_GUARD_CREATE || text == DIALECT_GUARD_TABLE) && kind == DIALECT_MYSQL)
-        at = MARIADB_CREATE("utf8mb4_0900_bin");
+        at = MARIADB_CREATE(GUARD_SQL_MYSQL_COLLATION);
     for (const char *open; (open = strchr(at, '{')) != NULL;) {
         const char *close = strchr(open, '}');
         part_put(out, at, (size_t)(open - at), like);
