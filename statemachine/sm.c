@@ -13,7 +13,8 @@ bool sm_polls(const struct sm *sm)
 bool sm_named(const struct sm *sm, uint64_t cluster_id, uint64_t incarnation)
 {
     const struct names *n = &sm->names;
-    return n->draw != 0 && n->cluster == (cluster_id & INT64_MAX) && n->incarnation == incarnation;
+    return n->draw != 0 && n->cluster == (cluster_id & INT64_MAX) && n->incarnation == incarnation &&
+           !sm->marking;
 }
 
 uint32_t sm_level(const struct sm *sm)

@@ -68,6 +68,13 @@ static bool hindrance(const struct upgrade *u, uint32_t level, struct raftlog_pe
 
 static void look(struct upgrade *u);
 
+static bool is_named(const struct node *node)
+{
+    struct raftlog_status s;
+    raftlog_status(node->log, &s);
+    return sm_named(node->sm, s.cluster_id, s.incarnation);
+}
+
 static void on_raised(struct raftlog_propose *req, int status, struct assent_bytes result)
 {
     struct upgrade *u = req->data;
@@ -75,15 +82,15 @@ static void on_raised(struct raftlog_propose *req, int status, struct assent_byt
     u->pending = false;
     if (status != ASSENT_OK)
         u->proposed = 0;
-    if (status == ASSENT_OK && u->restoring) {
+    if (status == ASSENT_OK && u->restoring && is_named(u->node)) {
         u->restoring = false;
         u->node->role_changed = true; /* the executor starts now */
         node_wake(u->node);
     }
     const uint32_t before = u->holds;
     upgrade_applied(u);
-    if (u->holds > before)
-        look(u); /* the next one, if all know it already */
+    if (u->holds > before || (status == ASSENT_OK && u->restoring))
+        look(u); /* the next level, if all know it already, or the next part of a restore */
 }
 
 /* A random number that is not 0, of 63 bits. */
@@ -94,13 +101,6 @@ static uint64_t draw(void)
         if (getrandom(&n, sizeof n, 0) != (ssize_t)sizeof n)
             abort();
     return n & INT64_MAX;
-}
-
-static bool is_named(const struct node *node)
-{
-    struct raftlog_status s;
-    raftlog_status(node->log, &s);
-    return sm_named(node->sm, s.cluster_id, s.incarnation);
 }
 
 static void propose(struct upgrade *u, uint32_t level)

@@ -39,6 +39,8 @@ int feature_level(struct apply *a)
     names_take(a);
     if (restored)
         doubt_after_restore(a, before);
+    else
+        doubt_continue_marking(a);
     codec_map(a->out, 1);
     codec_pair_uint(a->out, "level", a->level);
     return ASSENT_OK;

@@ -19,6 +19,7 @@
 #include "statemachine/session.h"
 #include "statemachine/sm_private.h"
 #include "statemachine/timer.h"
+#include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 
 #define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
@@ -70,6 +71,7 @@ static void load(struct sm *sm)
     sm->polls = hooks_polling_load(read);
     sm->level = feature_level_load(read);
     sm->names = names_load(read);
+    sm->marking = doubt_is_marking(read);
     wall_load(&sm->wall, read);
     timers_forget(&sm->timers);
     timers_look(&sm->timers, sm, read);
@@ -259,6 +261,16 @@ static int execute_once(struct sm *sm, struct apply *a)
     return code;
 }
 
+#define IS_LISTED(type, ...) [type] = true,
+
+/* Could it change a transaction that a restore has not marked yet?  TXN_RESOLVE changes none that exists, and
+ * the orphan scan relies on its record. */
+static bool waits_for_marking(uint32_t type)
+{
+    static const bool of_transactions[COMMAND_NR] = {TRANSACTION_COMMANDS(IS_LISTED)};
+    return of_transactions[type] && type != COMMAND_TXN_RESOLVE;
+}
+
 static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c)
 {
     struct command command;
@@ -292,14 +304,20 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.audits = 0;
     a.catalogue = false;
     sm->place.time_us = time_us;
-    if (!feature_level_restores(&sm->names, &command))
+    if (!sm->marking && !feature_level_restores(&sm->names, &command))
         sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';
     a.command = &command;
     a.out = &sm->results;
     size_t start = codec_written(a.out).size;
     bool once = command.session.kind != SESSION_NONE && command.type != COMMAND_SESSION_CLOSE;
-    int code = once ? execute_once(sm, &a) : execute(&a);
+    int code = ASSENT_BUSY;
+    if (sm->marking && waits_for_marking(command.type)) /* not stored, so that it can be repeated */
+        result_refusal(a.out, code, "the restored cluster is still putting its transactions in doubt");
+    else
+        code = once ? execute_once(sm, &a) : execute(&a);
+    if (command.type == COMMAND_FEATURE_LEVEL)
+        sm->marking = doubt_is_marking(txn);
     sm->level = a.level;
     sm->names = a.names;
     sm->metrics.commands++;

@@ -29,29 +29,87 @@ void doubt_clear(struct txn *t)
 
 /* ---- restore ---- */
 
+static const char cursor_key[] = "doubt_cursor";
+
+static bool is_undecided(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    const enum txn_status stands = txn_stands(t);
+    return stands != TXN_COMMITTING && stands != TXN_ROLLING_BACK &&
+           fate_of_tx_decision(store, xid, t) == SM_FATE_OPEN;
+}
+
+static bool is_marked_mode(enum txn_mode mode, bool all)
+{
+    return all || mode == TXN_MODE_XA || mode == TXN_MODE_AT;
+}
+
+static void mark_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool all)
+{
+    t->restored = true;
+    if (all && !(t->status == TXN_PREPARING && nest_inside(a->txn, t)))
+        doubt_raise(a, xid, t);
+    else
+        txn_save(a, xid, t);
+}
+
+/* Suspending moves a transaction in the index, so it may be visited again; that changes nothing. */
+static void mark_part(struct apply *a, bool all, struct store_key *from)
+{
+    const uint32_t statuses = txn_unfinished() & ~(1u << TXN_COMMITTING | 1u << TXN_ROLLING_BACK);
+    struct store_key xid;
+    struct txn t;
+    for (uint32_t rows = 0; rows < DOUBT_PART_ROWS; rows += 1 + t.branches) {
+        if (!txn_find_next(a->txn, statuses, from, &xid)) {
+            store_del(a->txn, STORE_META, bytes_of(cursor_key));
+            return;
+        }
+        const bool there = txn_load(a->txn, key_bytes(&xid), &t);
+        assert(there);
+        if (is_marked_mode(t.mode, all) && is_undecided(a->txn, key_bytes(&xid), &t))
+            mark_restored(a, key_bytes(&xid), &t, all);
+    }
+    struct store_key row = {.size = 0};
+    key_u8(&row, all);
+    key_tail(&row, key_bytes(from));
+    store_put(a->txn, STORE_META, bytes_of(cursor_key), key_bytes(&row));
+}
+
+bool doubt_is_marking(struct store_txn *store)
+{
+    struct assent_bytes row;
+    return store_get(store, STORE_META, bytes_of(cursor_key), &row);
+}
+
+void doubt_continue_marking(struct apply *a)
+{
+    struct assent_bytes row;
+    struct store_key from = {.size = 0};
+    if (!store_get(a->txn, STORE_META, bytes_of(cursor_key), &row))
+        return;
+    const bool all = row_take_u8(&row) != 0;
+    key_tail(&from, row);
+    mark_part(a, all, &from);
+}
+
 /* Append the xid of an undecided transaction to the writer `data`, after one byte of length. */
 static bool collect_undecided(void *data, struct store_txn *store, struct assent_bytes xid,
                               const struct txn *t)
 {
     static_assert(STORED_XID_BYTES_MAX <= UINT8_MAX, "the length fits a byte");
-    const enum txn_status stands = txn_stands(t);
     const uint8_t size = (uint8_t)xid.size;
-    if (stands != TXN_COMMITTING && stands != TXN_ROLLING_BACK &&
-        fate_of_tx_decision(store, xid, t) == SM_FATE_OPEN) {
+    if (is_undecided(store, xid, t)) {
         codec_raw(data, (struct assent_bytes){&size, 1});
         codec_raw(data, xid);
     }
     return false;
 }
 
-/* One command marks them all, so that no timer and no request finds one unmarked. */
-void doubt_after_restore(struct apply *a, uint32_t state_level)
+static void mark_at_once(struct apply *a, bool all)
 {
-    const bool all = state_level >= LEVEL_IN_DOUBT;
     struct codec_writer xids;
     codec_writer_init(&xids);
     for (enum txn_mode mode = TXN_MODE_TCC; mode < TXN_MODE_NR; mode++)
-        if (all || mode == TXN_MODE_XA || mode == TXN_MODE_AT)
+        if (is_marked_mode(mode, all))
             txn_unfinished_find(a->txn, mode, collect_undecided, &xids);
     const struct assent_bytes list = codec_written(&xids);
     for (size_t at = 0; at < list.size; at += 1u + list.base[at]) {
@@ -59,13 +117,18 @@ void doubt_after_restore(struct apply *a, uint32_t state_level)
         struct txn t;
         bool there = txn_load(a->txn, xid, &t);
         assert(there);
-        t.restored = true;
-        if (all && !(t.status == TXN_PREPARING && nest_inside(a->txn, &t)))
-            doubt_raise(a, xid, &t);
-        else
-            txn_save(a, xid, &t);
+        mark_restored(a, xid, &t, all);
     }
     codec_writer_close(&xids);
+}
+
+void doubt_after_restore(struct apply *a, uint32_t state_level)
+{
+    const bool all = state_level >= LEVEL_IN_DOUBT;
+    if (a->level >= LEVEL_DOUBT_IN_PARTS)
+        mark_part(a, all, &(struct store_key){.size = 0});
+    else
+        mark_at_once(a, all);
 }
 
 /* ---- settle ---- */

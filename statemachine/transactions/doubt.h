@@ -11,12 +11,21 @@
  * A nested transaction that has voted follows the one around it.  fate.c has the rule for xids
  * that the restored state does not know.
  *
+ * From LEVEL_DOUBT_IN_PARTS on, each FEATURE_LEVEL command marks a bounded number, and the leader repeats it.
+ * Until all are marked, sm_named() is false, no timer fires, and commands that could change a transaction are
+ * refused.
+ *
+ *   META  "doubt_cursor"  -> whether all modes are put in doubt; the key at which marking continues
+ *
  * A state written below LEVEL_IN_DOUBT keeps the released behaviour that its open transactions
  * continue after a restore.  Only the timeout of XA and AT raises doubt instead of rolling back. */
 #ifndef STATEMACHINE_DOUBT_H
 #define STATEMACHINE_DOUBT_H
 
 #include "statemachine/transactions/txn.h"
+
+#define LEVEL_DOUBT_IN_PARTS 11
+#define DOUBT_PART_ROWS      1000u /* transactions and their branches that one command visits */
 
 enum doubt_decision {
     DOUBT_COMMIT = 1,
@@ -28,6 +37,10 @@ enum doubt_decision {
 /* The first command of a restored or recovered cluster.  `state_level`: the feature level of the
  * state that it began with. */
 void doubt_after_restore(struct apply *a, uint32_t state_level);
+/* Are transactions left to be marked? */
+bool doubt_is_marking(struct store_txn *store);
+/* Mark the next part, if there is one. */
+void doubt_continue_marking(struct apply *a);
 /* An undecided transaction waits for doubt_settle().  Saves. */
 void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* It is no longer in doubt, if it was.  Does not save. */

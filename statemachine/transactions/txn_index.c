@@ -221,6 +221,39 @@ bool txn_unfinished_find(struct store_txn *store, enum txn_mode mode, txn_look_f
     return found;
 }
 
+bool txn_find_next(struct store_txn *store, uint32_t statuses, struct store_key *from, struct store_key *xid)
+{
+    struct store_cursor c;
+    struct assent_bytes key, rest, ns;
+    bool found = false;
+    if (from->size == 0)
+        key_u8(from, TXN_INDEX_STATUS);
+    store_cursor_open(&c, store, STORE_TXN_INDEX);
+    while (!found && store_cursor_seek(&c, key_bytes(from), &key, NULL) && key.base[0] == TXN_INDEX_STATUS) {
+        rest = (struct assent_bytes){key.base + 1, key.size - 1};
+        const bool valid = key_take_text(&rest, &ns);
+        assert(valid);
+        const uint8_t status = row_take_u8(&rest);
+        found = (statuses & 1u << status) != 0;
+        if (!found)
+            status_key(from, ns, (enum txn_status)(status + 1));
+    }
+    if (found) {
+        (void)row_take_u64(&rest);
+        key_init(xid);
+        if (ns.size > 0) {
+            key_tail(xid, ns);
+            key_u8(xid, NAMESPACE_MARK);
+        }
+        key_tail(xid, rest);
+        key_init(from);
+        key_tail(from, key);
+        key_u8(from, 0); /* the next possible key */
+    }
+    store_cursor_close(&c);
+    return found;
+}
+
 /* ---- writing */
 
 void txn_index_move(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

@@ -45,6 +45,10 @@ int64_t txn_find_oldest_us(struct store_txn *store, uint32_t statuses);
 typedef bool (*txn_look_fn)(void *data, struct store_txn *store, struct assent_bytes xid,
                             const struct txn *t);
 bool txn_unfinished_find(struct store_txn *store, enum txn_mode mode, txn_look_fn look, void *data);
+/* Find the first transaction with one of `statuses` (a bit each) at or after `from`, in the order of
+ * namespace, status and place, and advance `from` past it.  An empty `from` is the start.  The store may be
+ * written between calls.  False: none is left. */
+bool txn_find_next(struct store_txn *store, uint32_t statuses, struct store_key *from, struct store_key *xid);
 /* The statuses of transactions that have not ended, a bit each. */
 uint32_t txn_unfinished(void);
 

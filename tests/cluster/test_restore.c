@@ -202,6 +202,23 @@ static void tx_rolls_nothing_back_that_the_restore_may_have_lost(void **state)
     assert_non_null(strstr(said, "ROLLBACK"));
 }
 
+/* The message alone fills the first batch, so the leader has to repeat its command. */
+static void the_leader_marks_a_large_state_in_batches(void **state)
+{
+    json_t *steps = json_array();
+    (void)state;
+    for (int i = 0; i < 1000; i++)
+        json_array_append_new(steps, json_pack("{s:s}", "actionUrl", "http://127.0.0.1:1/"));
+    json_decref(cluster_must(&m.cluster, "POST", "/transaction/message/prepare",
+                             json_pack("{s:s, s:i, s:o}", "xid", "large", "timeoutMs", 0, "steps", steps)));
+    json_decref(cluster_must(&m.cluster, "POST", "/transaction/begin",
+                             json_pack("{s:s, s:i}", "xid", "next", "timeoutMs", 0)));
+    ctl("snapshot", "save", backup);
+    restore();
+    json_decref(await_doubts(2));
+    ctl("txn", "settle", "next", "--decision", "rollback", "--by", "ann", "--reason", "a test");
+}
+
 static int setup(void **state)
 {
     static const char *const accounts[] = {"alice", "bob", "carol", "dave", NULL};
@@ -226,6 +243,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(half_committed_transfers_wait_for_the_operator),
         cmocka_unit_test(tx_rolls_nothing_back_that_the_restore_may_have_lost),
+        cmocka_unit_test(the_leader_marks_a_large_state_in_batches),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

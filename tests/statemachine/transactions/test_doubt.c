@@ -7,7 +7,9 @@
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "sm_harness.h"
+#include "statemachine/transactions/doubt.h"
 
 #define BRANCH(n)                                                                                            \
     "{'branch':'" n "','tryUrl':'http://p/t','confirmUrl':'http://p/c','cancelUrl':'http://p/x'}"
@@ -448,6 +450,62 @@ static void no_operator_rolls_a_workflow_back(void **state)
                      ASSENT_TXN_IN_DOUBT);
 }
 
+/* Each transaction counts as ten rows. */
+static void begin_many(struct sm_harness *h, const char *ns, unsigned n)
+{
+    const char *step = "{'actionUrl':'http://p/a'}";
+    char args[400];
+    h->session.ns = bytes_of(ns);
+    for (unsigned i = 0; i < n; i++) {
+        snprintf(args, sizeof args, "{'xid':'t%u','timeoutMs':60000,'steps':[%s,%s,%s,%s,%s,%s,%s,%s,%s]}", i,
+                 step, step, step, step, step, step, step, step, step);
+        ok(h, i % 2 == 0 ? COMMAND_SAGA_SUBMIT : COMMAND_MESSAGE_PREPARE, args);
+    }
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'done'}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'done'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'last'}");
+}
+
+static void a_large_restore_is_marked_in_parts_and_nothing_is_decided_meanwhile(void **state)
+{
+    enum { PER_PART = DOUBT_PART_ROWS / 10, N = PER_PART + 20 };
+    struct sm_harness *h = *state;
+    unsigned parts = 1;
+    name_cluster(h, LEVEL_DOUBT_IN_PARTS, 1);
+    begin_many(h, "", N);
+    begin_many(h, "shop", N);
+    sm_advance(h, 3600000);
+    name_cluster(h, LEVEL_DOUBT_IN_PARTS, 2);
+    assert_in_range(counted(h, "{'all':true}", "outcomes.IN_DOUBT"), 1, PER_PART + 1);
+    h->session.kind = SESSION_KEY;
+    h->session.key = bytes_of("k");
+    assert_int_equal(run_on(h, COMMAND_TXN_ROLLBACK, "last", ""), ASSENT_BUSY);
+    h->session.kind = SESSION_NONE;
+    for (; !sm_named(h->sm, 8, 2) && parts < 10; parts++) {
+        sm_reincarnate(h);
+        assert_false(sm_named(h->sm, 8, 2));
+        assert_int_equal(run_on(h, COMMAND_TXN_COMMIT, "last", ""), ASSENT_BUSY);
+        ok(h, COMMAND_TICK, "{}");
+        ok(h, COMMAND_LAMPORT_TICK, "{}");
+        name_cluster(h, LEVEL_DOUBT_IN_PARTS, 2);
+    }
+    assert_in_range(parts, 3, 5);
+    ok(h, COMMAND_TICK, "{}");
+    assert_int_equal(counted(h, "{'all':true}", "outcomes.IN_DOUBT"), 2 * (N + 1));
+    assert_true(sm_next_work_us(h->sm) == INT64_MAX);
+    expect(h, "done", "COMMITTED", "");
+    h->session.kind = SESSION_KEY;
+    assert_int_equal(run_on(h, COMMAND_TXN_ROLLBACK, "last", ""), ASSENT_TXN_IN_DOUBT);
+}
+
+static void below_level_11_one_command_marks_everything(void **state)
+{
+    struct sm_harness *h = *state;
+    begin_many(h, "", DOUBT_PART_ROWS / 10 + 20);
+    restore(h);
+    assert_int_equal(counted(h, "{}", "outcomes.IN_DOUBT"), DOUBT_PART_ROWS / 10 + 21);
+}
+
 #define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
@@ -459,6 +517,8 @@ int main(void)
         TEST(a_timeout_never_decides_what_was_open_at_a_restore),
         TEST(nested_transactions_are_settled_with_their_parent),
         TEST_LEVEL(an_older_state_only_loses_the_timeout_of_xa_and_at),
+        TEST(a_large_restore_is_marked_in_parts_and_nothing_is_decided_meanwhile),
+        TEST(below_level_11_one_command_marks_everything),
         TEST(resolve_follows_the_decision),
         TEST(resolve_takes_only_prepared_ids_of_its_cluster_and_namespace),
         TEST(an_unknown_xid_is_in_doubt_until_abort_is_presumed_again),

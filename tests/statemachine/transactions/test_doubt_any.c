@@ -133,11 +133,13 @@ static void live_until_lost(const uint32_t kind[TXNS])
 }
 
 /* Returns how many decisions the restore had lost. */
-static uint32_t restore_and_settle(const uint32_t kind[TXNS])
+static uint32_t restore_and_settle(const uint32_t kind[TXNS], bool in_parts)
 {
     uint32_t lost_decisions = 0;
     sm_advance(&restored, 3600000);
-    sm_run(&restored, COMMAND_FEATURE_LEVEL, "{'level':8,'draw':2,'cluster':1,'incarnation':2}");
+    sm_run(&restored, COMMAND_FEATURE_LEVEL,
+           in_parts ? "{'level':11,'draw':2,'cluster':1,'incarnation':2}"
+                    : "{'level':8,'draw':2,'cluster':1,'incarnation':2}");
     sm_run(&restored, COMMAND_TICK, "{}");
     for (uint32_t t = 0; t < TXNS; t++) {
         char more[100];
@@ -173,7 +175,7 @@ static void a_restore_splits_no_transaction(void **state)
         sm_run(&restored, COMMAND_FEATURE_LEVEL, "{'level':8,'draw':1,'cluster':1,'incarnation':1}");
         copying = true;
         live_until_lost(kind);
-        lost_decisions += restore_and_settle(kind);
+        lost_decisions += restore_and_settle(kind, seed % 2 == 0);
         for (uint32_t t = 0; t < TXNS; t++) {
             const bool committed = strcmp(ask(&restored, t, "status"), "COMMITTED") == 0;
             assert_string_equal(ask(&restored, t, "status"), committed ? "COMMITTED" : "ROLLED_BACK");
