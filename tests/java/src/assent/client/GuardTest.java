@@ -133,6 +133,38 @@ class GuardTest {
 
     @ParameterizedTest
     @MethodSource("databases")
+    void workThatWasCommittedHalfwayNeverCountsAsDone(String url) throws Exception {
+        for (String op : List.of("action", "confirm", "cancel")) {
+            String xid = "halfway-" + op;
+            if (!op.equals("action")) {
+                assertEquals(200, handle(url, xid, "try", NOTHING));
+            }
+            assertThrows(ArithmeticException.class, () -> handle(url, xid, op, (connection, call) -> {
+                connection.commit();
+                throw new ArithmeticException();
+            }));
+            for (String next : List.of("action", "confirm", "compensate", "query")) {
+                assertTrue(assertThrows(SQLException.class, () -> handle(url, xid, next, NOTHING)).getMessage()
+                        .contains("was committed before its work had finished"));
+            }
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource("databases")
+    void anEffectThatCommitsAndThenReturnsRunsOnce(String url) throws Exception {
+        int account = World.openAccount(url);
+        for (int i = 0; i < 2; i++) {
+            assertEquals(200, handle(url, "committing", "action", (connection, call) -> {
+                World.add(new SingleConnectionDataSource(connection, true), account, 1);
+                connection.commit();
+            }));
+        }
+        assertEquals(1, World.balance(url, account));
+    }
+
+    @ParameterizedTest
+    @MethodSource("databases")
     void aQueryDuringTheLocalTransactionIsUndecided(String url) throws Exception {
         assertEquals(200, handle(url, "sending", "action",
                 (connection, call) -> assertEquals(425, handle(url, "sending", "query", NOTHING))));

@@ -4,7 +4,6 @@ import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
-import java.sql.Savepoint;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
@@ -33,7 +32,10 @@ public final class Guard {
         }
     }
 
-    /** The business code of a call. It must not commit or roll back. */
+    /**
+     * The business code of a call. It must not commit or roll back. If it commits and then fails, every later call of
+     * its branch fails too, until an operator has repaired the data and the guard row.
+     */
     @FunctionalInterface
     public interface Effect {
         void apply(Connection connection, Call call) throws SQLException;
@@ -133,13 +135,14 @@ public final class Guard {
 
     Verdict run(Call call, Effect effect) throws SQLException {
         return transact(connection -> {
-            Verdict verdict = enter(connection, call);
+            GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
+            Verdict verdict = rows.enter();
             if (verdict == Verdict.RUN) {
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
-                Savepoint entered = connection.setSavepoint();
+                rows.markUnfinished();
                 effect.apply(connection, call);
-                connection.releaseSavepoint(entered);
+                rows.markFinished();
             }
             return verdict;
         });

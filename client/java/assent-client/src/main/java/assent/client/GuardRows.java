@@ -100,6 +100,38 @@ final class GuardRows {
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
+    /** After the verdict {@code RUN}: negates the state, so that a commit during the work does not record it as done. */
+    void markUnfinished() throws SQLException {
+        replaceState(targetState(), -targetState());
+    }
+
+    /** The last statement before the commit. It fails if the transaction was rolled back during the work. */
+    void markFinished() throws SQLException {
+        replaceState(-targetState(), targetState());
+    }
+
+    private int targetState() {
+        return switch (call.op()) {
+            case "confirm" -> CONFIRMED;
+            case "cancel", "compensate" -> CANCELLED;
+            default -> TRIED;
+        };
+    }
+
+    private void replaceState(int expected, int state) throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(
+                "update assent_branch set state = ? where xid = ? and branch = ? and state = ?")) {
+            statement.setInt(1, state);
+            statement.setString(2, shared || scopedKey == null ? call.xid() : scopedKey);
+            statement.setString(3, call.branch());
+            statement.setInt(4, expected);
+            if (statement.executeUpdate() != 1) {
+                throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
+                        + " was rolled back before its work had finished");
+            }
+        }
+    }
+
     private void lock(int first) throws SQLException {
         if (scopedKey == null) {
             row = lockPlain(first, call.token());
@@ -108,6 +140,11 @@ final class GuardRows {
             if (row.state == SHARED || row.state == UNBOUND) {
                 bind(first, row);
             }
+        }
+        if (row.found && row.state <= -TRIED && row.state >= -CANCELLED) {
+            throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
+                    + " was committed before its work had finished. Repair the data, then correct the state " + row.state
+                    + " in assent_branch");
         }
         if (row.found && (row.state < TRIED || row.state > TOMBSTONE)) {
             throw new SQLException("a guard row of " + call.xid() + " has the unknown state " + row.state);
