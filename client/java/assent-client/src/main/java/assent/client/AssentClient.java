@@ -53,9 +53,19 @@ public final class AssentClient {
         });
     }
 
+    private AssentClient(Transport transport, String namespace) {
+        this.transport = transport;
+        this.namespace = namespace;
+    }
+
     /** {@code nodes} is a comma-separated list of {@code host:port} or {@code https://host:port}. */
     public static Builder builder(String nodes) {
         return new Builder(nodes);
+    }
+
+    /** A client with the same settings and connections that repeats its requests for {@code timeout}. */
+    public AssentClient withTimeout(Duration timeout) {
+        return new AssentClient(transport.withTimeout(requirePositive(timeout)), namespace);
     }
 
     /** The namespace; empty for the default one. */
@@ -123,6 +133,13 @@ public final class AssentClient {
 
     static String encode(String segment) {
         return URLEncoder.encode(segment, StandardCharsets.UTF_8).replace("+", "%20");
+    }
+
+    private static Duration requirePositive(Duration timeout) {
+        if (timeout.isNegative() || timeout.isZero()) {
+            throw new IllegalArgumentException("timeout: must be positive");
+        }
+        return timeout;
     }
 
     private static List<URI> parseNodes(String list, boolean tls) {
@@ -210,10 +227,7 @@ public final class AssentClient {
 
         /** How long a request is repeated; 30 seconds by default. */
         public Builder timeout(Duration duration) {
-            if (duration.isNegative() || duration.isZero()) {
-                throw new IllegalArgumentException("timeout: must be positive");
-            }
-            timeout = duration;
+            timeout = requirePositive(duration);
             return this;
         }
 

@@ -30,10 +30,18 @@ final class Transport {
     private volatile long forwardUntil = System.nanoTime();
 
     Transport(List<URI> nodes, SSLContext tls, Duration timeout, Supplier<Map<String, String>> headers) {
-        this.connections = new Connections(tls);
+        this(nodes, new Connections(tls), timeout, headers);
+    }
+
+    private Transport(List<URI> nodes, Connections connections, Duration timeout, Supplier<Map<String, String>> headers) {
+        this.connections = connections;
         this.nodes = nodes;
         this.timeout = timeout;
         this.headers = headers;
+    }
+
+    Transport withTimeout(Duration other) {
+        return new Transport(nodes, connections, other, headers);
     }
 
     /** Returns the response's {@code data}. {@code body}, {@code key} and {@code xid} may be null. */

@@ -35,7 +35,7 @@ public final class AssentJms {
         };
         pool.setConnectionFactory(target);
         pool.setTransactionManager(jta);
-        jta.addResource(resource, task -> {
+        jta.addResource(resource, false, task -> {
             try (XAConnection connection = target.createXAConnection()) {
                 task.run(connection.createXASession().getXAResource());
             }

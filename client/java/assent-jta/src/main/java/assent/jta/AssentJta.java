@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.jta.internal.OpenManagers;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
@@ -14,6 +15,7 @@ import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -23,6 +25,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
@@ -52,6 +55,9 @@ public final class AssentJta
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, daemons("timeout"));
     private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, daemons("recovery"));
     private final Reporter reporter = new Reporter();
+    private final Statistics statistics = new Statistics();
+    private final List<PoolDataSource> pools = new ArrayList<>();
+    private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
 
     /** Transactions time out after 60 seconds, and recovery runs every 10. */
     public AssentJta(AssentClient client) {
@@ -73,6 +79,7 @@ public final class AssentJta
         timers.setRemoveOnCancelPolicy(true);
         recoverer.scheduleWithFixedDelay(() -> resources.values().forEach(recovery::recover),
                 recoveryInterval.toMillis(), recoveryInterval.toMillis(), TimeUnit.MILLISECONDS);
+        OpenManagers.add(this);
     }
 
     /**
@@ -81,21 +88,34 @@ public final class AssentJta
      * @param resource the name under which this same database is registered in the cluster
      */
     public DataSource dataSource(String resource, XADataSource target, int maxConnections) {
-        Pool pool = new Pool(this, addResource(resource, task -> {
-            XAConnection connection = target.getXAConnection();
-            try {
-                task.run(connection.getXAResource());
-            } finally {
-                connection.close();
-            }
-        }), target, maxConnections);
-        onClose(pool.dataSource()::close);
-        return pool.dataSource();
+        return addPool(resource, false, target, maxConnections);
+    }
+
+    /**
+     * Like {@link #dataSource}, for a database that need not be registered. Until it is, a transaction that writes to it
+     * and to another resource is rolled back.
+     */
+    public DataSource optionalDataSource(String resource, XADataSource target, int maxConnections) {
+        return addPool(resource, true, target, maxConnections);
+    }
+
+    /**
+     * Sets the isolation level of the thread's transaction in all its databases, before the first one joins it.
+     *
+     * @param level one of the {@code TRANSACTION_} constants of {@link java.sql.Connection}
+     */
+    public void setTransactionIsolation(int level) {
+        if (!Pool.isIsolationLevel(level)) {
+            throw new IllegalArgumentException("there is no isolation level " + level);
+        }
+        requireTransaction().setIsolation(level);
     }
 
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
     @Override
     public void close() {
+        OpenManagers.remove(this);
+        resources.values().forEach(Resource::close);
         recoverer.shutdown();
         timers.shutdownNow();
         reporter.close();
@@ -116,12 +136,20 @@ public final class AssentJta
     @Override
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
-        geronimo.commit();
+        try {
+            requireTransaction().commit();
+        } finally {
+            geronimo.suspend();
+        }
     }
 
     @Override
     public void rollback() throws SystemException {
-        geronimo.rollback();
+        try {
+            requireTransaction().rollback();
+        } finally {
+            geronimo.suspend();
+        }
     }
 
     @Override
@@ -211,11 +239,22 @@ public final class AssentJta
         return recovery;
     }
 
-    Resource addResource(String name, Resource.Connector connector) {
-        Resource resource = new Resource(client, name, connector);
+    Statistics statistics() {
+        return statistics;
+    }
+
+    /** Calls {@code observer} for each pool that exists or is created later. */
+    synchronized void observePools(Consumer<PoolDataSource> observer) {
+        poolObservers.add(observer);
+        pools.forEach(observer);
+    }
+
+    Resource addResource(String name, boolean optional, Resource.Connector connector) {
+        Resource resource = new Resource(client, name, connector, optional);
         if (resources.putIfAbsent(name, resource) != null) {
             throw new IllegalArgumentException("the resource " + name + " has a pool already");
         }
+        resource.startLookup();
         return resource;
     }
 
@@ -245,6 +284,21 @@ public final class AssentJta
             thread.setDaemon(true);
             return thread;
         };
+    }
+
+    private synchronized DataSource addPool(String resource, boolean optional, XADataSource target, int maxConnections) {
+        PoolDataSource pool = new PoolDataSource(this, addResource(resource, optional, task -> {
+            XAConnection connection = target.getXAConnection();
+            try {
+                task.run(connection.getXAResource());
+            } finally {
+                connection.close();
+            }
+        }), target, maxConnections);
+        onClose(pool::close);
+        pools.add(pool);
+        poolObservers.forEach(observer -> observer.accept(pool));
+        return pool;
     }
 
     private GlobalTransaction requireTransaction() {

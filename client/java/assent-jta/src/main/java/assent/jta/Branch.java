@@ -19,6 +19,7 @@ final class Branch {
     final Pool.Lease lease;
     private final XAResource xa;
     private boolean associated;
+    private boolean prepared;
     private boolean over;
     private Exception error;
 
@@ -40,7 +41,14 @@ final class Branch {
         xa.end(id, XAResource.TMSUCCESS);
     }
 
+    /** Rolls back a branch that has done nothing, so that it can start again. */
+    void abandon() throws XAException {
+        end();
+        xa.rollback(id);
+    }
+
     void prepare() throws XAException {
+        prepared = true;
         try {
             over = xa.prepare(id) == XAResource.XA_RDONLY;
         } catch (XAException e) {
@@ -56,8 +64,8 @@ final class Branch {
 
     /** Commits the prepared branch, or rolls it back in any state. */
     Ending finish(boolean commit) {
-        if (over || lease != null && lease.isReleased()) {
-            return Ending.AS_DECIDED;
+        if (over || lease != null && lease.isReleased()) { // a prepared branch outlives its connection
+            return prepared && !over ? Ending.PENDING : Ending.AS_DECIDED;
         }
         if (associated) {
             associated = false;

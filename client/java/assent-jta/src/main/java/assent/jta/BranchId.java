@@ -11,6 +11,7 @@ import javax.transaction.xa.Xid;
 /** A prepared id as an XA identifier; docs/reference/branch-identity.md specifies it. */
 record BranchId(String gtrid, String bqual) implements Xid {
     static final int FORMAT = 1634956148;
+    private static final String LOCAL_TAG = "local";
     private static final int PLAIN_BYTES_MAX = 44;
     private static final int SHOWN_BYTES_MAX = 20;
 
@@ -20,6 +21,15 @@ record BranchId(String gtrid, String bqual) implements Xid {
             name = (name.length() > SHOWN_BYTES_MAX ? "" : name) + "/" + incarnation;
         }
         return new BranchId(prefix(tag) + name, encode(branch));
+    }
+
+    /** For a branch that starts while the cluster's tag is unknown. It must never be prepared. */
+    static BranchId composeLocal(String xid, String branch) {
+        return compose(LOCAL_TAG, "", xid, "", branch);
+    }
+
+    boolean isLocal() {
+        return hasTag(LOCAL_TAG);
     }
 
     /** The branches of any assent cluster that are prepared or heuristically completed at a resource. */

@@ -18,6 +18,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
@@ -71,20 +73,31 @@ final class Completion {
         return branches;
     }
 
-    void enlist(Resource resource, XAResource xa, Pool.Lease lease) throws XAException {
-        JsonNode registration = resource.registration();
-        if (incarnation.isEmpty() && BranchId.needsIncarnation(client.namespace(), xid)) {
+    long remainingNanos() {
+        return deadline - System.nanoTime();
+    }
+
+    Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws XAException {
+        JsonNode registration = resource.awaitRegistration();
+        boolean local = registration.isMissingNode();
+        if (!local && incarnation.isEmpty() && BranchId.needsIncarnation(client.namespace(), xid)) {
             incarnation = begin(List.of()).path("incarnation").asText();
         }
         String name = (branches.size() < 9 ? "0" : "") + (branches.size() + 1);
-        BranchId id = BranchId.compose(registration.path("tag").asText(), client.namespace(), xid, incarnation, name);
+        BranchId id = local ? BranchId.composeLocal(xid, name)
+                : BranchId.compose(registration.path("tag").asText(), client.namespace(), xid, incarnation, name);
         Branch branch = new Branch(resource, Resource.isApplication(registration), id, xa, lease);
         branch.start();
         branches.add(branch);
+        return branch;
     }
 
-    /** Throws the errors of a one-phase {@code XAResource.commit}. */
-    void commit() throws XAException {
+    /**
+     * Throws the errors of a one-phase {@code XAResource.commit}.
+     *
+     * @param stopTimer called just before the decision; returns false if the timeout came first
+     */
+    void commit(BooleanSupplier stopTimer) throws XAException {
         List<Branch> writers = new ArrayList<>();
         List<Branch> readers = new ArrayList<>();
         try {
@@ -95,10 +108,14 @@ final class Completion {
                     branch.prepare();
                 }
             }
-        } catch (XAException | SQLException | RuntimeException e) {
+            if (!stopTimer.getAsBoolean()) {
+                throw new TimeoutException("the transaction has timed out");
+            }
+        } catch (XAException | SQLException | TimeoutException | RuntimeException e) {
             throw rollBack(e);
         }
         boolean committed = false;
+        List<Exception> refusals = new ArrayList<>();
         try {
             if (writers.size() > 1) {
                 decide();
@@ -109,18 +126,27 @@ final class Completion {
             committed = true;
         } finally { // their locks outlive the commit
             for (Branch branch : readers) {
-                branch.release(committed ? commitReader(branch) : branch.finish(false) == Ending.AS_DECIDED);
+                branch.release(committed ? commitReader(branch, refusals) : branch.finish(false) == Ending.AS_DECIDED);
             }
+        }
+        if (!refusals.isEmpty()) {
+            throw error(XAException.XA_HEURMIX, "was committed, but a resource that seemed read-only refused", refusals.get(0));
         }
     }
 
-    /** A rollback would lose what takes effect only at the commit, such as PostgreSQL's NOTIFY. */
-    private static boolean commitReader(Branch branch) {
+    /**
+     * A rollback would lose what takes effect only at the commit, such as PostgreSQL's NOTIFY. An error other than a lost
+     * connection shows that there was such an effect, and is added to {@code refusals}.
+     */
+    private static boolean commitReader(Branch branch, List<Exception> refusals) {
         try {
             branch.commitOnePhase();
             return true;
         } catch (XAException | RuntimeException e) {
             AssentJta.LOG.log(Level.WARNING, "Cannot commit the read-only {0}: {1}", branch, e);
+            if (e.getCause() instanceof SQLException sql && !String.valueOf(sql.getSQLState()).matches("08.*|57P.*|25P03")) {
+                refusals.add(e);
+            }
             return false;
         }
     }
@@ -128,7 +154,9 @@ final class Completion {
     /** Rolls back all branches and returns the error that says so. */
     XAException rollBack(Exception cause) {
         Map<Branch, Ending> endings = new HashMap<>();
+        Branch escaped = null;
         for (Branch branch : branches) {
+            escaped = branch.lease != null && branch.lease.wasEndedByApplication() ? branch : escaped;
             endings.put(branch, branch.finish(false));
         }
         Set<Ending> found = EnumSet.noneOf(Ending.class);
@@ -146,6 +174,10 @@ final class Completion {
             branch.forgetAfter(recorded ? branch.error() : null);
             branch.release(branch.error() == null);
         });
+        if (escaped != null) {
+            return error(XAException.XA_HEURMIX, "was rolled back, but the application had ended the local transaction at "
+                    + escaped.resource.name() + " by itself, and may have committed part of the work", cause);
+        }
         return found.isEmpty() ? error(XAException.XA_RBROLLBACK, "was rolled back", cause)
                 : error(XAException.XA_HEURMIX, "was rolled back, but a resource decided otherwise", cause);
     }
@@ -165,7 +197,12 @@ final class Completion {
             writers.add(readers.remove(0));
         }
         for (Branch branch : writers) {
+            if (writers.size() > 1 && branch.id.isLocal()) {
+                throw new IllegalStateException(branch.resource.name() + " cannot commit together with another resource, because "
+                        + branch.resource.explainMissingRegistration());
+            }
             if (writers.size() > 1 && branch.lease != null && !branch.application) {
+                branch.lease.verifyRole();
                 branch.lease.writeGuardRow(xid, branch.id.bqual());
             }
         }
@@ -179,7 +216,7 @@ final class Completion {
     }
 
     private JsonNode begin(List<Map<String, Object>> plans) {
-        long timeoutMs = Math.max(1, (deadline - System.nanoTime()) / 1_000_000);
+        long timeoutMs = Math.max(1, remainingNanos() / 1_000_000);
         begun = true;
         return client.post("/transaction/begin",
                 Map.of("xid", xid, "mode", "XA", "timeoutMs", timeoutMs, "branches", plans), null);

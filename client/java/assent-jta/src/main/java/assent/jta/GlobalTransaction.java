@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.jta.Statistics.Outcome;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.RollbackException;
@@ -26,7 +27,11 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     private final AssentJta jta;
     private final Future<?> timer;
-    private boolean completing;
+    private final long beginTime = System.nanoTime();
+    private Integer isolation;
+    private boolean timerStopped;
+    /** Set if a rollback has not undone everything. */
+    private volatile XAException incompleteRollback;
     private volatile boolean expired;
     private volatile boolean uncertain;
 
@@ -40,6 +45,19 @@ final class GlobalTransaction implements Transaction {
             throw AssentJta.systemError("cannot begin a transaction", e);
         }
         this.timer = jta.schedule(() -> expire(timeout), timeout);
+        jta.statistics().active.increment();
+    }
+
+    /** The JDBC isolation level of its branches, or null for each database's default. */
+    Integer isolation() {
+        return isolation;
+    }
+
+    void setIsolation(int level) {
+        if (!completion.branches().isEmpty()) {
+            throw new IllegalStateException("the isolation level must be set before the first resource joins " + this);
+        }
+        isolation = level;
     }
 
     boolean isActive() {
@@ -48,11 +66,12 @@ final class GlobalTransaction implements Transaction {
     }
 
     /** A failure leaves the transaction rollback-only, because the work at this resource will be missing. */
-    void enlist(Resource resource, XAResource xa, Pool.Lease lease) throws SystemException {
+    Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws SystemException {
         try {
             requireOpen();
-            completion.enlist(resource, xa, lease);
+            Branch branch = completion.enlist(resource, xa, lease);
             requireOpen(); // a timeout in the meantime has not closed this connection
+            return branch;
         } catch (XAException | RuntimeException e) {
             if (isActive()) {
                 delegate.setRollbackOnly(e);
@@ -91,12 +110,22 @@ final class GlobalTransaction implements Transaction {
     @Override
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
-        delegate.commit();
+        try {
+            delegate.commit();
+        } catch (RollbackException e) {
+            if (incompleteRollback == null) {
+                throw e;
+            }
+            throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(e);
+        }
     }
 
     @Override
     public void rollback() throws SystemException {
         delegate.rollback();
+        if (incompleteRollback != null) {
+            throw AssentJta.systemError(incompleteRollback.getMessage(), incompleteRollback);
+        }
     }
 
     @Override
@@ -133,15 +162,19 @@ final class GlobalTransaction implements Transaction {
         return completion.xid();
     }
 
-    /** Closing the connections releases their locks, and ends a deadlock that spans databases. */
+    /** Cancelling the statements and closing the connections releases their locks, and ends a deadlock that spans databases. */
     private synchronized void expire(Duration timeout) {
-        if (completing) {
+        if (timerStopped) {
             return;
         }
         expired = true;
+        jta.statistics().timeouts.increment();
         AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}", this, timeout);
-        completion.branches().forEach(
-                branch -> AssentJta.daemons("abort").newThread(() -> branch.release(false)).start());
+        for (Branch branch : completion.branches()) {
+            if (branch.lease != null) {
+                AssentJta.daemons("abort").newThread(branch.lease::interrupt).start();
+            }
+        }
         try {
             delegate.setRollbackOnly(new TimeoutException("the transaction has timed out after " + timeout));
         } catch (IllegalStateException e) { // the commit is about to see `expired`
@@ -150,30 +183,50 @@ final class GlobalTransaction implements Transaction {
     }
 
     /** Returns false if the timeout came first. */
-    private synchronized boolean startCompleting() {
-        completing = true;
+    private synchronized boolean stopTimer() {
+        timerStopped = true;
         timer.cancel(false);
         return !expired;
+    }
+
+    private void recordEnd(Outcome outcome) {
+        stopTimer();
+        jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
+    }
+
+    private static Outcome classify(XAException e) {
+        return switch (e.errorCode) {
+            case XAException.XAER_RMFAIL -> Outcome.UNKNOWN;
+            case XAException.XA_HEURMIX, XAException.XA_HEURRB -> Outcome.HEURISTIC;
+            default -> Outcome.ROLLED_BACK;
+        };
     }
 
     private final class OnlyResource implements XAResource {
         @Override
         public void commit(Xid xid, boolean onePhase) throws XAException {
+            Outcome outcome = Outcome.UNKNOWN;
             try {
-                if (!startCompleting() || delegate.getRollbackOnly()) {
+                if (expired || delegate.getRollbackOnly()) {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
-                completion.commit();
+                completion.commit(GlobalTransaction.this::stopTimer);
+                outcome = Outcome.COMMITTED;
             } catch (XAException e) {
                 uncertain = e.errorCode == XAException.XAER_RMFAIL || e.errorCode == XAException.XA_HEURMIX;
+                outcome = classify(e);
                 throw e;
+            } finally {
+                recordEnd(outcome);
             }
         }
 
         @Override
         public void rollback(Xid xid) {
-            startCompleting();
-            completion.rollBack(null);
+            XAException result = completion.rollBack(null);
+            uncertain = result.errorCode == XAException.XA_HEURMIX;
+            incompleteRollback = uncertain ? result : null;
+            recordEnd(classify(result));
         }
 
         @Override

@@ -1,12 +1,7 @@
 package assent.jta;
 
-import assent.jta.internal.GivenXaDataSource;
-import io.agroal.api.AgroalDataSource;
-import io.agroal.api.configuration.AgroalConnectionPoolConfiguration.ConnectionValidator;
-import io.agroal.api.configuration.supplier.AgroalDataSourceConfigurationSupplier;
-import io.agroal.api.transaction.TransactionAware;
-import io.agroal.api.transaction.TransactionIntegration;
 import io.agroal.pool.ConnectionHandler;
+import io.agroal.pool.wrapper.ConnectionWrapper;
 import jakarta.transaction.SystemException;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -14,23 +9,39 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
-import javax.sql.XADataSource;
-import javax.transaction.xa.XAResource;
+import javax.transaction.xa.XAException;
 
-/** An Agroal pool whose connections join the thread's transaction, one connection per transaction. */
-final class Pool implements TransactionIntegration {
+/** Makes branches of the connections of one {@link PoolDataSource}, one connection per transaction. */
+final class Pool {
     enum Vote { WROTE, READ, READ_SERIALIZABLE }
 
     private static final String GUARD_TABLE = "assent_branch";
-    private static final String VOTE = "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation')";
+    /** A local setting disappears when its transaction ends, and setting it takes no snapshot. */
+    private static final String MARK = "set local assent.branch = 'open'";
+    private static final String IS_MARKED = "current_setting('assent.branch', true) = 'open'";
+    /** A write to a foreign table gets no transaction id; only its lock shows it. */
+    private static final String WROTE_FOREIGN = "case when pg_current_xact_id_if_assigned() is null "
+            + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
+            + "join pg_catalog.pg_foreign_table on ftrelid = relation where pid = pg_backend_pid() "
+            + "and mode not in ('AccessShareLock', 'RowShareLock')) end";
+    private static final String VOTE = "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
+            + IS_MARKED + ", " + WROTE_FOREIGN + ", current_user, current_database()";
+    /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
+    private static final String CHECK_CONSTRAINTS = "set constraints all immediate; ";
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
-    private static final String GUARDED_VOTE = "savepoint assent_vote; with guard as (insert into " + GUARD_TABLE
-            + " (xid, branch, state, token) select ?, ?, 1, 0 where pg_current_xact_id_if_assigned() is not null) " + VOTE;
+    private static final String GUARDED_VOTE = "savepoint assent_vote; with guard as (insert into %s"
+            + " (xid, branch, state, token) select ?, ?, 1, 0 where pg_current_xact_id_if_assigned() is not null) ";
+    private static final String FIND_GUARD_SCHEMA = "select nspname, has_schema_privilege(n.oid, 'usage') "
+            + "and has_table_privilege(c.oid, 'insert') from unnest(?::text[]) with ordinality path (name, position) "
+            + "join pg_catalog.pg_namespace n on nspname = name join pg_catalog.pg_class c on relnamespace = n.oid "
+            + "and relname = '" + GUARD_TABLE + "' order by position limit 1";
+    private static final Map<Integer, String> ISOLATIONS = Map.of(
+            Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
+            Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
     private static final String READ_ONLY_TRANSACTION = "25006";
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
@@ -38,76 +49,36 @@ final class Pool implements TransactionIntegration {
 
     private final AssentJta jta;
     private final Resource resource;
-    private final AgroalDataSource dataSource;
-    private volatile String product;
-    private volatile boolean hasGuardTable;
+    private final RoleCheck roleCheck;
+    /** Qualified, because the application may change its search path or database; null if there is none to write. */
+    private volatile String guardTable;
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
     private volatile boolean metReadOnly;
     private volatile long guardCheckDue = System.nanoTime();
 
-    Pool(AssentJta jta, Resource resource, XADataSource target, int maxSize) {
+    Pool(AssentJta jta, Resource resource) {
         this.jta = jta;
         this.resource = resource;
-        AgroalDataSourceConfigurationSupplier configuration = new AgroalDataSourceConfigurationSupplier()
-                .connectionPoolConfiguration(pool -> pool
-                        .maxSize(maxSize)
-                        .acquisitionTimeout(Duration.ofSeconds(30))
-                        .maxLifetime(Duration.ofMinutes(30))
-                        .idleValidationTimeout(Duration.ofSeconds(1))
-                        .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
-                        .exceptionSorter(Pool::isFatal)
-                        .transactionIntegration(this)
-                        .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
-        this.dataSource = GivenXaDataSource.with(target, () -> new io.agroal.pool.DataSource(configuration.get()));
+        this.roleCheck = new RoleCheck(resource);
     }
 
-    AgroalDataSource dataSource() {
-        return dataSource;
+    static boolean isIsolationLevel(int level) {
+        return ISOLATIONS.containsKey(level);
     }
 
-    /** The connection is lost, or its server has become read-only in a failover. */
-    private static boolean isFatal(SQLException e) {
-        return e.getSQLState() != null && e.getSQLState().matches("08.*|57P.*|25006") || e.getErrorCode() == 1290;
-    }
-
-    @Override
-    public TransactionAware getTransactionAware() {
-        Lease lease = findLease(jta.activeTransaction());
-        return lease == null ? null : lease.handler;
-    }
-
-    @Override
-    public void associate(TransactionAware aware, XAResource xa) throws SQLException {
-        GlobalTransaction transaction = jta.activeTransaction();
-        if (transaction == null) { // Agroal then refuses to use this connection inside a later transaction
-            aware.transactionCheckCallback(() -> jta.activeTransaction() != null);
-        } else if (findLease(transaction) == null) {
-            Lease lease = new Lease((ConnectionHandler) aware);
-            try {
-                aware.transactionStart();
-                aware.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
-                transaction.enlist(resource, xa, lease);
-            } catch (SQLException | SystemException e) {
-                lease.release(false);
-                throw e instanceof SQLException sql ? sql : new SQLException(e.getMessage(), e);
-            }
+    /** Takes the connection. It returns to the pool when the branch ends, or at once after an error. */
+    Lease enlist(GlobalTransaction transaction, ConnectionWrapper connection) throws SQLException {
+        Lease lease = new Lease(connection.getHandler());
+        try {
+            lease.start(transaction, connection);
+            return lease;
+        } catch (SQLException | SystemException | RuntimeException e) {
+            lease.release(false);
+            throw e instanceof SQLException sql ? sql : new SQLException(e.getMessage(), e);
         }
     }
 
-    @Override
-    public boolean disassociate(TransactionAware aware) {
-        return true;
-    }
-
-    @Override
-    public void addResourceRecoveryFactory(ResourceRecoveryFactory factory) {
-    }
-
-    @Override
-    public void removeResourceRecoveryFactory(ResourceRecoveryFactory factory) {
-    }
-
-    private Lease findLease(GlobalTransaction transaction) {
+    Lease findLease(GlobalTransaction transaction) {
         if (transaction != null) {
             for (Branch branch : transaction.completion.branches()) {
                 if (branch.resource == resource && branch.lease != null && !branch.lease.isReleased()) {
@@ -118,75 +89,165 @@ final class Pool implements TransactionIntegration {
         return null;
     }
 
+    /** Closes a connection before Agroal restores auto-commit, which would commit what is still open. */
+    void discard(ConnectionHandler handler) {
+        handler.setFlushOnly();
+        runQuietly(() -> handler.rawConnection().abort(Runnable::run));
+        runQuietly(() -> handler.transactionBeforeCompletion(false));
+        runQuietly(handler.rawConnection()::close);
+    }
+
+    private void runQuietly(AutoCloseable step) {
+        try {
+            step.close();
+        } catch (Exception e) {
+            AssentJta.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+        }
+    }
+
     /** A connection for the duration of one branch. */
     final class Lease {
         private final ConnectionHandler handler;
         private final Connection connection;
+        private final Session session;
         private final Map<String, String> evidence = new HashMap<>();
+        private Branch branch;
+        private String role;
+        private String database;
+        private boolean voted;
+        private boolean endedByApplication;
         private volatile boolean released;
 
         private Lease(ConnectionHandler handler) {
             this.handler = handler;
             this.connection = handler.rawConnection();
+            this.session = Session.of(connection);
+        }
+
+        private void start(GlobalTransaction transaction, ConnectionWrapper borrowed) throws SQLException, SystemException {
+            Integer isolation = transaction.isolation();
+            if (isolation != null && !session.isPostgresql()) {
+                borrowed.setTransactionIsolation(isolation);
+            }
+            handler.transactionStart();
+            borrowed.close(); // an enlisted connection stays out of the pool
+            handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
+            session.join(this);
+            branch = transaction.enlist(resource, handler.getXaResource(), this);
+            if (session.isPostgresql()) {
+                execute(isolation == null ? MARK : composeIsolationSql(isolation) + "; " + MARK);
+            }
+        }
+
+        /** A handle for the application. Closing it does not end the branch. */
+        synchronized Connection open() throws SQLException {
+            if (released) {
+                throw new SQLException("the transaction has timed out, and has lost its connection to " + resource.name());
+            }
+            return handler.connectionWrapper();
+        }
+
+        /** Drivers set the level of the session's next transaction, so a branch that has done nothing starts again. */
+        void changeIsolation(int level) throws SQLException {
+            if (session.isPostgresql()) {
+                execute(composeIsolationSql(level));
+            } else if (level != session.driver.getTransactionIsolation()) {
+                if (session.isUsed()) {
+                    throw new SQLException("the isolation level must be set before the first statement at " + resource.name(),
+                            "25001");
+                }
+                try {
+                    branch.abandon();
+                    session.driver.setTransactionIsolation(level);
+                    branch.start();
+                } catch (XAException | SQLException e) {
+                    release(false); // the commit then fails
+                    throw new SQLException("cannot change the isolation level of " + branch, e);
+                }
+            }
         }
 
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */
-        boolean countsAsWriter() throws SQLException {
-            return !product().equals("PostgreSQL");
+        boolean countsAsWriter() {
+            return !session.isPostgresql();
         }
 
         /**
          * The question also fails after an error that the application caught, where pgjdbc would report a successful
          * prepare or commit of nothing. With {@code guard}, a writer may write its guard row in the same round trip.
          */
-        Vote vote(boolean guard, String xid, String branch) throws SQLException {
+        Vote vote(boolean guard, String xid, String name) throws SQLException {
+            if (released) {
+                throw new SQLException("the connection to " + resource.name() + " has been closed");
+            }
             handler.transactionBeforeCompletion(true);
             if (countsAsWriter()) {
                 return Vote.WROTE;
             }
-            if (guard && findGuardTable() && !metReadOnly) {
-                try (PreparedStatement statement = connection.prepareStatement(GUARDED_VOTE)) {
+            String table = guard && !metReadOnly ? findGuardTable() : null;
+            if (table != null) {
+                try (PreparedStatement statement =
+                        connection.prepareStatement(CHECK_CONSTRAINTS + GUARDED_VOTE.formatted(table) + VOTE)) {
                     statement.setString(1, xid);
-                    statement.setString(2, branch);
-                    statement.execute();
-                    statement.getMoreResults();
-                    evidence.put("guard", GUARD_TABLE);
-                    return readVote(statement.getResultSet());
+                    statement.setString(2, name);
+                    Vote vote = readVote(statement);
+                    if (evidence.containsKey("transaction")) {
+                        recordGuardRow(table);
+                    }
+                    return vote;
                 } catch (SQLException e) {
                     if (!READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
                         guardCheckDue = System.nanoTime();
                         throw e;
                     }
                     metReadOnly = true;
-                    runQuietly(() -> { // pgjdbc's autosave may have done it; after any other failure the vote fails
-                        try (Statement statement = connection.createStatement()) {
-                            statement.execute("rollback to savepoint assent_vote");
-                        }
-                    });
+                    // pgjdbc's autosave may have done it; after any other failure the vote fails
+                    runQuietly(() -> execute("rollback to savepoint assent_vote"));
                 }
             }
-            try (PreparedStatement statement = connection.prepareStatement(VOTE)) {
-                return readVote(statement.executeQuery());
+            try (PreparedStatement statement = connection.prepareStatement(CHECK_CONSTRAINTS + VOTE)) {
+                return readVote(statement);
             }
         }
 
+        /** After the vote: throws unless the cluster could finish this branch if the process died. */
+        void verifyRole() throws SQLException {
+            if (session.isPostgresql()) {
+                roleCheck.verify(resource.registration(), connection, role, database);
+            }
+        }
+
+        /** Before a rollback: whether the application has ended the local transaction, and so may have committed work. */
+        boolean wasEndedByApplication() {
+            if (!voted && !released && session.isPostgresql() && session.isOpaque()) {
+                runQuietly(() -> {
+                    try (Statement statement = connection.createStatement();
+                            ResultSet row = statement.executeQuery("select " + IS_MARKED)) {
+                        endedByApplication = row.next() && !row.getBoolean(1);
+                    }
+                });
+            }
+            return endedByApplication;
+        }
+
         /** The row commits with the branch, and so proves its outcome to the leader even after a failover. */
-        void writeGuardRow(String xid, String branch) throws SQLException {
-            if (evidence.containsKey("guard") || !findGuardTable()) {
+        void writeGuardRow(String xid, String name) throws SQLException {
+            String table = evidence.containsKey("guard") ? null : findGuardTable();
+            if (table == null) {
                 return;
             }
             try (PreparedStatement statement = connection.prepareStatement(
-                    "insert into " + GUARD_TABLE + " (xid, branch, state, token) values (?, ?, 1, 0)")) {
+                    "insert into " + table + " (xid, branch, state, token) values (?, ?, 1, 0)")) {
                 statement.setString(1, xid);
-                statement.setString(2, branch);
+                statement.setString(2, name);
                 statement.executeUpdate();
-                evidence.put("guard", GUARD_TABLE);
+                recordGuardRow(table);
             } catch (SQLException e) {
-                if (product().equals("PostgreSQL") || !NO_GUARD_TABLE.contains(e.getErrorCode())) {
+                if (session.isPostgresql() || !NO_GUARD_TABLE.contains(e.getErrorCode())) {
                     guardCheckDue = System.nanoTime();
                     throw e;
                 }
-                hasGuardTable = false;
+                guardTable = null;
             }
         }
 
@@ -207,58 +268,83 @@ final class Pool implements TransactionIntegration {
             }
         }
 
+        /** From another thread: ends the running statement and the session, which releases the locks. */
+        synchronized void interrupt() {
+            if (!released) {
+                session.cancel();
+                release(false);
+            }
+        }
+
         synchronized void release(boolean reusable) {
             if (released) {
                 return;
             }
             released = true;
-            if (!reusable) { // before Agroal restores auto-commit, which would commit what is still open
-                handler.setFlushOnly();
-                runQuietly(() -> connection.abort(Runnable::run));
-                runQuietly(() -> handler.transactionBeforeCompletion(false));
-                runQuietly(connection::close);
+            if (!reusable) {
+                discard(handler);
             }
             runQuietly(handler::transactionEnd);
         }
 
-        private Vote readVote(ResultSet row) throws SQLException {
+        private Vote readVote(PreparedStatement statement) throws SQLException {
+            boolean hasRows = statement.execute();
+            while (!hasRows && statement.getUpdateCount() != -1) {
+                hasRows = statement.getMoreResults();
+            }
+            ResultSet row = statement.getResultSet();
             row.next();
-            if (row.getString(1) == null) {
+            voted = true;
+            endedByApplication = !row.getBoolean(3);
+            if (endedByApplication) {
+                throw new SQLException("the application has ended the local transaction at " + resource.name(), "2D000");
+            }
+            role = row.getString(5);
+            database = row.getString(6);
+            if (row.getString(1) != null) {
+                evidence.put("transaction", row.getString(1));
+            } else if (!row.getBoolean(4)) {
                 return row.getString(2).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
             }
-            evidence.put("transaction", row.getString(1));
             return Vote.WROTE;
         }
 
-        private boolean findGuardTable() throws SQLException {
+        /** The leader finds the table of a MariaDB database or of the schema {@code public} by its plain name. */
+        private void recordGuardRow(String table) {
+            boolean plain = !session.isPostgresql() || table.startsWith("\"public\".");
+            evidence.put("guard", plain ? GUARD_TABLE : table.replace("\"", ""));
+        }
+
+        private String findGuardTable() throws SQLException {
             if (System.nanoTime() - guardCheckDue >= 0) {
-                hasGuardTable = product().equals("PostgreSQL") ? canWriteGuardTable() : product().matches("MariaDB|MySQL");
+                String catalog = session.initialCatalog();
+                guardTable = session.isPostgresql() ? findPostgresqlGuardTable()
+                        : catalog == null ? null : Session.quoteMysql(catalog) + "." + GUARD_TABLE;
                 guardCheckDue = System.nanoTime() + GUARD_CHECK_NS;
             }
-            return hasGuardTable;
+            return guardTable;
         }
 
-        /** A refused insert would abort the branch. */
-        private boolean canWriteGuardTable() throws SQLException {
-            try (PreparedStatement statement = connection.prepareStatement(
-                    "select has_table_privilege(to_regclass('" + GUARD_TABLE + "'), 'insert')");
-                    ResultSet row = statement.executeQuery()) {
-                return row.next() && row.getBoolean(1);
+        /** A refused insert would abort the branch. The leader accepts only names that need no quotes. */
+        private String findPostgresqlGuardTable() throws SQLException {
+            try (PreparedStatement statement = connection.prepareStatement(FIND_GUARD_SCHEMA)) {
+                statement.setArray(1, session.initialSchemas());
+                ResultSet row = statement.executeQuery();
+                return row.next() && row.getBoolean(2) && row.getString(1).matches("[a-z_][a-z0-9_]{0,48}")
+                        ? RoleCheck.quote(row.getString(1)) + "." + GUARD_TABLE : null;
             }
         }
 
-        private String product() throws SQLException {
-            if (product == null) {
-                product = String.valueOf(connection.getMetaData().getDatabaseProductName());
+        private String composeIsolationSql(int level) throws SQLException {
+            if (!isIsolationLevel(level)) {
+                throw new SQLException("there is no isolation level " + level);
             }
-            return product;
+            return "set transaction isolation level " + ISOLATIONS.get(level);
         }
 
-        private void runQuietly(AutoCloseable step) {
-            try {
-                step.close();
-            } catch (Exception e) {
-                AssentJta.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+        private void execute(String sql) throws SQLException {
+            try (Statement statement = session.driver.createStatement()) {
+                statement.execute(sql);
             }
         }
     }

@@ -38,7 +38,7 @@ final class Recovery {
     /** One round for one resource; rounds run on one thread. */
     void recover(Resource resource) {
         try {
-            JsonNode registration = resource.registration();
+            JsonNode registration = resource.fetchRegistration(); // an operator may have changed its role
             if (Resource.isApplication(registration)) {
                 adopted.removeIf(branch -> branch.resource == resource && retry(branch));
                 // Read first: a branch that was decided before the scan and is missing in it has ended.

@@ -1,16 +1,32 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.MissingNode;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
 /** A resource manager under the name by which the cluster knows it. */
 final class Resource {
+    /** How long transactions wait for a cluster that does not respond before they start without it. */
+    private static final long LOOKUP_WAIT_S = 10;
+    private static final long LOOKUP_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(500);
+    private static final Set<String> REFUSALS = Set.of("NOT_FOUND", "FORBIDDEN", "UNAUTHENTICATED", "INVALID", "NO_ROUTE");
+
     private final AssentClient client;
     private final String name;
     private final Connector connector;
+    private final boolean optional;
     private volatile JsonNode registration;
+    private volatile boolean closed;
+    /** The result of the lookup that is running, or null. It is a missing node once the cluster counts as unreachable. */
+    private CompletableFuture<JsonNode> lookup;
 
     /** Lends a new connection's XA resource to recovery. */
     @FunctionalInterface
@@ -23,13 +39,15 @@ final class Resource {
         void run(XAResource xa) throws XAException;
     }
 
-    Resource(AssentClient client, String name, Connector connector) {
+    /** An {@code optional} resource need not be registered as long as it is the only writer of its transactions. */
+    Resource(AssentClient client, String name, Connector connector, boolean optional) {
         if (!name.matches("[A-Za-z0-9._-]{1,64}")) {
             throw new IllegalArgumentException("resource '" + name + "': expected up to 64 letters, digits and ._-");
         }
         this.client = client;
         this.name = name;
         this.connector = connector;
+        this.optional = optional;
     }
 
     String name() {
@@ -43,11 +61,79 @@ final class Resource {
     /** Its {@code kind} and the cluster's {@code tag}; the first call asks the cluster. */
     JsonNode registration() {
         JsonNode known = registration;
-        if (known == null) {
-            known = client.get("/resource/" + name + "/kind");
-            registration = known;
+        return known != null ? known : fetchRegistration();
+    }
+
+    /** Asks the cluster. Returns a missing node for an optional resource that is not registered. */
+    JsonNode fetchRegistration() {
+        JsonNode fetched;
+        try {
+            fetched = client.get("/resource/" + name + "/kind");
+        } catch (AssentException e) {
+            if (!optional || !e.code().equals("NOT_FOUND")) {
+                throw e;
+            }
+            fetched = MissingNode.getInstance();
         }
-        return known;
+        registration = fetched;
+        return fetched;
+    }
+
+    /** Like {@link #registration}, but returns a missing node while the cluster is unreachable. */
+    JsonNode awaitRegistration() {
+        JsonNode known = registration;
+        try {
+            return known != null ? known : startLookup().join();
+        } catch (CompletionException e) {
+            throw e.getCause() instanceof RuntimeException cause ? cause : e;
+        }
+    }
+
+    /** Asks in the background until the cluster responds, unless that is happening already. */
+    synchronized CompletableFuture<JsonNode> startLookup() {
+        if (lookup == null) {
+            CompletableFuture<JsonNode> result = new CompletableFuture<>();
+            lookup = result.completeOnTimeout(MissingNode.getInstance(), LOOKUP_WAIT_S, TimeUnit.SECONDS);
+            AssentJta.daemons("lookup").newThread(() -> runLookup(result)).start();
+        }
+        return lookup;
+    }
+
+    /** Why a branch that started without the registration cannot be prepared. */
+    String explainMissingRegistration() {
+        JsonNode known = registration;
+        if (known == null || !known.isMissingNode()) {
+            return "the cluster was unreachable when " + name + " joined the transaction";
+        }
+        forgetRegistration();
+        return "its database is not registered in the cluster. Run: assentctl resource add " + name + " ...";
+    }
+
+    void close() {
+        closed = true;
+    }
+
+    private void runLookup(CompletableFuture<JsonNode> result) {
+        while (!closed) {
+            try {
+                JsonNode fetched = fetchRegistration();
+                endLookup();
+                result.complete(fetched);
+                return;
+            } catch (RuntimeException e) {
+                if (!(e instanceof AssentException failure) || REFUSALS.contains(failure.code())) {
+                    endLookup();
+                    result.completeExceptionally(e);
+                    return;
+                }
+            }
+            result.complete(MissingNode.getInstance());
+            LockSupport.parkNanos(LOOKUP_PAUSE_NS);
+        }
+    }
+
+    private synchronized void endLookup() {
+        lookup = null;
     }
 
     void forgetRegistration() {

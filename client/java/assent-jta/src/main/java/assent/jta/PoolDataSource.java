@@ -1,0 +1,257 @@
+package assent.jta;
+
+import assent.jta.internal.GivenXaDataSource;
+import io.agroal.api.AgroalDataSource;
+import io.agroal.api.AgroalDataSourceListener;
+import io.agroal.api.AgroalDataSourceMetrics;
+import io.agroal.api.AgroalPoolInterceptor;
+import io.agroal.api.configuration.AgroalConnectionPoolConfiguration.ConnectionValidator;
+import io.agroal.api.configuration.AgroalDataSourceConfiguration;
+import io.agroal.api.configuration.supplier.AgroalDataSourceConfigurationSupplier;
+import io.agroal.pool.ConnectionHandler;
+import io.agroal.pool.wrapper.ConnectionWrapper;
+import java.io.PrintWriter;
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.sql.SQLTransientConnectionException;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
+import javax.sql.XADataSource;
+
+/**
+ * The data source that applications see: an Agroal pool whose connections join the thread's transaction.
+ *
+ * <p>Threads wait at a semaphore, because Agroal does not wake its waiters when it discards a connection.
+ */
+final class PoolDataSource implements AgroalDataSource {
+    private static final Duration ACQUISITION_TIMEOUT = Duration.ofSeconds(30);
+
+    private final AssentJta jta;
+    private final String name;
+    private final Pool pool;
+    private final int maxSize;
+    private final Semaphore permits;
+    private final AgroalDataSource agroal;
+    private final Map<Session, ConnectionHandler> borrowed = new ConcurrentHashMap<>();
+
+    PoolDataSource(AssentJta jta, Resource resource, XADataSource target, int maxSize) {
+        this.jta = jta;
+        this.name = resource.name();
+        this.pool = new Pool(jta, resource);
+        this.maxSize = maxSize;
+        this.permits = new Semaphore(maxSize, true);
+        AgroalDataSourceConfigurationSupplier configuration = new AgroalDataSourceConfigurationSupplier()
+                .connectionPoolConfiguration(settings -> settings
+                        .maxSize(maxSize)
+                        .acquisitionTimeout(ACQUISITION_TIMEOUT)
+                        .maxLifetime(Duration.ofMinutes(30))
+                        .idleValidationTimeout(Duration.ofSeconds(1))
+                        .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
+                        .exceptionSorter(PoolDataSource::isFatal)
+                        .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
+        this.agroal = GivenXaDataSource.with(Session.wrap(target),
+                () -> new io.agroal.pool.DataSource(configuration.get(), new ReturnListener()));
+    }
+
+    /** The connection is lost, or its server has become read-only in a failover. */
+    private static boolean isFatal(SQLException e) {
+        return e.getSQLState() != null && e.getSQLState().matches("08.*|57P.*|25006") || e.getErrorCode() == 1290;
+    }
+
+    @Override
+    public Connection getConnection() throws SQLException {
+        GlobalTransaction transaction = jta.activeTransaction();
+        Pool.Lease lease = pool.findLease(transaction);
+        if (lease != null) {
+            return lease.open();
+        }
+        ConnectionWrapper connection = borrow(transaction);
+        if (transaction != null) {
+            return pool.enlist(transaction, connection).open();
+        }
+        // Agroal then refuses to use this connection inside a later transaction.
+        connection.getHandler().transactionCheckCallback(() -> jta.activeTransaction() != null);
+        return connection;
+    }
+
+    String name() {
+        return name;
+    }
+
+    int maxSize() {
+        return maxSize;
+    }
+
+    int countActive() {
+        return borrowed.size();
+    }
+
+    int countWaiting() {
+        return permits.getQueueLength();
+    }
+
+    private ConnectionWrapper borrow(GlobalTransaction transaction) throws SQLException {
+        acquirePermit(transaction == null ? Long.MAX_VALUE : transaction.completion.remainingNanos());
+        ConnectionWrapper connection = null;
+        try {
+            connection = (ConnectionWrapper) agroal.getConnection();
+        } finally {
+            if (connection == null) {
+                permits.release();
+            }
+        }
+        Session session = Session.of(connection.getHandler().rawConnection());
+        borrowed.put(session, connection.getHandler());
+        try {
+            session.recordInitialState();
+        } catch (SQLException | RuntimeException e) {
+            connection.getHandler().setFlushOnly();
+            connection.close();
+            throw e;
+        }
+        return connection;
+    }
+
+    private void acquirePermit(long transactionNanos) throws SQLException {
+        long limit = ACQUISITION_TIMEOUT.toNanos();
+        try {
+            if (!permits.tryAcquire(Math.min(limit, transactionNanos), TimeUnit.NANOSECONDS)) {
+                throw new SQLTransientConnectionException("all " + maxSize + " connections of " + name + " were in use "
+                        + (transactionNanos < limit ? "until the transaction timed out"
+                                : "for " + ACQUISITION_TIMEOUT.toSeconds() + " s"));
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new SQLException("interrupted while waiting for a connection of " + name, e);
+        }
+    }
+
+    @Override
+    public Connection getConnection(String user, String password) throws SQLException {
+        return agroal.getConnection(user, password);
+    }
+
+    /** Also unwraps the {@link AssentJta} whose transactions the connections join. */
+    @Override
+    public <T> T unwrap(Class<T> type) throws SQLException {
+        if (!isWrapperFor(type)) {
+            throw new SQLException("the pool of " + name + " does not wrap a " + type.getName());
+        }
+        return type.cast(type == AssentJta.class ? jta : this);
+    }
+
+    @Override
+    public boolean isWrapperFor(Class<?> type) {
+        return type == AssentJta.class || type.isInstance(this);
+    }
+
+    @Override
+    public void close() {
+        agroal.close();
+        permits.release(); // each waiting thread learns that the pool is closed, and passes the permit on
+    }
+
+    @Override
+    public AgroalDataSourceConfiguration getConfiguration() {
+        return agroal.getConfiguration();
+    }
+
+    @Override
+    public AgroalDataSourceMetrics getMetrics() {
+        return agroal.getMetrics();
+    }
+
+    @Override
+    public void flush(FlushMode mode) {
+        agroal.flush(mode);
+    }
+
+    @Override
+    public boolean isHealthy(boolean newConnection) throws SQLException {
+        return agroal.isHealthy(newConnection);
+    }
+
+    @Override
+    public void setPoolInterceptors(Collection<? extends AgroalPoolInterceptor> interceptors) {
+        agroal.setPoolInterceptors(interceptors);
+    }
+
+    @Override
+    public List<AgroalPoolInterceptor> getPoolInterceptors() {
+        return agroal.getPoolInterceptors();
+    }
+
+    @Override
+    public PrintWriter getLogWriter() {
+        return null;
+    }
+
+    @Override
+    public void setLogWriter(PrintWriter out) {
+    }
+
+    @Override
+    public int getLoginTimeout() {
+        return 0;
+    }
+
+    @Override
+    public void setLoginTimeout(int seconds) {
+    }
+
+    @Override
+    public Logger getParentLogger() throws SQLFeatureNotSupportedException {
+        return agroal.getParentLogger();
+    }
+
+    /** Agroal calls {@code beforeConnectionReturn} and then one of the others on the returning thread. */
+    private final class ReturnListener implements AgroalDataSourceListener {
+        private final ThreadLocal<Boolean> holdsPermit = new ThreadLocal<>();
+
+        @Override
+        public void beforeConnectionReturn(Connection connection) {
+            Session session = Session.of(connection);
+            ConnectionHandler handler = borrowed.remove(session);
+            if (handler == null) {
+                return;
+            }
+            holdsPermit.set(true);
+            try {
+                session.reset();
+            } catch (SQLException | RuntimeException e) {
+                AssentJta.LOG.log(Level.DEBUG, "Cannot reset a connection of " + name, e);
+                pool.discard(handler);
+            }
+        }
+
+        @Override
+        public void onConnectionReturn(Connection connection) {
+            releasePermit();
+        }
+
+        @Override
+        public void onConnectionFlush(Connection connection) {
+            releasePermit();
+        }
+
+        @Override
+        public void onConnectionReap(Connection connection) {
+            releasePermit();
+        }
+
+        private void releasePermit() {
+            if (holdsPermit.get() != null) {
+                permits.release();
+            }
+            holdsPermit.remove();
+        }
+    }
+}

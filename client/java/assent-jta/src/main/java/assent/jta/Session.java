@@ -1,0 +1,295 @@
+package assent.jta;
+
+import java.lang.System.Logger.Level;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.sql.Array;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+import java.util.regex.Pattern;
+import javax.sql.XAConnection;
+import javax.sql.XADataSource;
+
+/**
+ * One database session, between the pool and the driver. It observes the borrower's calls, so that it can cancel the
+ * running statement, protect a branch, and restore the session's state for the next borrower.
+ */
+final class Session implements InvocationHandler {
+    private static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
+    private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
+            + "(?:(?:commit|end|abort|rollback)\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|prepare\\s+transaction\\s+')");
+    private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
+            + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
+    /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
+    private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
+    private static final String INVALID_TRANSACTION_TERMINATION = "2D000";
+    private static final long CANCEL_WAIT_MS = 5000;
+    private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
+
+    /** The driver's connection. */
+    final Connection driver;
+    private final Map<Method, Object[]> restorations = new HashMap<>();
+    private String product;
+    private String catalog;
+    private Array schemas;
+    private String searchPath;
+    private String role;
+    private boolean changedBySql;
+    private boolean used;
+    private boolean opaque;
+    private volatile Pool.Lease lease;
+    private volatile Statement running;
+    private volatile boolean cancelled;
+
+    private Session(Connection driver) {
+        this.driver = driver;
+    }
+
+    /** Returns a data source whose connections have a session. */
+    static XADataSource wrap(XADataSource target) {
+        return createProxy(XADataSource.class, (self, method, args) -> {
+            Object result = forward(target, method, args);
+            return result instanceof XAConnection connection ? wrap(connection) : result;
+        });
+    }
+
+    private static XAConnection wrap(XAConnection target) {
+        return createProxy(XAConnection.class, (self, method, args) -> {
+            Object result = forward(target, method, args);
+            return method.getName().equals("getConnection") ? createProxy(Connection.class, new Session((Connection) result))
+                    : result;
+        });
+    }
+
+    static Session of(Connection connection) {
+        return (Session) Proxy.getInvocationHandler(connection);
+    }
+
+    /** Records the state after the login, unless an earlier borrower has done so. */
+    void recordInitialState() throws SQLException {
+        if (product != null) {
+            return;
+        }
+        product = String.valueOf(driver.getMetaData().getDatabaseProductName());
+        if (isPostgresql()) {
+            try (Statement statement = driver.createStatement(); ResultSet row = statement.executeQuery(
+                    "select current_schemas(false)::text[], current_setting('search_path'), current_setting('role')")) {
+                row.next();
+                schemas = driver.createArrayOf("text", (Object[]) row.getArray(1).getArray());
+                searchPath = row.getString(2);
+                role = row.getString(3);
+            }
+        } else if (isMysql()) {
+            try (Statement statement = driver.createStatement(); ResultSet row = statement.executeQuery("select database()")) {
+                catalog = row.next() ? row.getString(1) : null;
+            }
+        }
+    }
+
+    boolean isPostgresql() {
+        return "PostgreSQL".equals(product);
+    }
+
+    boolean isMysql() {
+        return "MariaDB".equals(product) || "MySQL".equals(product);
+    }
+
+    /** MariaDB and MySQL: the database after the login, or null. */
+    String initialCatalog() {
+        return catalog;
+    }
+
+    /** PostgreSQL: the schemas of the search path after the login. */
+    Array initialSchemas() {
+        return schemas;
+    }
+
+    /** Whether the borrower has run a statement, or has had access to the driver's connection. */
+    boolean isUsed() {
+        return used;
+    }
+
+    /** Whether the borrower could have ended the transaction in a way that this class does not see. */
+    boolean isOpaque() {
+        return opaque;
+    }
+
+    /** Until {@link #reset}, the session belongs to a branch. */
+    void join(Pool.Lease branch) {
+        lease = branch;
+    }
+
+    /** Rolls back unfinished work, which restoring auto-commit would commit, and undoes the borrower's settings. */
+    void reset() throws SQLException {
+        if (lease == null && used) {
+            rollBack();
+        }
+        lease = null;
+        if (changedBySql || !restorations.isEmpty()) {
+            driver.setAutoCommit(true);
+            restoreSettings();
+        }
+        restorations.clear();
+        changedBySql = false;
+        used = false;
+        opaque = false;
+    }
+
+    /** Ends the running statement at the server, which does not notice a closed socket while it waits for a lock. */
+    void cancel() {
+        cancelled = true;
+        Thread canceller = AssentJta.daemons("cancel").newThread(() -> {
+            try {
+                do { // a cancellation that overtakes its statement has no effect
+                    sendCancellation();
+                    LockSupport.parkNanos(running == null ? 0 : CANCEL_REPEAT_NS);
+                } while (running != null && !driver.isClosed());
+            } catch (SQLException | ReflectiveOperationException | RuntimeException e) {
+                AssentJta.LOG.log(Level.DEBUG, "Cannot cancel a statement", e);
+            }
+        });
+        canceller.start();
+        try {
+            canceller.join(CANCEL_WAIT_MS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    @Override
+    public Object invoke(Object self, Method method, Object[] args) throws Throwable {
+        String name = method.getName();
+        Pool.Lease branch = lease;
+        if (name.equals("equals")) {
+            return self == args[0];
+        } else if (name.equals("setTransactionIsolation") && branch != null) {
+            branch.changeIsolation((Integer) args[0]);
+            return null;
+        } else if (name.equals("setSchema") && isPostgresql()) { // getSchema() returns only the first of the path
+            changedBySql = true;
+        } else if (RESTORED.contains(name) && !restorations.containsKey(method)) {
+            Object[] previous = args.clone();
+            previous[args.length - 1] = forward(driver, Connection.class.getMethod("g" + name.substring(1)), null);
+            restorations.put(method, previous);
+        } else if (name.startsWith("prepare")) {
+            inspect((String) args[0]);
+        }
+        opaque |= name.equals("unwrap");
+        used |= name.equals("unwrap") || name.equals("setSavepoint") || name.equals("getMetaData");
+        Object result = forward(driver, method, args);
+        if (result instanceof Statement statement && !name.equals("unwrap")) {
+            return createProxy(method.getReturnType(), (proxy, call, values) -> invokeStatement(statement, call, values));
+        }
+        return result;
+    }
+
+    private Object invokeStatement(Statement statement, Method method, Object[] args) throws Throwable {
+        boolean executes = method.getName().startsWith("execute");
+        if ((executes || method.getName().equals("addBatch")) && args != null && args[0] instanceof String sql) {
+            inspect(sql);
+        }
+        if (!executes) {
+            return forward(statement, method, args);
+        }
+        used = true;
+        running = statement;
+        try {
+            if (cancelled) {
+                throw new SQLException("the transaction has timed out", "57014");
+            }
+            return forward(statement, method, args);
+        } finally {
+            running = null;
+        }
+    }
+
+    /** Other databases refuse to end an XA branch by SQL. PostgreSQL does not know that the transaction is one. */
+    private void inspect(String sql) throws SQLException {
+        if (sql == null) {
+            return;
+        }
+        if (lease != null && isPostgresql() && ENDS_TRANSACTION.matcher(sql).lookingAt()) {
+            throw new SQLException("this connection takes part in a JTA transaction, which only its transaction manager may end",
+                    INVALID_TRANSACTION_TERMINATION);
+        }
+        boolean several = sql.indexOf(';') >= 0;
+        opaque |= several;
+        changedBySql |= several || CHANGES_SESSION.matcher(sql).lookingAt();
+    }
+
+    /** A statement may have begun a transaction although the driver is in auto-commit mode. */
+    private void rollBack() throws SQLException {
+        if (!driver.getAutoCommit()) {
+            driver.rollback();
+        } else if (isPostgresql()) { // no round trip unless the server has reported an open transaction
+            driver.setAutoCommit(false);
+            driver.rollback();
+        } else if (isMysql()) {
+            try (Statement statement = driver.createStatement()) {
+                statement.execute("rollback");
+            }
+        }
+        driver.setAutoCommit(true);
+    }
+
+    private void restoreSettings() throws SQLException {
+        for (Map.Entry<Method, Object[]> restoration : restorations.entrySet()) {
+            try {
+                restoration.getKey().invoke(driver, restoration.getValue());
+            } catch (ReflectiveOperationException e) {
+                throw new SQLException("cannot undo " + restoration.getKey().getName(), e);
+            }
+        }
+        if (changedBySql && isPostgresql()) {
+            try (PreparedStatement statement = driver.prepareStatement(
+                    "select set_config('role', ?, false), set_config('search_path', ?, false)")) {
+                statement.setString(1, role);
+                statement.setString(2, searchPath);
+                statement.execute();
+            }
+        } else if (changedBySql && catalog != null) {
+            try (Statement statement = driver.createStatement()) {
+                statement.execute("use " + quoteMysql(catalog));
+            }
+        }
+    }
+
+    private void sendCancellation() throws SQLException, ReflectiveOperationException {
+        for (Class<?> type : driver.getClass().getInterfaces()) {
+            if (type.getName().equals("org.postgresql.PGConnection")) { // also reaches COPY, a fetch and the prepare
+                type.getMethod("cancelQuery").invoke(driver);
+                return;
+            }
+        }
+        Statement statement = running;
+        if (statement != null) {
+            statement.cancel();
+        }
+    }
+
+    static String quoteMysql(String identifier) {
+        return "`" + identifier.replace("`", "``") + "`";
+    }
+
+    private static <T> T createProxy(Class<T> type, InvocationHandler handler) {
+        return type.cast(Proxy.newProxyInstance(Session.class.getClassLoader(), new Class<?>[] {type}, handler));
+    }
+
+    private static Object forward(Object target, Method method, Object[] args) throws Throwable {
+        try {
+            return method.invoke(target, args);
+        } catch (InvocationTargetException e) {
+            throw e.getCause();
+        }
+    }
+}

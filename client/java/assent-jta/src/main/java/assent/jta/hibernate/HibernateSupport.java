@@ -1,0 +1,113 @@
+package assent.jta.hibernate;
+
+import assent.jta.AssentJta;
+import assent.jta.internal.OpenManagers;
+import java.util.List;
+import java.util.Map;
+import javax.sql.DataSource;
+import org.hibernate.HibernateException;
+import org.hibernate.boot.Metadata;
+import org.hibernate.boot.registry.StandardServiceInitiator;
+import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
+import org.hibernate.boot.spi.BootstrapContext;
+import org.hibernate.engine.config.spi.ConfigurationService;
+import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.transaction.jta.platform.internal.NoJtaPlatform;
+import org.hibernate.engine.transaction.jta.platform.internal.StandardJtaPlatformResolver;
+import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
+import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatformResolver;
+import org.hibernate.integrator.spi.Integrator;
+import org.hibernate.resource.transaction.spi.TransactionCoordinatorBuilder;
+import org.hibernate.service.ServiceRegistry;
+import org.hibernate.service.spi.ServiceContributor;
+import org.hibernate.service.spi.ServiceRegistryImplementor;
+import org.hibernate.service.spi.SessionFactoryServiceRegistry;
+
+/**
+ * Not part of the API; Hibernate loads it as a service. It supplies the JTA platform, and refuses a persistence unit that
+ * would not join the transactions: Hibernate would never flush it, and its changes would be lost without an error.
+ */
+public final class HibernateSupport implements ServiceContributor, Integrator {
+    private static final String PLATFORM = "hibernate.transaction.jta.platform";
+    private static final List<String> DATA_SOURCE_SETTINGS = List.of("hibernate.connection.datasource",
+            "jakarta.persistence.jtaDataSource", "jakarta.persistence.nonJtaDataSource");
+
+    @Override
+    public void contribute(StandardServiceRegistryBuilder builder) {
+        if (!OpenManagers.list().isEmpty() && !builder.getSettings().containsKey(PLATFORM + "_resolver")) {
+            builder.addInitiator(new ResolverInitiator());
+        }
+    }
+
+    @Override
+    public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
+        ServiceRegistry services = context.getServiceRegistry();
+        AssentJta jta = findManager(services.getService(ConfigurationService.class).getSettings());
+        if (jta == null) {
+            return;
+        }
+        if (!services.getService(TransactionCoordinatorBuilder.class).isJta()) {
+            throw new HibernateException("a persistence unit on an assent pool must have the transaction type JTA, but this one "
+                    + "is resource-local. Use setJtaDataSource(), EntityManagerFactoryBuilder's jta(true), "
+                    + "transaction-type=\"JTA\" or hibernate.transaction.coordinator_class=jta");
+        }
+        JtaPlatform platform = services.getService(JtaPlatform.class);
+        if (!isAssent(platform, jta)) {
+            throw new HibernateException("a persistence unit on an assent pool has the JTA platform "
+                    + (platform == null ? null : platform.getClass().getName())
+                    + ", which does not lead to assent's transaction manager. Remove the setting " + PLATFORM);
+        }
+    }
+
+    @Override
+    public void disintegrate(SessionFactoryImplementor factory, SessionFactoryServiceRegistry services) {
+    }
+
+    /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
+    private static boolean isAssent(JtaPlatform platform, AssentJta jta) {
+        if (platform == null || platform.getClass().getPackage() == NoJtaPlatform.class.getPackage()) {
+            return false;
+        }
+        return !(platform.retrieveTransactionManager() instanceof AssentJta other) || other == jta;
+    }
+
+    private static AssentJta findManager(Map<?, ?> settings) {
+        for (String name : DATA_SOURCE_SETTINGS) {
+            if (settings.get(name) instanceof DataSource source) {
+                return OpenManagers.findOwner(source);
+            }
+        }
+        return null;
+    }
+
+    /** A unit may hide its pools behind a routing data source or a connection provider for tenants. */
+    private static JtaPlatform resolvePlatform(Map<String, Object> settings, ServiceRegistryImplementor services) {
+        AssentJta owner = findManager(settings);
+        if (owner != null) {
+            return new AssentJtaPlatform(owner);
+        }
+        JtaPlatform standard = StandardJtaPlatformResolver.INSTANCE.resolveJtaPlatform(settings, services);
+        if (standard != null && !(standard instanceof NoJtaPlatform)
+                || !services.getService(TransactionCoordinatorBuilder.class).isJta()) {
+            return standard;
+        }
+        List<AssentJta> managers = OpenManagers.list();
+        if (managers.size() != 1) {
+            throw new HibernateException("cannot tell which of " + managers.size() + " assent transaction managers this "
+                    + "persistence unit belongs to. Set " + PLATFORM + " to an AssentJtaPlatform");
+        }
+        return new AssentJtaPlatform(managers.get(0));
+    }
+
+    private static final class ResolverInitiator implements StandardServiceInitiator<JtaPlatformResolver> {
+        @Override
+        public Class<JtaPlatformResolver> getServiceInitiated() {
+            return JtaPlatformResolver.class;
+        }
+
+        @Override
+        public JtaPlatformResolver initiateService(Map<String, Object> settings, ServiceRegistryImplementor registry) {
+            return (same, services) -> resolvePlatform(settings, services);
+        }
+    }
+}
