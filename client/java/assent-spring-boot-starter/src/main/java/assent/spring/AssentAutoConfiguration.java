@@ -3,17 +3,14 @@ package assent.spring;
 import assent.client.AssentClient;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
+import assent.jta.AssentMetrics;
 import java.nio.file.Path;
-import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
-import org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration;
-import org.springframework.boot.autoconfigure.jdbc.DataSourceTransactionManagerAutoConfiguration;
-import org.springframework.boot.autoconfigure.jdbc.XADataSourceAutoConfiguration;
-import org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers;
-import org.springframework.boot.autoconfigure.transaction.jta.JtaAutoConfiguration;
 import org.springframework.boot.jms.XAConnectionFactoryWrapper;
+import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
@@ -27,9 +24,13 @@ import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 
-/** An {@link AssentClient}; with {@code assent.datasources}, also their pools and the transaction manager. */
-@AutoConfiguration(before = {JtaAutoConfiguration.class, XADataSourceAutoConfiguration.class,
-    DataSourceAutoConfiguration.class, DataSourceTransactionManagerAutoConfiguration.class})
+/**
+ * An {@link AssentClient}; with {@code assent.datasources} or {@code assent.datasource-resource}, also the transaction
+ * manager and the pools.
+ */
+@AutoConfiguration(beforeName = {BootClasses.JTA_3, BootClasses.JTA_4, BootClasses.XA_3, BootClasses.XA_4,
+    BootClasses.DATA_SOURCE_3, BootClasses.DATA_SOURCE_4, BootClasses.LOCAL_MANAGER_3, BootClasses.LOCAL_MANAGER_4})
+@Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class})
 public class AssentAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
@@ -52,16 +53,17 @@ public class AssentAutoConfiguration {
         return builder.build();
     }
 
-    /** Otherwise a JTA manager would replace the one of {@code spring.datasource}, whose pool ignores it. */
-    static final class HasDataSources implements Condition {
+    /** An application that only uses the client keeps its own pool and transaction manager. */
+    static final class UsesJta implements Condition {
         @Override
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
-            return !AssentProperties.bind(context.getEnvironment()).datasources().isEmpty();
+            return AssentProperties.bind(context.getEnvironment()).datasourceResource() != null
+                    || !AssentProperties.bindDatabases(context.getEnvironment()).isEmpty();
         }
     }
 
     @Configuration(proxyBeanMethods = false)
-    @Conditional(HasDataSources.class)
+    @Conditional(UsesJta.class)
     @Import(DataSourceRegistrar.class)
     static class Jta {
         @Bean
@@ -73,18 +75,22 @@ public class AssentAutoConfiguration {
 
         @Bean
         @ConditionalOnMissingBean(TransactionManager.class)
-        JtaTransactionManager transactionManager(AssentJta jta, ObjectProvider<TransactionManagerCustomizers> customizers) {
-            JtaTransactionManager manager = new JtaTransactionManager(jta, jta);
-            manager.setTransactionSynchronizationRegistry(jta);
-            customizers.ifAvailable(all -> all.customize((TransactionManager) manager));
+        JtaTransactionManager transactionManager(AssentJta jta, ApplicationContext context) {
+            JtaTransactionManager manager = new AssentTransactionManager(jta);
+            BootClasses.customize(manager, context);
             return manager;
+        }
+
+        @Bean
+        ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans) {
+            return new ForeignDataSourceCheck(beans);
         }
     }
 
     /** Without pooled-jms this fails, rather than let messages silently bypass the transaction. */
     @Configuration(proxyBeanMethods = false)
-    @Conditional(HasDataSources.class)
-    @ConditionalOnClass(name = "jakarta.jms.XAConnectionFactory")
+    @Conditional(UsesJta.class)
+    @ConditionalOnClass(name = {"jakarta.jms.XAConnectionFactory", "org.springframework.boot.jms.XAConnectionFactoryWrapper"})
     static class Jms {
         @Bean
         @ConditionalOnMissingBean
@@ -94,6 +100,17 @@ public class AssentAutoConfiguration {
                         "JMS with assent needs the dependency org.messaginghub:pooled-jms");
                 return AssentJms.connectionFactory(jta, AssentProperties.bind(environment).jmsResource(), target);
             };
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @Conditional(UsesJta.class)
+    @ConditionalOnClass(name = "io.micrometer.core.instrument.binder.MeterBinder")
+    static class Metrics {
+        @Bean
+        @ConditionalOnMissingBean
+        AssentMetrics assentMetrics(AssentJta jta) {
+            return new AssentMetrics(jta);
         }
     }
 }

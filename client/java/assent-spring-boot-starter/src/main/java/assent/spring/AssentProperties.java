@@ -1,15 +1,28 @@
 package assent.spring;
 
 import java.time.Duration;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.boot.context.properties.bind.PropertySourcesPlaceholdersResolver;
 import org.springframework.boot.context.properties.bind.handler.NoUnboundElementsBindHandler;
+import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
 import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
+import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
+import org.springframework.core.env.MutablePropertySources;
+import org.springframework.core.env.PropertySource;
+import org.springframework.core.env.SystemEnvironmentPropertySource;
 
 /** The properties {@code assent.*}; docs/reference/java.md describes them. */
 record AssentProperties(
@@ -22,7 +35,13 @@ record AssentProperties(
         @DefaultValue("60s") Duration transactionTimeout,
         @DefaultValue("10s") Duration recoveryInterval,
         @DefaultValue("jms") String jmsResource,
+        String datasourceResource,
         @DefaultValue Map<String, Database> datasources) {
+
+    private static final String DATASOURCES = "assent.datasources";
+    private static final Pattern VARIABLE = Pattern.compile("ASSENT_DATASOURCES_([A-Z0-9_]+?)_"
+            + "(?:URL|USERNAME|PASSWORD|MAX_?CONNECTIONS|PRIMARY|XA_?DATA_?SOURCE_?CLASS_?NAME|PROPERTIES_.+)",
+            Pattern.CASE_INSENSITIVE);
 
     record Database(
             String url,
@@ -38,5 +57,37 @@ record AssentProperties(
     static AssentProperties bind(Environment environment) {
         return Binder.get(environment).bindOrCreate("assent", Bindable.of(AssentProperties.class),
                 new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter()));
+    }
+
+    /**
+     * The entries of {@code assent.datasources}. A variable's name has no dashes, so Spring would make a further entry of
+     * {@code ASSENT_DATASOURCES_BANK_A_URL} or {@code ASSENT_DATASOURCES_BANKA_URL}; both belong to {@code bank-a}.
+     */
+    static Map<String, Database> bindDatabases(Environment environment) {
+        MutablePropertySources files = new MutablePropertySources();
+        Set<String> variables = new TreeSet<>(Comparator.reverseOrder()); // a spelling with underscores comes first
+        for (PropertySource<?> source : ((ConfigurableEnvironment) environment).getPropertySources()) {
+            if (source instanceof SystemEnvironmentPropertySource system) {
+                variables.addAll(system.getSource().keySet());
+            } else if (!ConfigurationPropertySources.isAttachedConfigurationPropertySource(source)) {
+                files.addLast(source);
+            }
+        }
+        Set<String> declared = new Binder(ConfigurationPropertySources.from(files), new PropertySourcesPlaceholdersResolver(
+                environment)).bind(DATASOURCES, Bindable.mapOf(String.class, Database.class)).orElse(Map.of()).keySet();
+        Map<String, Database> databases = new LinkedHashMap<>(bind(environment).datasources());
+        databases.keySet().retainAll(declared);
+        for (String variable : variables) {
+            Matcher parts = VARIABLE.matcher(variable);
+            if (parts.matches() && databases.keySet().stream().noneMatch(name -> squeeze(name).equals(squeeze(parts.group(1))))) {
+                String name = parts.group(1).toLowerCase(Locale.ROOT).replace('_', '-');
+                databases.put(name, Binder.get(environment).bindOrCreate(DATASOURCES + "." + name, Database.class));
+            }
+        }
+        return databases;
+    }
+
+    private static String squeeze(String name) {
+        return name.replaceAll("[-_.]", "").toLowerCase(Locale.ROOT);
     }
 }

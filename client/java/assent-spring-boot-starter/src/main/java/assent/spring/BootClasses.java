@@ -1,0 +1,84 @@
+package assent.spring;
+
+import java.lang.reflect.Method;
+import java.util.List;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** Uses by name the classes of Spring Boot that have moved or changed between the versions 3.1 and 4. */
+final class BootClasses {
+    static final String JTA_3 = "org.springframework.boot.autoconfigure.transaction.jta.JtaAutoConfiguration";
+    static final String JTA_4 = "org.springframework.boot.transaction.jta.autoconfigure.JtaAutoConfiguration";
+    static final String XA_3 = "org.springframework.boot.autoconfigure.jdbc.XADataSourceAutoConfiguration";
+    static final String XA_4 = "org.springframework.boot.jdbc.autoconfigure.XADataSourceAutoConfiguration";
+    static final String DATA_SOURCE_3 = "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration";
+    static final String DATA_SOURCE_4 = "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration";
+    static final String LOCAL_MANAGER_3 =
+            "org.springframework.boot.autoconfigure.jdbc.DataSourceTransactionManagerAutoConfiguration";
+    static final String LOCAL_MANAGER_4 =
+            "org.springframework.boot.jdbc.autoconfigure.DataSourceTransactionManagerAutoConfiguration";
+
+    private static final Class<?> CUSTOMIZERS = findClass(
+            "org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers",
+            "org.springframework.boot.transaction.autoconfigure.TransactionManagerCustomizers");
+    private static final Class<?> CONNECTION_DETAILS = findClass(
+            "org.springframework.boot.autoconfigure.jdbc.JdbcConnectionDetails",
+            "org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails");
+
+    /** Where and as whom to connect. */
+    record Login(String url, String username, String password) {
+    }
+
+    private BootClasses() {
+    }
+
+    /** Applies {@code spring.transaction.*} and the application's customizers. */
+    static void customize(PlatformTransactionManager manager, ListableBeanFactory beans) {
+        if (CUSTOMIZERS != null) {
+            Method current = ReflectionUtils.findMethod(CUSTOMIZERS, "customize", TransactionManager.class);
+            Method method = current != null ? current
+                    : ReflectionUtils.findMethod(CUSTOMIZERS, "customize", PlatformTransactionManager.class);
+            beans.getBeanProvider(CUSTOMIZERS).ifAvailable(all -> ReflectionUtils.invokeMethod(method, all, manager));
+        }
+    }
+
+    /** Creates no bean. */
+    static boolean hasBean(ListableBeanFactory beans, Class<?> type) {
+        return beans.getBeanNamesForType(type, true, false).length > 0;
+    }
+
+    /** Spring 6.2 has added {@code @Bean(defaultCandidate = false)}. */
+    static boolean isDefaultCandidate(BeanDefinition definition) {
+        Method method = ReflectionUtils.findMethod(definition.getClass(), "isDefaultCandidate");
+        return definition.isAutowireCandidate() && (method == null || (Boolean) ReflectionUtils.invokeMethod(method, definition));
+    }
+
+    static boolean hasConnectionDetails(ListableBeanFactory beans) {
+        return CONNECTION_DETAILS != null && hasBean(beans, CONNECTION_DETAILS);
+    }
+
+    /** The database that Testcontainers, Docker Compose or the application supplies as a bean, or null. */
+    static Login findConnectionDetails(ListableBeanFactory beans) {
+        if (!hasConnectionDetails(beans)) {
+            return null;
+        }
+        Object details = beans.getBean(CONNECTION_DETAILS);
+        return new Login(callGetter(details, "getJdbcUrl"), callGetter(details, "getUsername"),
+                callGetter(details, "getPassword"));
+    }
+
+    /** The first of these classes that is present, or null. */
+    static Class<?> findClass(String... names) {
+        ClassLoader loader = BootClasses.class.getClassLoader();
+        return List.of(names).stream().filter(name -> ClassUtils.isPresent(name, loader)).findFirst()
+                .map(name -> ClassUtils.resolveClassName(name, loader)).orElse(null);
+    }
+
+    private static String callGetter(Object details, String name) {
+        return (String) ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(CONNECTION_DETAILS, name), details);
+    }
+}

@@ -1,0 +1,26 @@
+package assent.spring;
+
+import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+
+/** Not part of the API. Spring Boot reads these getters to give Flyway or Liquibase a data source with its own user. */
+public final class DescribedDataSource extends DelegatingDataSource {
+    private final AssentProperties.Database database;
+
+    DescribedDataSource(DataSource pool, AssentProperties.Database database) {
+        super(pool);
+        this.database = database;
+    }
+
+    public String getUrl() {
+        return database.url();
+    }
+
+    public String getUsername() {
+        return database.username();
+    }
+
+    public String getPassword() {
+        return database.password();
+    }
+}
