@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Tests and measures the Java libraries against private servers.
 
-    java.py BUILD CACHE tutorial              follows docs/tutorial/spring.md, from a git URL
-    java.py BUILD CACHE suite [CLASS...]      runs the JUnit tests in src/
-    java.py BUILD CACHE benchmark [SECONDS]   transfers under assent, Narayana and Atomikos; 20 s a round
+    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL
+    java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
+    java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
+    java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
 import hashlib
@@ -26,6 +27,9 @@ from servers import PASSWORD, Servers  # noqa: E402
 
 # A JVM that lives for seconds spends most of them in its optimizing compiler.  The benchmark keeps it.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+BOOT = "3.5.6"
+MOVED_IN_BOOT_4 = {"actuate.health": "health.contributor", "test.autoconfigure.jdbc": "jdbc.test.autoconfigure",
+                   "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure"}
 
 
 def copy_library(target):
@@ -44,24 +48,42 @@ def is_current(stamp, value):
     return stamp.exists() and stamp.read_text() == value
 
 
-def compile_tests(cache, folder):
-    """Installs the jars if their sources have changed, and returns the class path of the tests."""
+def compile_tests(cache, folder, boot=BOOT):
+    """Installs the jars if their sources have changed, and returns the class path of the tests with this Spring Boot."""
     if not is_current(cache / "installed", digest_library()):
         copy_library(folder / "library")
         subprocess.run(["mvn", "-B", "-q", "-f", folder / "library", "install"], check=True)
         (cache / "installed").write_text(digest_library())
+    home = cache / f"boot-{boot}"
+    home.mkdir(exist_ok=True)
     poms = digest(HERE / "pom.xml", *sorted(LIBRARY.glob("**/pom.xml")))
-    if not is_current(cache / "resolved", poms):
+    if not is_current(home / "resolved", poms):
+        profiles = [f"-Pboot-{first}" for first in ("3.3", "4.0") if is_at_least(boot, first)]
         subprocess.run(["mvn", "-B", "-q", "-f", HERE, "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath",
-                        f"-Dmdep.outputFile={cache}/classpath"], check=True)
-        (cache / "resolved").write_text(poms)
-    jars, sources = (cache / "classpath").read_text(), sorted(HERE.glob("src/**/*.java"))
-    if not is_current(cache / "compiled", digest(*sources) + digest_library()):
-        shutil.rmtree(cache / "classes", ignore_errors=True)
+                        f"-Dboot.version={boot}", *profiles, f"-Dmdep.outputFile={home}/classpath"], check=True)
+        (home / "resolved").write_text(poms)
+    jars, sources = (home / "classpath").read_text(), sorted(HERE.glob("src/**/*.java"))
+    if not is_current(home / "compiled", digest(*sources) + digest_library()):
+        shutil.rmtree(home / "classes", ignore_errors=True)
         subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-proc:none", "-parameters", "-encoding", "UTF-8",
-                        "-cp", jars, "-d", cache / "classes", *sources], check=True)
-        (cache / "compiled").write_text(digest(*sources) + digest_library())
-    return f"{cache}/classes:{HERE}/resources:{jars}"
+                        "--release", "17", "-cp", jars, "-d", home / "classes",
+                        *(adapt_to_boot_4(sources, folder) if is_at_least(boot, "4.0") else sources)], check=True)
+        (home / "compiled").write_text(digest(*sources) + digest_library())
+    return f"{home}/classes:{HERE}/resources:{jars}"
+
+
+def is_at_least(version, first):
+    return [int(part) for part in version.split(".")[:2]] >= [int(part) for part in first.split(".")]
+
+
+def adapt_to_boot_4(sources, folder):
+    """Returns copies of the sources with the new package names."""
+    for source in sources:
+        text = source.read_text(encoding="utf-8")
+        for old, new in MOVED_IN_BOOT_4.items():
+            text = text.replace(f"import org.springframework.boot.{old}.", f"import org.springframework.boot.{new}.")
+        (folder / source.name).write_text(text, encoding="utf-8")
+    return [folder / source.name for source in sources]
 
 
 def describe(servers):
@@ -75,7 +97,8 @@ def describe(servers):
 
 
 def run_suite(build, cache, folder, classes):
-    path = compile_tests(cache, folder)
+    boot, _, jdk = os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")
+    path = compile_tests(cache, folder, boot)
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()
@@ -86,9 +109,19 @@ def run_suite(build, cache, folder, classes):
         else:
             print("SKIPPED: JTA on MySQL and behind PgBouncer, because ASSENT_MYSQLD does not name MySQL's mysqld", flush=True)
         selection = [f"--include-classname=.*{name}" for name in classes]
-        subprocess.run(["java", *QUICK_START, "-Xmx768m", "-cp", path, "org.junit.platform.console.ConsoleLauncher", "execute",
-                        f"--scan-classpath={cache}/classes", *selection, "--fail-if-no-tests", "--disable-banner",
+        subprocess.run([f"{jdk}/bin/java" if jdk else "java", *QUICK_START, "-Xmx768m", "-cp", path,
+                        "org.junit.platform.console.ConsoleLauncher", *(["execute"] if is_at_least(boot, "3.2") else []),
+                        f"--scan-classpath={path.split(':')[0]}", *selection, "--fail-if-no-tests", "--disable-banner",
                         "--disable-ansi-colors", "--details-theme=ascii"], check=True, cwd=folder, env=environment)
+
+
+def run_matrix(build, cache, _, combinations):
+    """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
+    assert combinations, "name at least one version of Spring Boot"
+    failed = [combination for combination in combinations
+              if subprocess.run([sys.executable, __file__, build, cache, "suite", r"spring\..*Test.*", "PoolTest"], check=False,
+                                env={**os.environ, "ASSENT_SPRING_BOOT": combination}).returncode != 0]
+    assert not failed, f"failed with Spring Boot {', '.join(failed)}"
 
 
 def run_benchmark(build, cache, folder, arguments):
@@ -139,7 +172,7 @@ def run_tutorial(build, cache, folder, _):
 
 
 def main():
-    parts = {"tutorial": run_tutorial, "suite": run_suite, "benchmark": run_benchmark}
+    parts = {"tutorial": run_tutorial, "suite": run_suite, "matrix": run_matrix, "benchmark": run_benchmark}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

@@ -6,10 +6,14 @@
   <artifactId>java-client</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <properties>
+    <boot.version>3.5.6</boot.version>
+  </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
-        <groupId>org.springframework.boot</groupId><artifactId>spring-boot-dependencies</artifactId><version>3.5.6</version>
+        <groupId>org.springframework.boot</groupId><artifactId>spring-boot-dependencies</artifactId>
+        <version>${boot.version}</version>
         <type>pom</type><scope>import</scope>
       </dependency>
     </dependencies>
@@ -17,6 +21,10 @@
   <dependencies>
     <dependency><groupId>assent</groupId><artifactId>assent-spring-boot-starter</artifactId><version>0.3.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-actuator</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-test-autoconfigure</artifactId></dependency>
+    <dependency><groupId>org.springframework</groupId><artifactId>spring-test</artifactId></dependency>
+    <dependency><groupId>org.flywaydb</groupId><artifactId>flyway-core</artifactId></dependency>
     <dependency><groupId>org.springframework</groupId><artifactId>spring-jms</artifactId></dependency>
     <dependency><groupId>org.messaginghub</groupId><artifactId>pooled-jms</artifactId></dependency>
     <dependency><groupId>com.mysql</groupId><artifactId>mysql-connector-j</artifactId></dependency>
@@ -39,4 +47,21 @@
       <classifier>jakarta</classifier>
     </dependency>
   </dependencies>
+  <!-- Each is named after the first version of Spring Boot that needs it. -->
+  <profiles>
+    <profile>
+      <id>boot-3.3</id>
+      <dependencies>
+        <dependency><groupId>org.flywaydb</groupId><artifactId>flyway-database-postgresql</artifactId></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>boot-4.0</id>
+      <dependencies>
+        <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-artemis</artifactId></dependency>
+        <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-flyway</artifactId></dependency>
+        <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-data-jpa-test</artifactId></dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

@@ -11,7 +11,6 @@ import assent.test.LossyProxy.Fault;
 import assent.test.World;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
-import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
@@ -28,8 +27,8 @@ import org.springframework.jdbc.core.JdbcTemplate;
 class PoolerAndMysqlTest {
     private static final String POOLER_ADDRESS = "127.0.0.1:" + System.getenv("TEST_POOLER_PORT");
     private static final String MYSQL_ADDRESS = "127.0.0.1:" + System.getenv("TEST_MYSQL_PORT");
-    private static final String POOLED = "jdbc:postgresql://" + POOLER_ADDRESS + "/pooled?prepareThreshold=0";
-    private static final String MYSQL = "jdbc:mysql://" + MYSQL_ADDRESS + "/bank";
+    static final String POOLED = "jdbc:postgresql://" + POOLER_ADDRESS + "/pooled?prepareThreshold=0";
+    private static final String MYSQL = "jdbc:mysql://" + MYSQL_ADDRESS + "/bank?allowPublicKeyRetrieval=true";
 
     private final int account = World.openAccount(POOLED, MYSQL);
     private AssentJta jta;
@@ -37,7 +36,7 @@ class PoolerAndMysqlTest {
     private DataSource mysql;
 
     static List<String> drivers() {
-        return List.of(MYSQL, "jdbc:mariadb://" + MYSQL_ADDRESS + "/bank?sslMode=trust");
+        return List.of(MYSQL, MYSQL.replace("jdbc:mysql", "jdbc:mariadb"));
     }
 
     @BeforeAll
@@ -52,7 +51,7 @@ class PoolerAndMysqlTest {
             });
             Guard.unsigned(World.plain(url)).createTable();
         }
-        String password = Path.of("password").toAbsolutePath().toString();
+        String password = CLIENT.get("/resource/bank-a").path("passwordFile").asText();
         CLIENT.post("/resource/pooled", Map.of("kind", "postgresql", "address", POOLER_ADDRESS, "database", "pooled",
                 "user", "assent", "passwordFile", password));
         CLIENT.post("/resource/mysql", Map.of("kind", "mysql", "address", MYSQL_ADDRESS, "database", "bank",

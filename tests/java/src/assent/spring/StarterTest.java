@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.AssentClient;
 import assent.jta.AssentJta;
 import assent.test.World;
+import io.micrometer.core.instrument.MeterRegistry;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
@@ -89,7 +90,8 @@ class StarterTest {
     @BeforeAll
     static void startBank() throws Exception {
         List<String> properties = new ArrayList<>(List.of("assent.nodes=" + World.NODES, "spring.artemis.mode=native",
-                "assent.datasources.bank-a.primary=true", "spring.artemis.broker-url=" + World.broker()));
+                "spring.transaction.default-timeout=90s", "assent.datasources.bank-a.primary=true",
+                "spring.artemis.broker-url=" + World.broker()));
         Map.of("bank-a", POSTGRESQL, "bank-b", MARIADB, "h2", World.h2()).forEach((name, url) -> {
             String prefix = "assent.datasources." + name;
             properties.addAll(List.of(prefix + ".url=" + url, prefix + ".username=assent", prefix + ".password="
@@ -138,6 +140,9 @@ class StarterTest {
         String xid = (String) jms.receiveAndConvert("receipts");
         assertEquals("COMMITTED", World.awaitEnd(World.CLIENT, xid));
         assertEquals(4, World.CLIENT.get("/transaction/" + xid).path("branches").size());
+        MeterRegistry meters = context.getBean(MeterRegistry.class);
+        assertTrue(meters.get("assent.jta.transactions").tag("outcome", "committed").functionTimer().count() > 0);
+        assertEquals(10, meters.get("assent.connections.max").tag("resource", "h2").gauge().value());
     }
 
     @Test
@@ -167,6 +172,11 @@ class StarterTest {
                 LockSupport.parkNanos(50_000_000);
             }
         }));
+    }
+
+    @Test
+    void springsOwnSettingsApplyToTheManager() {
+        assertEquals(90, context.getBean(AssentTransactionManager.class).getDefaultTimeout());
     }
 
     @Test

@@ -51,8 +51,13 @@ public final class World {
         return new JdbcTemplate(plain(url));
     }
 
+    /** PostgreSQL's administrator, in the database bank. */
+    public static JdbcTemplate superuser() {
+        return new JdbcTemplate(new DriverManagerDataSource(POSTGRESQL, "postgres", ""));
+    }
+
     public static XADataSource xa(String url) throws SQLException {
-        String login = "?user=assent&password=" + PASSWORD;
+        String login = (url.contains("?") ? "&" : "?") + "user=assent&password=" + PASSWORD;
         if (url.startsWith("jdbc:mariadb")) {
             return new MariaDbDataSource(url + login);
         }
@@ -85,6 +90,10 @@ public final class World {
 
     public static long balance(String url, int account) {
         return sql(url).queryForObject("select balance from account where id = ?", Long.class, account);
+    }
+
+    public static boolean isLocked(String url, int account) {
+        return sql(url).queryForList("select id from account where id = ? for update skip locked", account).isEmpty();
     }
 
     /** Its balances in PostgreSQL and MariaDB. After a stall the leader commits, and may do so after the method returns. */
