@@ -94,14 +94,23 @@ static void start_load(void)
     assert_true(load_goes_on(&load, 20));
 }
 
+/* The load alone would take long to use up the space that the node's files have reserved. */
+static void write_much(void)
+{
+    static char text[32 * 1024];
+    memset(text, 'x', sizeof(text) - 1);
+    json_decref(cluster_must(&c, "POST", "/transaction/begin",
+                             json_pack("{s:i, s:s}", "timeoutMs", 0, "customData", text)));
+}
+
 /* The node's disk fills to the last byte under load; it stops, the others go on, it
  * comes back. */
 static void fill_and_come_back(struct cluster_node *node)
 {
     start_load();
     fill(node, 0);
+    step_until(write_much(), cluster_log_has(node, "\"broken\""));
     assert_int_equal(cluster_wait_exit(node), EXIT_BROKEN);
-    assert_true(cluster_log_has(node, "\"broken\""));
     assert_true(cluster_log_has(node, "full"));
     assert_true(load_goes_on(&load, 50));
     make_room(node);

@@ -151,6 +151,14 @@ static int refusals(const struct cluster_node *node)
     return n;
 }
 
+static void tick_next(struct assent_client *client, uint64_t *last)
+{
+    uint64_t value = 0;
+    assert_int_equal(assent_clock_lamport_tick(client, "exchange", 1, &value), ASSENT_OK);
+    assert_int_equal(value, ++*last);
+    sleep_ms(20);
+}
+
 static void certificates_are_exchanged_without_a_lost_connection(void **state)
 {
     (void)state;
@@ -158,7 +166,7 @@ static void certificates_are_exchanged_without_a_lost_connection(void **state)
     struct assent_client *client;
     struct assent_stats stats;
     char endpoints[256];
-    uint64_t value = 0, last = 0;
+    uint64_t last = 0;
     int refused[3] = {0};
     options_of(&o, endpoints);
     o.ca_file = certs_cert(&certs, "ca");
@@ -171,19 +179,14 @@ static void certificates_are_exchanged_without_a_lost_connection(void **state)
     for (uint32_t i = 0; i < c.n; i++)
         refused[i] = refusals(&c.nodes[i]);
     load_start(&load, &c);
+    load.slow = true;
     for (int round = 0; round < 3; round++) {
         char text[64];
         certs_issue(&certs, "node", "localhost,127.0.0.1", "ca", 24 * (10 + round));
-        snprintf(text, sizeof text, "days_left=%d", 9 + round);
-        for (uint32_t i = 0; i < c.n; i++) {
-            while (!cluster_log_has(&c.nodes[i], "http_certificate_changed") ||
-                   !cluster_log_has(&c.nodes[i], round == 0   ? "\"days_left\":9"
-                                                 : round == 1 ? "\"days_left\":10"
-                                                              : "\"days_left\":11")) {
-                assert_int_equal(assent_clock_lamport_tick(client, "exchange", 1, &value), ASSENT_OK);
-                assert_int_equal(value, ++last);
-            }
-        }
+        snprintf(text, sizeof text, "\"days_left\":%d", 9 + round);
+        for (uint32_t i = 0; i < c.n; i++)
+            step_until(tick_next(client, &last), cluster_log_has(&c.nodes[i], "http_certificate_changed") &&
+                                                     cluster_log_has(&c.nodes[i], text));
     }
     assert_true(load_goes_on(&load, 5));
     load_end(&load, &c);

@@ -28,6 +28,8 @@ static void *write_on(void *data)
                      (long long)value);
         else
             atomic_store(&w->acknowledged, want);
+        if (atomic_load(w->slow))
+            sleep_ms(200);
     }
     return NULL;
 }
@@ -40,6 +42,7 @@ void load_start(struct load *l, const struct cluster *c)
         snprintf(w->clock, sizeof(w->clock), "writer-%u", i);
         cluster_endpoints(c, i, &w->e);
         w->stop = &l->stop;
+        w->slow = &l->slow;
         if (pthread_create(&w->thread, NULL, write_on, w) != 0)
             abort();
     }

@@ -16,7 +16,7 @@ struct writer {
     pthread_t thread;
     struct endpoints e;
     char clock[16];
-    const atomic_bool *stop;
+    const atomic_bool *stop, *slow;
     atomic_ullong acknowledged;
     char wrong[600]; /* the first thing that was not as it must be */
 };
@@ -24,6 +24,7 @@ struct writer {
 struct load {
     bool runs;
     atomic_bool stop;
+    atomic_bool slow; /* set by a test that waits for a timer: the writers pause between requests */
     struct writer writers[LOAD_WRITERS];
 };
 
