@@ -156,6 +156,10 @@ class Session(Connection):
     async def open(self):
         self.handle = (AsyncSession if is_async(self.driver) else orm.Session)(self.create_engine())
 
+    async def execute(self, sql):
+        await resolve(self.handle.flush())  # as SQLAlchemy does by itself since 2.1
+        return await super().execute(sql)
+
     async def add(self, account, amount):
         (await resolve(self.handle.get(Account, account))).balance += amount  # and no flush
 

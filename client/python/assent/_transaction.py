@@ -137,6 +137,7 @@ class BaseTransaction:
                 raise OutcomeUnknown(ESCAPED.format(resource), self.xid)
 
     async def _flush(self, is_nested: bool) -> None:
+        self._check_escape(is_flushed=False)  # or the flush itself would commit
         for member in self._members:
             if member.local.is_working:
                 await member.local.flush()
