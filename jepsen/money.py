@@ -22,11 +22,13 @@ class Environment(NamedTuple):
 # The longest first. In reuse an xid comes again after the shortest retention, which is a minute.
 ENVIRONMENTS = {
     "reuse": Environment("money-reuse", "kill", 90),
+    "cutoff": Environment("money-cutoff", "kill", 50),
     "restore": Environment("money", "restore"),
     "lagging": Environment("money-lagging", "kill"),
     "failover": Environment("money-failover", "kill"),
     "switchover": Environment("money-switchover", "kill"),
     "pooler": Environment("money-pooler", "kill"),
+    "settings": Environment("money-settings", "kill"),
     "tenants": Environment("money-tenants", "kill"),
     "instances": Environment("money-instances", "kill"),
 }

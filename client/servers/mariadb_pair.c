@@ -128,6 +128,36 @@ void mariadb_pair_switch(struct mariadb_pair *pair)
     move_socket(pair);
 }
 
+void mariadb_pair_synchronize(struct mariadb_pair *pair)
+{
+    mariadb_pair_execute(pair, 1 - pair->primary,
+                         "stop slave; set global rpl_semi_sync_slave_enabled = 1; start slave");
+    mariadb_pair_execute(
+        pair, pair->primary,
+        "set global rpl_semi_sync_master_timeout = 4000000000, global "
+        "rpl_semi_sync_master_wait_point = AFTER_SYNC, global rpl_semi_sync_master_enabled = 1");
+}
+
+void mariadb_pair_cut(struct mariadb_pair *pair)
+{
+    mariadb_pair_execute(pair, 1 - pair->primary, "stop slave io_thread");
+}
+
+#define AWAIT_RELAY_LOG                                                                                      \
+    "begin not atomic declare i int default 0; while i < 6000 and not exists (select 1 from "                \
+    "information_schema.processlist where state like 'Slave has read all relay log%') do "                   \
+    "set i = i + 1 + sleep(0.01); end while; end"
+
+void mariadb_pair_fail_over(struct mariadb_pair *pair)
+{
+    guard_server_crash(&pair->server[pair->primary]);
+    pair->primary = 1 - pair->primary;
+    pair->replicates = false;
+    mariadb_pair_execute(pair, pair->primary, AWAIT_RELAY_LOG);
+    mariadb_pair_execute(pair, pair->primary, "stop slave; reset slave all; set global read_only = 0");
+    move_socket(pair);
+}
+
 void mariadb_pair_stop(struct mariadb_pair *pair)
 {
     guard_server_stop(&pair->server[1]);

@@ -26,6 +26,13 @@ void mariadb_pair_execute(struct mariadb_pair *pair, int server, const char *sql
  * writable, and `socket` moves.  The old primary keeps the sessions that have written nothing; the next
  * switch-over ends them and makes it a replica first. */
 void mariadb_pair_switch(struct mariadb_pair *pair);
+/* From now on the primary acknowledges only what the replica has received. */
+void mariadb_pair_synchronize(struct mariadb_pair *pair);
+/* The replica receives nothing more. */
+void mariadb_pair_cut(struct mariadb_pair *pair);
+/* After the cut: kill the primary, and promote the replica once it has applied what it received.  It stays
+ * without a replica of its own. */
+void mariadb_pair_fail_over(struct mariadb_pair *pair);
 void mariadb_pair_stop(struct mariadb_pair *pair);
 
 #endif /* SERVERS_MARIADB_PAIR_H */

@@ -20,10 +20,12 @@
 enum database_kind { DATABASE_POSTGRESQL, DATABASE_MARIADB };
 enum database_setup {
     DATABASE_SINGLE,
-    DATABASE_POOLED,  /* PostgreSQL behind PgBouncer in transaction mode */
-    DATABASE_STANDBY, /* PostgreSQL with a synchronous standby */
-    DATABASE_LAGGING, /* PostgreSQL with an asynchronous one */
-    DATABASE_REPLICA  /* MariaDB with a replica */
+    DATABASE_POOLED,    /* PostgreSQL behind PgBouncer in transaction mode */
+    DATABASE_STANDBY,   /* PostgreSQL with a synchronous standby */
+    DATABASE_LAGGING,   /* PostgreSQL with an asynchronous one */
+    DATABASE_REPLICA,   /* MariaDB with a replica */
+    DATABASE_SEMI_SYNC, /* MariaDB with a semi-synchronous one, for a single failover */
+    DATABASE_UNUSUAL    /* a single server whose defaults are changed */
 };
 enum database_answer {
     DATABASE_DONE,
@@ -43,9 +45,9 @@ const char *database_address(const struct database *d);
 /* Kill a single server, or the pooler, and start it again; it answers when this returns. */
 void database_crash(struct database *d);
 void database_pause(struct database *d, bool paused); /* of MariaDB, which is one process */
-/* The standby catches up, and receives nothing after that. */
+/* The standby receives nothing more; PostgreSQL's catches up first. */
 void database_cut_standby(struct database *d);
-/* PostgreSQL's primary is killed, MariaDB's becomes read-only; the other server takes over its address. */
+/* The primary is killed, or with DATABASE_REPLICA becomes read-only; the other server takes over its address. */
 void database_change_primary(struct database *d);
 void database_add_standby(struct database *d); /* of PostgreSQL, after a change of the primary */
 
@@ -81,6 +83,7 @@ struct database_kind_of {
     const char *package;
     const char *admin, *admin_database;
     const char *create[5]; /* the login and its database; NULL at the end */
+    const char *unusual;   /* changes the defaults for DATABASE_UNUSUAL */
     void *(*connect)(const char *socket, const char *user,
                      const char *database); /* NULL: it does not answer */
     void (*disconnect)(void *connection);

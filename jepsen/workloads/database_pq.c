@@ -66,6 +66,7 @@ const struct database_kind_of database_pq = {
     .admin_database = "postgres",
     .create = {"create role " DATABASE_LOGIN " login",
                "create database " DATABASE_NAME " owner " DATABASE_LOGIN},
+    .unusual = "alter database " DATABASE_NAME " set default_transaction_isolation = 'serializable'",
     .connect = pq_connect,
     .disconnect = pq_disconnect,
     .run = pq_run,

@@ -23,9 +23,14 @@ static bool is_pq_pair(const struct database *d)
     return d->setup == DATABASE_STANDBY || d->setup == DATABASE_LAGGING;
 }
 
+static bool is_mariadb_pair(const struct database *d)
+{
+    return d->setup == DATABASE_REPLICA || d->setup == DATABASE_SEMI_SYNC;
+}
+
 static struct guard_server *get_primary(struct database *d)
 {
-    if (d->setup == DATABASE_REPLICA)
+    if (is_mariadb_pair(d))
         return &d->mariadb_pair.server[d->mariadb_pair.primary];
     return is_pq_pair(d) ? &d->pq_pair.server[d->pq_pair.primary] : &d->server;
 }
@@ -83,7 +88,7 @@ static void *await_server(struct database *d, struct guard_server *s, const char
 static void start_servers(struct database *d)
 {
     static const char *const users[] = {DATABASE_LOGIN, NULL};
-    if (d->setup == DATABASE_REPLICA) {
+    if (is_mariadb_pair(d)) {
         const uint16_t ports[2] = {free_port(), free_port()};
         mariadb_pair_start(&d->mariadb_pair, ports, mariadb_options);
     } else if (is_pq_pair(d)) {
@@ -95,14 +100,18 @@ static void start_servers(struct database *d)
     for (const char *const *sql = d->kind->create; *sql != NULL; sql++)
         if (d->kind->run(c, *sql, NULL) != 0)
             guard_server_fail(get_primary(d), *sql);
+    if (d->setup == DATABASE_UNUSUAL && d->kind->run(c, d->kind->unusual, NULL) != 0)
+        guard_server_fail(get_primary(d), d->kind->unusual);
     d->kind->disconnect(c);
+    if (d->setup == DATABASE_SEMI_SYNC)
+        mariadb_pair_synchronize(&d->mariadb_pair);
     if (is_pq_pair(d))
         postgresql_pair_follow(&d->pq_pair, d->setup == DATABASE_STANDBY);
     if (d->setup == DATABASE_POOLED) {
         pooler_start(&d->pooler, d->server.socket, users, "", "max_client_conn = 500");
         d->kind->disconnect(await_server(d, &d->pooler, DATABASE_LOGIN, DATABASE_NAME));
     }
-    d->socket = d->setup == DATABASE_REPLICA  ? d->mariadb_pair.socket
+    d->socket = is_mariadb_pair(d)            ? d->mariadb_pair.socket
                 : d->setup == DATABASE_POOLED ? d->pooler.socket
                 : is_pq_pair(d)               ? d->pq_pair.socket
                                               : d->server.socket;
@@ -112,17 +121,27 @@ static void crash_server(struct database *d)
 {
     struct guard_server *s = d->setup == DATABASE_POOLED ? &d->pooler : &d->server;
     guard_server_crash(s);
-    d->kind->disconnect(await_server(d, s, DATABASE_LOGIN, DATABASE_NAME));
+    void *c =
+        await_server(d, s, d->setup == DATABASE_POOLED ? DATABASE_LOGIN : d->kind->admin, DATABASE_NAME);
+    if (d->setup == DATABASE_UNUSUAL &&
+        d->kind->run(c, d->kind->unusual, NULL) != 0) /* MariaDB forgets them */
+        guard_server_fail(s, d->kind->unusual);
+    d->kind->disconnect(c);
 }
 
 static void cut_standby(struct database *d)
 {
-    postgresql_pair_cut(&d->pq_pair);
+    if (d->mariadb)
+        mariadb_pair_cut(&d->mariadb_pair);
+    else
+        postgresql_pair_cut(&d->pq_pair);
 }
 
 static void change_primary(struct database *d)
 {
-    if (d->mariadb)
+    if (d->setup == DATABASE_SEMI_SYNC)
+        mariadb_pair_fail_over(&d->mariadb_pair);
+    else if (d->mariadb)
         mariadb_pair_switch(&d->mariadb_pair);
     else
         postgresql_pair_fail_over(&d->pq_pair);

@@ -17,6 +17,7 @@
 #define FINAL_MS     90000 /* until everything must have ended */
 #define RETENTION_MS 60000 /* the least that the cluster allows */
 #define REUSE_S      64    /* after its begin an xid is used again */
+#define CUT_OFF_MS   12000 /* without a standby: calls time out and are repeated */
 #define LAG_MS       1000  /* of new transfers that a lagging standby misses */
 
 _Static_assert(offsetof(struct money, banks) == 0, "money_check() finds its state");
@@ -47,6 +48,8 @@ static const struct environment
     /* A service whose database loses a committed step cannot keep its promise, and nobody can tell. */
     lagging = {DATABASE_MODES, {DATABASE_LAGGING, DATABASE_SINGLE}, one_tenant, "failover", 1, false},
     switchover = {ALL_MODES, {DATABASE_SINGLE, DATABASE_REPLICA}, one_tenant, "switchover", 1, false},
+    cutoff = {ALL_MODES, {DATABASE_STANDBY, DATABASE_SEMI_SYNC}, one_tenant, "failover", 1, false},
+    settings = {ALL_MODES, {DATABASE_UNUSUAL, DATABASE_UNUSUAL}, one_tenant, NULL, 1, false},
     tenants = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, many_tenants, NULL, 1, false},
     reuse = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, true},
     instances = {SERVICE_MODES | MODE(SEATA),
@@ -246,17 +249,31 @@ static void fail_over_with_loss(struct money *m)
     database_pause(mariadb, false);
 }
 
+/* The primary shows what it cannot replicate, and then it dies.  MariaDB goes first, and only once. */
+static void fail_over_after_cut(struct money *m)
+{
+    struct database *d = m->banks.databases[m->mariadb_failed_over ? DATABASE_POSTGRESQL : DATABASE_MARIADB];
+    database_cut_standby(d);
+    nap_ms(CUT_OFF_MS);
+    database_change_primary(d);
+    if (m->mariadb_failed_over)
+        database_add_standby(d);
+    m->mariadb_failed_over = true;
+}
+
 static void perform_event(struct run *r, struct money *m, struct op *done)
 {
     struct database *pq = m->banks.databases[DATABASE_POSTGRESQL];
     const enum database_setup setup = m->environment->setup[DATABASE_POSTGRESQL];
-    if (setup == DATABASE_POOLED)
+    if (m->environment == &cutoff)
+        fail_over_after_cut(m);
+    else if (setup == DATABASE_POOLED)
         database_crash(pq); /* new connections meet new sessions, as after a quiet time */
     else if (setup == DATABASE_LAGGING)
         fail_over_with_loss(m);
     else
         database_change_primary(setup == DATABASE_STANDBY ? pq : m->banks.databases[DATABASE_MARIADB]);
-    if (setup == DATABASE_LAGGING || setup == DATABASE_STANDBY)
+    if (m->environment == &lagging || m->environment == &failover)
         database_add_standby(pq);
     pthread_mutex_lock(&r->lock);
     m->event_ns = run_now_ns(r) + (EVENT_MS / 2 + run_random(r, EVENT_MS)) * NS_PER_MS;
@@ -323,6 +340,9 @@ WORKLOAD(failover, "money-failover", "the same with failover to a synchronous st
 WORKLOAD(lagging, "money-lagging", "the same with failover to a standby that lags", "failover", 1);
 WORKLOAD(switchover, "money-switchover", "the same with switch-over to a replica of MariaDB", "switchover",
          1);
+WORKLOAD(cutoff, "money-cutoff",
+         "the same with synchronous standbys that are cut off, then promoted; needs 50 s", "failover", 2);
+WORKLOAD(settings, "money-settings", "the same with unusual defaults of the servers", "saga", FEW);
 WORKLOAD(tenants, "money-tenants", "the same in several namespaces whose xids collide", "saga", FEW);
 WORKLOAD(reuse, "money-reuse", "the same with xids reused after retention; needs 80 s", "reuse", ENOUGH);
 WORKLOAD(instances, "money-instances", "the same with three instances of each service, Seata's XA too",

@@ -68,6 +68,7 @@ struct money {
     uint32_t xids_at[128]; /* `xids` at each of the last seconds */
     uint64_t second, event_ns, list_ns, settle_ns;
     bool in_event, operating, all_ended;
+    bool mariadb_failed_over; /* used by the event, of which one runs at a time */
 
     json_t *listed; /* the last listing; one operation at a time uses it */
 };
