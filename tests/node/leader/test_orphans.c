@@ -13,6 +13,7 @@
 #include "common/codec/bytes.h"
 #include "node/databases/at_upgrade.h"
 #include "node/databases/databases.h"
+#include "node/databases/prune.h"
 #include "node/leader/orphans.h"
 #include "node/node_app.h"
 #include "node/telemetry/alert.h"
@@ -28,7 +29,7 @@ struct databases_request {
     uv_timer_t timer;
     databases_cb cb;
     void *data;
-    enum { SCAN, SCAN_AT, UPGRADE, TEST, CALL, INSPECT } kind;
+    enum { SCAN, SCAN_ALL, SCAN_AT, UPGRADE, TEST, CALL, INSPECT } kind;
     char name[200]; /* of CALL: what is finished */
     const char *how;
 };
@@ -72,6 +73,15 @@ static void scan(struct databases_answer *answer, struct assent_bytes cells[ROWS
     }
 }
 
+static void append_modes(struct databases_answer *answer, struct assent_bytes cells[ROWS_MAX * 5])
+{
+    for (size_t i = answer->rows; i-- > 0;) {
+        memmove(cells + 5 * i, cells + 4 * i, 4 * sizeof *cells);
+        cells[5 * i + 4] = bytes_of("XA");
+    }
+    answer->columns = 5;
+}
+
 static void scan_at(struct databases_answer *answer, struct assent_bytes cells[ROWS_MAX * 4])
 {
     db.scans_at++;
@@ -111,10 +121,13 @@ static void finish(struct databases_request *r, struct databases_answer *answer)
 static void on_answer(uv_timer_t *timer)
 {
     struct databases_request *r = timer->data;
-    struct assent_bytes cells[ROWS_MAX * 4] = {{NULL, 0}}, version = bytes_of("PostgreSQL 15.0");
+    struct assent_bytes cells[ROWS_MAX * 5] = {{NULL, 0}}, version = bytes_of("PostgreSQL 15.0");
     struct databases_answer answer = {.outcome = SM_OUTCOME_SUCCESS, .error = ""};
     if (r->kind == SCAN) {
         scan(&answer, cells);
+    } else if (r->kind == SCAN_ALL) {
+        scan(&answer, cells);
+        append_modes(&answer, cells);
     } else if (r->kind == SCAN_AT) {
         scan_at(&answer, cells);
     } else if (r->kind == UPGRADE) {
@@ -221,6 +234,14 @@ struct databases_request *databases_scan(struct databases *dbs, struct assent_by
     return request(dbs, SCAN, cb, data);
 }
 
+struct databases_request *databases_scan_all(struct databases *dbs, struct assent_bytes resource,
+                                             uint32_t rows_max, uint32_t timeout_ms, databases_cb cb,
+                                             void *data)
+{
+    assert_true(resource.size == 6 && rows_max >= ROWS_MAX && timeout_ms > 0);
+    return request(dbs, SCAN_ALL, cb, data);
+}
+
 struct databases_request *databases_test(struct databases *dbs, struct assent_bytes resource,
                                          uint32_t timeout_ms, databases_cb cb, void *data)
 {
@@ -233,6 +254,21 @@ struct databases_request *at_upgrade_resource(struct databases *dbs, struct asse
 {
     assert_true(resource.size == 6 && timeout_ms > 0);
     return request(dbs, UPGRADE, cb, data);
+}
+
+/* These tests send no request to prune. */
+bool prune_is_cursor(struct assent_bytes text)
+{
+    (void)text;
+    abort();
+}
+
+struct databases_request *prune_resource(struct databases *dbs, struct assent_bytes resource,
+                                         const struct prune_order *order, uint32_t timeout_ms,
+                                         databases_cb cb, void *data)
+{
+    (void)dbs, (void)resource, (void)order, (void)timeout_ms, (void)cb, (void)data;
+    abort();
 }
 
 void databases_drop(struct databases_request *r)
@@ -501,7 +537,7 @@ static void what_stays_for_long_is_an_alert(void **state)
 static void people_see_what_is_prepared_and_what_comes(void **state)
 {
     (void)state;
-    char expected[200];
+    char expected[300];
     must("POST", "/api/v1/transaction/begin", "{\"xid\":\"t\"}");
     prepare(0, tag, "t:b");
     prepare(1, tag, "shop@ghost:b");
@@ -509,16 +545,16 @@ static void people_see_what_is_prepared_and_what_comes(void **state)
     for (int i = 0; i < 2; i++) { /* the second one asks the leader */
         struct reply r = http_call(&h, i, "GET", "/api/v1/resource/bank-a/prepared", NULL, NULL);
         assert_int_equal(r.status, 200);
-        snprintf(
-            expected, sizeof expected,
-            "{\"preparedId\":\"assent:%s:t:b\",\"ageMs\":1500,\"owner\":\"assent\",\"database\":\"bank\","
-            "\"namespace\":\"\",\"xid\":\"t\",\"branch\":\"b\",\"status\":\"ACTIVE\",\"next\":\"WAIT\"}",
-            tag);
+        snprintf(expected, sizeof expected,
+                 "{\"preparedId\":\"assent:%s:t:b\",\"mode\":\"XA\",\"ageMs\":1500,\"owner\":\"assent\","
+                 "\"database\":\"bank\","
+                 "\"namespace\":\"\",\"xid\":\"t\",\"branch\":\"b\",\"status\":\"ACTIVE\",\"next\":\"WAIT\"}",
+                 tag);
         assert_has(r.body, expected);
         assert_has(r.body, "\"namespace\":\"shop\",\"xid\":\"ghost\",\"branch\":\"b\",\"status\":\"\","
                            "\"next\":\"ROLLBACK\"}");
-        assert_has(r.body,
-                   "{\"preparedId\":\"mine\",\"ageMs\":1500,\"owner\":\"assent\",\"database\":\"bank\"}");
+        assert_has(r.body, "{\"preparedId\":\"mine\",\"mode\":\"XA\",\"ageMs\":1500,\"owner\":\"assent\","
+                           "\"database\":\"bank\"}");
         assert_has(r.body, "\"more\":false");
         reply_free(&r);
     }
