@@ -16,9 +16,8 @@
 #include "client/demo/demo.h"
 #include "patience.h"
 
-#define CLUSTER_NODES_MAX   8
-#define CLUSTER_SAID_BYTES  2000
-#define CLUSTER_PATIENCE_MS PATIENCE_MS
+#define CLUSTER_NODES_MAX  8
+#define CLUSTER_SAID_BYTES 2000
 
 struct cluster_node {
     uint32_t id;

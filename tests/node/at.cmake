@@ -29,7 +29,7 @@ foreach(kind postgresql mariadb)
         target_include_directories(test_at_${kind} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/databases)
         set_tests_properties(test_at_${kind} PROPERTIES SKIP_RETURN_CODE 77)
         assent_test(test_at_upgrade_${kind} databases/test_at_upgrade.c LIBS databases_world at_released
-            TIMEOUT 300 LABEL database)
+            LABEL database)
         target_compile_definitions(test_at_upgrade_${kind} PRIVATE TEST_KIND="${kind}")
     else()
         message(STATUS "tests of AT mode on ${kind}: not built, its client library is missing")

@@ -6,7 +6,7 @@ target_link_libraries(core_chaos PUBLIC core_cluster)
 assent_switched(raftlog_testguards assent_raftlog "guard_on" ASSENT_TEST_GUARDS)
 
 assent_test(test_core consensus/test_core.c LIBS core_chaos)
-assent_test(test_core_chaos consensus/test_core_chaos.c LIBS core_chaos TIMEOUT 180 LABEL raftlog)
+assent_test(test_core_chaos consensus/test_core_chaos.c LIBS core_chaos LABEL raftlog)
 assent_test(test_guard consensus/test_guard.c LIBS core_chaos)
 assent_test(test_figure8 consensus/test_figure8.c LIBS core_chaos)
 assent_test(test_volume consensus/test_volume.c LIBS core_chaos)

@@ -248,15 +248,20 @@ static void the_last_answer_serves_until_the_name_is_missing(void **state)
     const int asked = resolver_asked();
     open_caller(w, (struct caller_config){.connection_s = 1});
     assert_int_equal(call_pod(w, "127.0.0.1").status, 200);
-    for (int i = 0; i < 100000 && resolver_asked() == asked; i++) /* until the answer has expired */
+    for (int i = 0; i < 1000 && resolver_asked() == asked; i++) { /* until the answer has expired */
+        virtual_clock_advance_us(100000);
         assert_int_equal(call_pod(w, "silent").status, 200);
+        virtual_clock_await_threads();
+    }
     assert_int_equal(resolver_waiting(), 1);
     resolver_set_pod("failing");
     resolver_release();
     struct outcome o = call_pod(w, "failing");
     assert_int_equal(o.status, 200);
-    for (int i = 0; i < 100000 && o.status == 200; i++)
+    for (int i = 0; i < 1000 && o.status == 200; i++) {
+        virtual_clock_advance_us(100000);
         o = call_pod(w, "missing");
+    }
     assert_string_equal(o.error, "Could not resolve host: pod.test");
 }
 
