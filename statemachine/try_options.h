@@ -17,7 +17,7 @@ enum sm_isolation { SM_ISOLATION_DEFAULT, SM_READ_COMMITTED, SM_REPEATABLE_READ,
 
 struct sm_try_options {
     enum sm_isolation isolation;
-    /* Adjacent branches in one database share a local transaction.  A prepared branch that waited for its
+    /* Adjacent XA branches in one database share a local transaction.  A prepared branch that waited for its
      * sibling's lock would be a deadlock that the database cannot see. */
     bool merged;   /* the branch before it runs its statements, so its own calls do nothing */
     bool followed; /* the next branch is merged */

@@ -183,9 +183,16 @@ uint32_t *database_order(const struct codec_node *list)
 
 /* ---- tries that would wait for their own transaction ---- */
 
+static bool is_prepared_by_coordinator(const struct branch_plan *p)
+{
+    return codec_size(p->statement_list) > 0 && p->url[SM_OP_TRY].base[0] == 'x';
+}
+
+/* Not in AT mode: the undo rows of one branch would hide that the other has written a table that is not
+ * enrolled. */
 static bool can_merge(const struct branch_plan *before, const struct branch_plan *p)
 {
-    return codec_size(before->statement_list) > 0 && codec_size(p->statement_list) > 0 &&
+    return is_prepared_by_coordinator(before) && is_prepared_by_coordinator(p) &&
            bytes_equal(before->url[SM_OP_TRY], p->url[SM_OP_TRY]) &&
            bytes_equal(before->payload, p->payload) && before->timeout_ms == p->timeout_ms &&
            before->try_options.isolation == p->try_options.isolation;
@@ -208,7 +215,7 @@ static void merge_branches(struct branch_plan *plans, uint32_t n)
 static struct assent_bytes find_preparing_server(struct apply *a, const struct branch_plan *p)
 {
     struct sm_resource resource;
-    if (codec_size(p->statement_list) > 0 && !p->try_options.merged && p->url[SM_OP_TRY].base[0] == 'x' &&
+    if (is_prepared_by_coordinator(p) && !p->try_options.merged &&
         resource_load(a->txn, database_of(p->url[SM_OP_TRY]), &resource) &&
         bytes_equal(resource.kind, bytes_of("postgresql")))
         return resource.address;

@@ -17,8 +17,8 @@ DEBIT = "update account set balance = balance - 1 where id = :from"
 CREDIT = "update account set balance = balance + 1 where id = :to"
 
 
-def define(cluster, name, *branches, **options):
-    cluster.call("PUT", f"/business/{name}", {"mode": "XA", **PATIENT, "branches": [
+def define(cluster, name, *branches, mode="XA", **options):
+    cluster.call("PUT", f"/business/{name}", {"mode": mode, **PATIENT, "branches": [
         {"branch": f"b{i}", "resource": resource, "statements": [{"sql": sql}], **options}
         for i, (resource, sql) in enumerate(branches)]})
 
@@ -140,6 +140,14 @@ def opposite_transfers_in_one_database_commit(cluster, name, server):
     assert server.execute("select balance from account order by id").split() == ["999", "1001"]
 
 
+def an_at_branch_does_not_hide_behind_its_neighbour(cluster, pg):
+    pg.execute("create table unenrolled (id int primary key)")
+    until(lambda: cluster.send("POST", "/api/v1/resource/pg/at/enrol", {"table": "account"})[0] == 200, "the table is enrolled")
+    define(cluster, "hidden", ("pg", DEBIT), ("pg", "insert into unenrolled values (1)"), mode="AT")
+    assert execute_all(cluster, "hidden", [{"from": 1}]) == ["ROLLED_BACK"]
+    assert pg.execute("select count(*) from unenrolled") == "0"
+
+
 def first_branches_leave_prepared_transactions_for_the_second(cluster, pg):
     for database in "postgres", "other":
         pg.execute("create table entry (n int)", database)
@@ -176,7 +184,8 @@ def main():
         mariadb_takes_the_level_of_the_type(cluster)
         for test in (the_identity_outlives_the_server, an_unidentified_database_moves_only_by_force,
                      a_branch_of_another_role_does_not_commit, the_higher_isolation_level_applies,
-                     first_branches_leave_prepared_transactions_for_the_second, a_client_cannot_vouch_for_replication):
+                     first_branches_leave_prepared_transactions_for_the_second, an_at_branch_does_not_hide_behind_its_neighbour,
+                     a_client_cannot_vouch_for_replication):
             test(cluster, pg)
             print(f"[ok] {test.__name__}", flush=True)
 
