@@ -27,6 +27,8 @@ ENVIRONMENTS = {
     "lagging": Environment("money-lagging", "kill"),
     "failover": Environment("money-failover", "kill"),
     "switchover": Environment("money-switchover", "kill"),
+    "migration": Environment("money-migration", "kill"),
+    "procedures": Environment("money-procedures", "kill"),
     "pooler": Environment("money-pooler", "kill"),
     "settings": Environment("money-settings", "kill"),
     "tenants": Environment("money-tenants", "kill"),

@@ -12,7 +12,7 @@ extern const struct workload workload_lamport, workload_tso, workload_sequence, 
 extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db,
     workload_money_plain, workload_money_pooler, workload_money_failover, workload_money_lagging,
     workload_money_switchover, workload_money_tenants, workload_money_reuse, workload_money_instances,
-    workload_money_cutoff, workload_money_settings;
+    workload_money_cutoff, workload_money_settings, workload_money_migration, workload_money_procedures;
 #endif
 
 const struct workload *const workloads[] = {
@@ -59,6 +59,8 @@ const struct workload *const workloads[] = {
     &workload_money_tenants,
     &workload_money_reuse,
     &workload_money_instances,
+    &workload_money_migration,
+    &workload_money_procedures,
 #endif
 };
 const uint32_t workloads_n = sizeof workloads / sizeof workloads[0];

@@ -26,6 +26,43 @@ bool ledger_create(struct database *d)
     return made;
 }
 
+#define PROCEDURE_POSTGRESQL                                                                                 \
+    "create procedure %s(t text, a bigint, n bigint) language plpgsql as $$ begin "                          \
+    "insert into entry (transfer, account, amount, reserved) values (t, a, n, 0); "                          \
+    "if %s then commit; end if; update account set balance = balance + n where id = a; "                     \
+    "if not found then raise 'no such account'; end if; end $$"
+#define PROCEDURE_MARIADB                                                                                    \
+    "create procedure %s(t text, a bigint, n bigint) begin "                                                 \
+    "insert into entry (transfer, account, amount, reserved) values (t, a, n, 0); "                          \
+    "if %s then commit; end if; update account set balance = balance + n where id = a; "                     \
+    "if row_count() = 0 then signal sqlstate '45000'; end if; end"
+
+bool ledger_create_procedures(struct database *d)
+{
+    static const char *const procedures[][2] = {{"book", "false"}, {"book_alone", "mod(a, 8) = 0"}};
+    const bool mariadb = database_kind(d) == DATABASE_MARIADB;
+    void *c = database_acquire(d);
+    bool made = c != NULL;
+    for (size_t i = 0; i < 2 && made; i++)
+        made = database_run(d, c, NULL, mariadb ? PROCEDURE_MARIADB : PROCEDURE_POSTGRESQL, procedures[i][0],
+                            procedures[i][1]) == 0;
+    database_release(d, c, made);
+    return made;
+}
+
+bool ledger_add_columns(struct database *d, uint64_t number)
+{
+    static const char *const tables[] = {"account", "entry"};
+    const char *wait = database_kind(d) == DATABASE_MARIADB ? "wait 1" : "";
+    void *c = database_acquire(d);
+    bool added = false;
+    for (size_t i = 0; i < 2 && c != NULL; i++)
+        added |= database_run(d, c, NULL, "alter table %s %s add c%llu int default 7", tables[i], wait,
+                              (unsigned long long)number) == 0;
+    database_release(d, c, false);
+    return added;
+}
+
 enum database_answer ledger_book(struct database *d, void *c, const struct entry *e)
 {
     if (e->account >= LEDGER_ACCOUNTS)

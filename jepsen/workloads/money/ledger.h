@@ -16,6 +16,11 @@ struct entry {
 };
 
 bool ledger_create(struct database *d);
+/* book(transfer, account, amount) does what ledger_book() does.  book_alone() also commits in between if the
+ * account's number is divisible by 8. */
+bool ledger_create_procedures(struct database *d);
+/* Add a column to both tables.  False: neither got its lock, or the database is away. */
+bool ledger_add_columns(struct database *d, uint64_t number);
 /* Write the entry and change the balance, in the open transaction.  Refused: there is no such account. */
 enum database_answer ledger_book(struct database *d, void *connection, const struct entry *entry);
 /* Whether the committed entries of the transfer change the balance; unknown: the database is away. */

@@ -199,7 +199,7 @@ static void transfer_at(struct transfer *t)
 /* ---- business types ---- */
 
 /* Each direction has a type of its own, so that different statements share the connections. */
-static json_t *make_sql_branch(int bank, bool gives)
+static json_t *make_sql_branch(int bank, bool gives, bool procedures)
 {
     char entry[160], change[96];
     const char *account = bank == 0 ? "a" : "b";
@@ -209,11 +209,16 @@ static json_t *make_sql_branch(int bank, bool gives)
     snprintf(change, sizeof change, "update account set balance = balance %c :amount where id = :%s",
              gives ? '-' : '+', account);
     json_t *branch = make_branch(bank);
-    json_object_set_new(branch, "statements", json_pack("[{s:s},{s:s}]", "sql", entry, "sql", change));
+    if (procedures)
+        snprintf(change, sizeof change, "call %s(:name, :%s, cast(0 %c :amount as integer))",
+                 gives ? "book_alone" : "book", account, gives ? '-' : '+');
+    json_object_set_new(branch, "statements",
+                        procedures ? json_pack("[{s:s,s:b}]", "sql", change, "any", true)
+                                   : json_pack("[{s:s},{s:s}]", "sql", entry, "sql", change));
     return branch;
 }
 
-bool money_define_types(const struct sut_node *node, const char *namespace, struct op *done)
+bool money_define_types(const struct sut_node *node, const char *namespace, bool procedures, struct op *done)
 {
     for (int i = 0; i < 4 && done->type == OP_OK; i++) {
         struct http_answer a;
@@ -221,9 +226,9 @@ bool money_define_types(const struct sut_node *node, const char *namespace, stru
         const char *mode = i < 2 ? "XA" : "AT";
         const bool out = i % 2 == 0;
         snprintf(path, sizeof path, "/api/v1/business/%s-%s", mode, out ? "out" : "in");
-        json_t *type =
-            json_pack("{s:s,s:i,s:i,s:i,s:[o,o]}", "mode", mode, "timeoutMs", MONEY_LIFE_MS, "retryBaseMs",
-                      50, "retryCapMs", 500, "branches", make_sql_branch(0, out), make_sql_branch(1, !out));
+        json_t *type = json_pack("{s:s,s:i,s:i,s:i,s:[o,o]}", "mode", mode, "timeoutMs", MONEY_LIFE_MS,
+                                 "retryBaseMs", 50, "retryCapMs", 500, "branches",
+                                 make_sql_branch(0, out, procedures), make_sql_branch(1, !out, procedures));
         http_ask_in(namespace, node->base, "PUT", path, NULL, type, ASK_MS, false, &a);
         json_decref(type);
         if (strcmp(a.error, "TOO_LARGE") != 0) /* else its transfers fail, which the checker reports */

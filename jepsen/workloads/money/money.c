@@ -52,6 +52,11 @@ static const struct environment
     settings = {ALL_MODES, {DATABASE_UNUSUAL, DATABASE_UNUSUAL}, one_tenant, NULL, 1, false},
     tenants = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, many_tenants, NULL, 1, false},
     reuse = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, true},
+    /* ALTER TABLE would wait for prepared branches. */
+    migration =
+        {MODE(AT) | MODE(AT_SQL), {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, "migrate", 1, false},
+    procedures =
+        {MODE(XA_SQL) | MODE(AT_SQL), {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, false},
     instances = {SERVICE_MODES | MODE(SEATA),
                  {DATABASE_SINGLE, DATABASE_SINGLE},
                  one_tenant,
@@ -64,7 +69,7 @@ static bool register_banks(struct money *m, const struct sut_node *node, struct 
     const struct environment *e = m->environment;
     bool good = banks_register(&m->banks, node, done);
     for (const struct tenant *t = e->tenants; good && t->namespace != NULL; t++)
-        good = money_define_types(node, t->namespace, done);
+        good = money_define_types(node, t->namespace, e == &procedures, done);
     return good && (!e->reuses_xids || banks_ask(node, "POST", "/api/v1/settings",
                                                  json_pack("{s:i,s:s,s:s}", "retentionMs", RETENTION_MS, "by",
                                                            "jepsen", "reason", "reuse"),
@@ -91,7 +96,7 @@ static void *open_environment(struct run *r, const struct environment *environme
     m->names = json_object();
     m->told = json_object();
     m->event_ns = EVENT_MS * NS_PER_MS;
-    b->at = (environment->modes & MODE(AT)) != 0;
+    b->at = (environment->modes & (MODE(AT) | MODE(AT_SQL))) != 0;
     b->at_table = "entry";
     memcpy(b->setup, environment->setup, sizeof b->setup);
     banks_open(r, b, NULL, 0);
@@ -100,6 +105,9 @@ static void *open_environment(struct run *r, const struct environment *environme
     if (b->missing[0] == 0 &&
         !(ledger_create(b->databases[0]) && ledger_create(b->databases[1]) && services_open(m)))
         snprintf(b->missing, sizeof b->missing, "the tables of the workload cannot be created");
+    if (b->missing[0] == 0 && environment == &procedures &&
+        !(ledger_create_procedures(b->databases[0]) && ledger_create_procedures(b->databases[1])))
+        snprintf(b->missing, sizeof b->missing, "the procedures of the workload cannot be created");
     if (b->missing[0] == 0)
         set_up_cluster(m);
     if (b->missing[0] == 0 && (environment->modes & MODE(SEATA)) != 0)
@@ -261,11 +269,28 @@ static void fail_over_after_cut(struct money *m)
     m->mariadb_failed_over = true;
 }
 
-static void perform_event(struct run *r, struct money *m, struct op *done)
+/* Add columns while branches are open, then enrol the tables again, as the manual says. */
+static bool migrate(struct money *m, const struct sut_node *node)
+{
+    const uint64_t number = run_now_ns(m->banks.run) / NS_PER_MS;
+    bool added = true, enrolled = false;
+    for (int i = 0; i < BANKS; i++)
+        added &= ledger_add_columns(m->banks.databases[i], number);
+    for (int i = 0; i < SET_UP_TRIES && !enrolled; i++, nap_ms(BACK_OFF_MS)) {
+        struct op step = {.type = OP_INFO};
+        enrolled = banks_register(&m->banks, node, &step);
+    }
+    return added;
+}
+
+static void perform_event(struct run *r, struct money *m, const struct sut_node *node, struct op *done)
 {
     struct database *pq = m->banks.databases[DATABASE_POSTGRESQL];
     const enum database_setup setup = m->environment->setup[DATABASE_POSTGRESQL];
-    if (m->environment == &cutoff)
+    bool happened = true;
+    if (m->environment == &migration)
+        happened = migrate(m, node);
+    else if (m->environment == &cutoff)
         fail_over_after_cut(m);
     else if (setup == DATABASE_POOLED)
         database_crash(pq); /* new connections meet new sessions, as after a quiet time */
@@ -279,7 +304,7 @@ static void perform_event(struct run *r, struct money *m, struct op *done)
     m->event_ns = run_now_ns(r) + (EVENT_MS / 2 + run_random(r, EVENT_MS)) * NS_PER_MS;
     m->in_event = false;
     pthread_mutex_unlock(&r->lock);
-    done->type = OP_OK;
+    done->type = happened ? OP_OK : OP_FAIL;
     done->value = json_array();
 }
 
@@ -311,7 +336,7 @@ static void perform(struct run *r, uint32_t worker, const struct sut_node *node,
     else if (strcmp(invoke->f, "effects") == 0)
         operator_collect_effects(m, node, done);
     else if (!banks_perform(r, &m->banks, invoke, done))
-        perform_event(r, m, done);
+        perform_event(r, m, node, done);
     if (done->type == OP_FAIL)
         nap_ms(BACK_OFF_MS);
 }
@@ -347,3 +372,5 @@ WORKLOAD(tenants, "money-tenants", "the same in several namespaces whose xids co
 WORKLOAD(reuse, "money-reuse", "the same with xids reused after retention; needs 80 s", "reuse", ENOUGH);
 WORKLOAD(instances, "money-instances", "the same with three instances of each service, Seata's XA too",
          "seata-xa", FEW);
+WORKLOAD(migration, "money-migration", "the same while columns are added to the tables", "migrate", 1);
+WORKLOAD(procedures, "money-procedures", "the same with business types that call procedures", "at-sql", FEW);

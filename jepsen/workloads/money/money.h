@@ -39,8 +39,8 @@ struct environment {
     unsigned modes;                   /* a bit for each */
     enum database_setup setup[BANKS]; /* of each database */
     const struct tenant *tenants;     /* ends with a NULL namespace */
-    const char *event;                /* "failover", "switchover", "restart" (pooler); NULL: servers crash */
-    uint32_t instances;               /* of each service */
+    const char *event;  /* "failover", "switchover", "restart", "migrate"; NULL: servers crash */
+    uint32_t instances; /* of each service */
     bool reuses_xids;
 };
 
@@ -76,8 +76,8 @@ struct money {
 extern const char *const money_mode_names[MONEY_MODES];
 
 /* ---- modes.c ---- */
-/* Define the business types in one namespace. */
-bool money_define_types(const struct sut_node *node, const char *namespace, struct op *done);
+/* Define the business types in one namespace.  `procedures`: they call the ledger's procedures. */
+bool money_define_types(const struct sut_node *node, const char *namespace, bool procedures, struct op *done);
 void money_transfer(struct money *m, const struct sut_node *node, const struct op *invoke, struct op *done);
 /* The client learns the xid or a status of its transfer. */
 void transfer_set_xid(struct transfer *t, const char *xid);
