@@ -55,10 +55,9 @@ static const struct at_sql postgresql = {
         INSTALL(at_install_##kind),                                                                          \
             .present = "select 1 from assent_at_enrolled limit 1",                                           \
             .short_waits = "set lock_wait_timeout = 1", .renew = "call assent_at_renew()",                   \
-            .installed =                                                                                     \
-                "select 1 from information_schema.routines where routine_schema = database() "               \
-                "and routine_name like 'assent\\_at\\_%' and assent_at_installed() = '" AT_DIGEST_##kind     \
-            "' having count(*) >= " AT_ROUTINES_##kind                                                       \
+            .installed = "select 1 from information_schema.routines where routine_schema = database() "      \
+                         "and routine_name like 'assent\\_at\\_%' and cast(assent_at_installed() as "        \
+                         "binary) = '" AT_DIGEST_##kind "' having count(*) >= " AT_ROUTINES_##kind           \
             " and max(last_altered) = "                                                                      \
             "max(if(routine_name = 'assent_at_installed', last_altered, null))",                             \
             .begin = "call assent_at_enter(?, ?, ?)", .end = "call assent_at_end()",                         \
