@@ -107,9 +107,21 @@ static bool row_committed(const struct conn_answer *a)
     return state == ASSENT_GUARD_TRIED || state == ASSENT_GUARD_CONFIRMED;
 }
 
+/* A negative state: the branch has committed a part of its work (docs/reference/branch-identity.md).  True: the
+ * request has ended. */
+static bool end_if_unfinished(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class != CONN_DONE || *rows_text(a->rows, 0, 0) != '-')
+        return false;
+    end_unverified(r, "the local transaction was committed before the work of the branch had finished");
+    return true;
+}
+
 static void on_row_read(struct databases_request *r, const struct conn_answer *a)
 {
     const bool found = a->class == CONN_DONE && a->rows->n > 0;
+    if (end_if_unfinished(r, a))
+        return;
     if (a->class == CONN_AGAIN && r->slot->kind != DIALECT_POSTGRESQL) {
         end_unfinished(
             r, "the branch holds its locks, but XA RECOVER omits it. If its session has ended, it stays "
@@ -132,7 +144,7 @@ static void on_barred(struct databases_request *r, const struct conn_answer *a)
         task_end(r, SM_OUTCOME_SUCCESS);
     else if (a->class != CONN_DONE || a->rolled_back)
         task_fail(r, a);
-    else
+    else if (!end_if_unfinished(r, a))
         ended(r, row_committed(a));
 }
 

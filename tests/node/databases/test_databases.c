@@ -383,6 +383,17 @@ static void leave_trace(struct branch *b, enum trace trace, char payload[128])
     snprintf(payload, 128, "{\"transaction\": \"%ld\"}", world_number(sql));
 }
 
+static void a_guard_row_of_unfinished_work_proves_nothing(void **state)
+{
+    (void)state;
+    struct branch b = branch_of("unfinished");
+    b.payload = "{\"guard\": \"assent_branch\"}";
+    world_exec("insert into assent_branch (xid, branch, state, token) values ('%s', '%s', -1, 0)", b.xid,
+               b.branch);
+    assert_int_equal(world_call(SM_OP_CONFIRM, &b)->heuristic, DATABASES_WITHOUT_TRACE);
+    assert_int_equal(world_call(SM_OP_CANCEL, &b)->heuristic, DATABASES_WITHOUT_TRACE);
+}
+
 static void what_ended_by_hand_is_told(void **state)
 {
     (void)state;
@@ -582,6 +593,7 @@ int main(void)
         cmocka_unit_test(a_branch_waits_for_who_may_finish_it),
         cmocka_unit_test(a_branch_without_changes_is_as_decided),
         cmocka_unit_test(what_ended_by_hand_is_told),
+        cmocka_unit_test(a_guard_row_of_unfinished_work_proves_nothing),
         cmocka_unit_test(a_transaction_that_still_runs_is_waited_for),
         cmocka_unit_test(a_branch_whose_session_lives_is_called_again),
         cmocka_unit_test(a_scan_lists_names),
