@@ -35,6 +35,7 @@ add_library(assent_databases STATIC
     databases/payload.c
     databases/pool.c
     databases/task.c
+    databases/hazard.c
     databases/prune.c
     databases/redact.c
     databases/rows.c

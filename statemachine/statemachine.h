@@ -118,6 +118,7 @@ bool sm_resource_next(struct sm *sm, struct assent_bytes after, struct sm_resour
 /* A statement of a business type; all borrowed until the callback returns. */
 struct sm_statement {
     struct assent_bytes ns, type, branch, sql;
+    bool at; /* the type's mode is AT */
 };
 typedef void (*sm_statement_cb)(void *data, const struct sm_statement *statement);
 /* Call `cb` for each statement that business types of any namespace run at the resource. */

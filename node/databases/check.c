@@ -12,6 +12,7 @@
 
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
+#include "node/databases/hazard.h"
 #include "node/databases/named.h"
 
 #define WARNINGS_MAX       20
@@ -133,6 +134,29 @@ static void on_privileges_named(struct databases_request *r, const struct conn_a
         warn_of_statement(r, a->class == CONN_DONE ? rows_text(a->rows, 0, 0) : "");
 }
 
+static void on_hazard_examined(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+    } else if (a->class == CONN_DONE && a->rows->n > 0) {
+        task_say(r, "%s", rows_text(a->rows, 0, 0));
+        warn_of_statement(r, "");
+    } else {
+        check_next_statement(r);
+    }
+}
+
+/* Of the statement that was checked last.  False: there is nothing to examine. */
+static bool examine_hazard(struct databases_request *r)
+{
+    struct hazard_query query;
+    const bool at = *rows_text(&r->catalogue, r->run_at - 1, 2) != 0;
+    if (!hazard_find_query(rows_text(&r->catalogue, r->run_at - 1, 1), at, is_postgresql(r), &query))
+        return false;
+    call_at_run(r, query.sql, &(struct conn_value){CONN_TEXT, query.name}, 1, 1, on_hazard_examined);
+    return true;
+}
+
 /* Other errors may come from the values that are missing here. */
 static void on_statement_checked(struct databases_request *r, const struct conn_answer *a)
 {
@@ -141,7 +165,8 @@ static void on_statement_checked(struct databases_request *r, const struct conn_
         return;
     }
     if (a->class != CONN_FAULT && a->class != CONN_NO_TABLE) {
-        check_next_statement(r);
+        if (!examine_hazard(r))
+            check_next_statement(r);
         return;
     }
     task_say(r, "%s", a->error);
@@ -198,11 +223,14 @@ static bool write_check(struct databases_request *r, const char *sql)
 
 static void check_next_statement(struct databases_request *r)
 {
-    while (r->run_at < r->catalogue.n)
+    while (r->run_at < r->catalogue.n) {
         if (write_check(r, rows_text(&r->catalogue, r->run_at++, 1))) {
             task_script(r, on_statement_checked);
             return;
         }
+        if (examine_hazard(r))
+            return;
+    }
     if (r->catalogue.more)
         add_line(r, "only the first 100 statements of the catalogue were checked");
     task_end_with_rows(r, &r->out);
@@ -219,6 +247,7 @@ static void collect_statement(void *data, const struct sm_statement *s)
         return;
     rows_put(rows, label, strlen(label));
     rows_put(rows, s->sql.base, s->sql.size);
+    rows_put(rows, "AT", s->at ? 2 : 0);
 }
 
 /* ---- settings ---- */
@@ -251,7 +280,7 @@ static void on_settings_read(struct databases_request *r, const struct conn_answ
     if (r->slot->identified && r->slot->found.identity[0] == 0)
         add_line(r, "the account cannot create or read the table " DATABASES_IDENTITY_TABLE
                     ": assent may not recognize this database after a move or an upgrade");
-    rows_reset(&r->catalogue, 2, STATEMENTS_CHECKED);
+    rows_reset(&r->catalogue, 3, STATEMENTS_CHECKED);
     r->run_at = 0;
     if (config->statements != NULL)
         config->statements(config->data, bytes_of(r->pool->name), collect_statement, &r->catalogue);

@@ -38,7 +38,7 @@ static bool visit_branches(struct store_txn *store, struct assent_bytes resource
             memmem(b.arguments.base, b.arguments.size, resource.base, resource.size) == NULL)
             continue;
         const struct codec_node *list = codec_at(codec_parse(&arena, b.arguments), TXN_BEGIN_BRANCHES);
-        struct sm_statement where = {.type = key};
+        struct sm_statement where = {.type = key, .at = b.mode == TXN_MODE_AT};
         bool taken = key_take_text(&where.type, &where.ns);
         assert(taken);
         for (uint32_t i = 0; i < codec_size(list) && !stopped; i++)

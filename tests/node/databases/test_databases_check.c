@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/codec/bytes.h"
+#include "world_at.h"
 
 static struct databases *db; /* logs in as clerk */
 static char password_file[128];
@@ -22,6 +23,13 @@ static bool find_resource(void *data, struct assent_bytes name, struct sm_resour
     return true;
 }
 
+static bool find_owner(void *data, struct assent_bytes name, struct sm_resource *out)
+{
+    (void)data, (void)name;
+    *out = world_resource;
+    return true;
+}
+
 static void list_statements(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data)
 {
     static const char *const rows[][2] = {
@@ -29,11 +37,15 @@ static void list_statements(void *data, struct assent_bytes resource, sm_stateme
         {"debit", "update account set balance = balance - :amount where id = :id"},
         {"log", "insert into journal values (1)"},
         {"lost", "delete from missing"},
+        {"ends", "CALL ends(:id)"},
+        {"stays", "call stays(:id)"},
+        {"at-journal", "insert  into journal(n) values (1)"},
+        {"at-account", "update account set balance = 0"},
     };
     (void)data, (void)resource;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         cb(cb_data, &(struct sm_statement){bytes_of("shop"), bytes_of("pay"), bytes_of(rows[i][0]),
-                                           bytes_of(rows[i][1])});
+                                           bytes_of(rows[i][1]), strncmp(rows[i][0], "at-", 3) == 0});
 }
 
 static void on_tested(void *data, const struct databases_answer *a)
@@ -120,6 +132,31 @@ static void statements_of_the_catalogue_are_checked_but_not_run(void **state)
     assert_int_equal(world_number("select count(*) from journal"), 0);
 }
 
+/* Other accounts see neither the body of a procedure nor the triggers on MariaDB. */
+static void procedures_that_commit_and_tables_without_triggers_are_named(void **state)
+{
+    (void)state;
+    struct got got = {.done = false};
+    struct databases *owner;
+    const struct databases_config config = {
+        .loop = &world_loop, .resource = find_owner, .statements = list_statements};
+    world_exec("%s", PG("create procedure ends(n int) language plpgsql as 'begin commit; end'",
+                        "create procedure ends(n int) begin commit; end"));
+    world_exec("%s",
+               PG("create procedure stays(n int) language plpgsql as 'begin perform 1 as commit_id; end'",
+                  "create procedure stays(n int) begin select 1 as commit_id; end"));
+    world_enrol("account");
+    assert_int_equal(databases_open(&owner, &config), ASSENT_OK);
+    databases_test(owner, bytes_of("bank"), 60000, on_tested, &got);
+    assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_SUCCESS);
+    databases_close(owner, NULL, NULL);
+    expect_line("branch ends: the procedure ends commits", true);
+    expect_line("branch at-journal: the table journal is not enrolled", true);
+    expect_line("branch stays", false);
+    expect_line("branch log", false);
+    expect_line("branch at-account", false);
+}
+
 static void unsafe_settings_are_named(void **state)
 {
     (void)state;
@@ -187,6 +224,7 @@ int main(void)
         cmocka_unit_test(every_test_logs_in),
         cmocka_unit_test(missing_privileges_on_guard_rows_are_named),
         cmocka_unit_test(statements_of_the_catalogue_are_checked_but_not_run),
+        cmocka_unit_test(procedures_that_commit_and_tables_without_triggers_are_named),
         cmocka_unit_test(unsafe_settings_are_named),
         cmocka_unit_test(a_server_of_another_kind_is_named),
     };
