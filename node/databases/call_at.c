@@ -192,8 +192,8 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
         task_end(r, SM_OUTCOME_ERROR);
     } else if (strcmp(result, "UNRECORDED") == 0) {
         r->answer.heuristic = DATABASES_WITHOUT_TRACE;
-        task_say(r, "the branch has recorded no change, and an enrolled table has lost its triggers: see "
-                    "assentctl at verify");
+        task_say(r, "the branch has recorded no change, but may have made some: an enrolled table has lost "
+                    "its triggers (see assentctl at verify), or it may have called a procedure that commits");
         task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;

@@ -334,8 +334,9 @@ end
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
 --
--- No trigger runs when an application commits a branch.  If there are no records and an enrolled table has lost its
--- triggers, changes may have gone unrecorded: the branches get state 8.
+-- No trigger runs when an application commits a branch.  If there are no records, changes may have gone unrecorded where
+-- an enrolled table has lost its triggers, or a procedure may have ended the branch before them: it gets state 8.
+-- The coordinator's own tries, which have a token, cannot call such a procedure.
 create or replace procedure assent_at_restore_exactly(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
 modifies sql data
 begin
@@ -371,7 +372,11 @@ begin
         delete from assent_at_branch where xid = x and branch = '';
         delete from assent_at_undo where xid = x;
         if row_count() = 0 then
-            if exists (select 1 from assent_at_enrolled where number > 0 and not assent_at_has_triggers(tbl, id)) then
+            if exists (select 1 from assent_at_enrolled where number > 0 and not assent_at_has_triggers(tbl, id))
+                or exists (select 1 from assent_at_branch where xid = x and branch = b and token = 0)
+                and exists (select 1 from information_schema.routines where routine_schema = database()
+                            and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%' and lower(routine_definition)
+                            regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;') then
                 set s = 8;
                 update assent_at_branch set state = 8 where xid = x and state = 3;
             end if;

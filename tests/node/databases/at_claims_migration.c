@@ -134,6 +134,23 @@ static void a_replaced_table_is_reported_and_can_be_enrolled(void **state)
     remove_table(conn, "swapped");
 }
 
+static void a_branch_that_a_procedure_has_ended_is_not_reported_as_restored(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "drawn");
+    at_do(conn, "create procedure draw() begin start transaction; update drawn set v = 0; commit; end");
+    at_do(conn, "begin");
+    at_do(conn, "call assent_at_begin('x:drawn:b', null, null)");
+    at_do(conn, "call draw()");
+    expect_text(restore(conn, "x:drawn"), "UNRECORDED");
+    at_do(conn, "drop procedure draw");
+    at_do(conn, "begin");
+    at_do(conn, "call assent_at_begin('x:idle:b', null, null)");
+    at_do(conn, "commit");
+    expect_text(restore(conn, "x:idle"), "DONE");
+    remove_table(conn, "drawn");
+}
+
 /* ---- PostgreSQL ---- */
 
 static void a_commit_without_records_is_refused(void **state)
@@ -182,6 +199,9 @@ int at_claims_migration_run(void)
         cmocka_unit_test(a_commit_without_records_is_refused),
         cmocka_unit_test(a_write_through_a_parent_respects_held_rows),
     };
+    const struct CMUnitTest mariadb[] = {
+        cmocka_unit_test(a_branch_that_a_procedure_has_ended_is_not_reported_as_restored)};
     const int failures = at_run("at: migrations", tests);
-    return failures + (at_is_postgresql() ? at_run("at: unrecorded writes", postgresql) : 0);
+    return failures + (at_is_postgresql() ? at_run("at: unrecorded writes", postgresql)
+                                          : at_run("at: unrecorded writes", mariadb));
 }

@@ -124,9 +124,15 @@ static void open_transactions_get_the_corrections(void **state)
 static void open_transactions_survive_the_change_of_the_hash(void **state)
 {
     void *conn = *state;
+    const bool lacks_md5 = strverscmp(at_do(conn, "select version()"), "9.6") >= 0;
+    if (lacks_md5) /* a stand-in for the time before the server's upgrade */
+        at_do(conn,
+              "create function md5(t longblob) returns char(32) deterministic return left(sha2(t, 512), 32)");
     released_install(conn);
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
     AT_BRANCH(conn, "x:hash", "b", "update parent set v = 1 where id = 1", "delete from child where id = 2");
+    if (lacks_md5)
+        at_do(conn, "drop function md5");
     at_upgrade(conn);
     assert_string_equal(at_do(conn, at_texts->verify), "");
     assert_string_equal(at_do(conn,
@@ -165,14 +171,6 @@ static int remove_all(void **state)
     return 0;
 }
 
-static const char *read_version(void)
-{
-    void *conn = at_db->connect();
-    const char *version = at_do(conn, "select version()");
-    at_db->disconnect(conn);
-    return version;
-}
-
 int at_claims_released_run(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,7 +189,7 @@ int at_claims_released_run(void)
     release = 4;
     if (at_is_postgresql())
         failures += at_run("at: publications", postgresql);
-    if (at_is_mysql() && strverscmp(read_version(), "9.6") < 0)
+    if (at_is_mysql())
         failures += at_run("at: hashes of release 4", mysql);
     return failures;
 }
