@@ -118,8 +118,8 @@ void virtual_clock_advance_us(uint64_t us)
 
 /* ---- other threads ---- */
 
-/* The files are used by system calls, because the thread sanitizer does not see a descriptor begin in openat()
- * and would report a race with the last user of its number. */
+/* The files are used by system calls, because the thread sanitizer does not see a descriptor begin in
+ * openat() and would report a race with the last user of its number. */
 static int open_at(int directory, const char *path)
 {
     return (int)syscall(SYS_openat, directory, path, O_RDONLY | O_CLOEXEC);
