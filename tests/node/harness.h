@@ -26,13 +26,13 @@ struct harness {
  * term 1. */
 void harness_start(struct harness *h, int n, const char *const *options);
 void harness_stop(struct harness *h);
-/* A barrier: run the loop for 50 ms of virtual time, which passes only after all threads have done their work. */
+/* A barrier: run the loop for 50 ms of virtual time, which passes only once all threads are idle. */
 void harness_settle(struct harness *h);
 /* Turn the loop once, waiting at most 5 ms of virtual time. */
 void harness_step(struct harness *h);
 /* Turn it until `condition` holds; a test that waits for too long fails. */
 #define harness_until(h, condition) step_until(harness_pause(h), ((h)->stepped = false, (condition)))
-/* One step.  After a condition that made requests, 20 ms instead: their traffic would keep time from passing. */
+/* One step, or 20 ms after a condition that made requests: their traffic keeps time from passing. */
 void harness_pause(struct harness *h);
 
 struct client {
