@@ -1,6 +1,7 @@
 package assent.spring;
 
 import javax.sql.DataSource;
+import org.springframework.boot.jdbc.DatabaseDriver;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 
 /** Not part of the API. Spring Boot reads these getters to give Flyway or Liquibase a data source with its own user. */
@@ -14,6 +15,11 @@ public final class DescribedDataSource extends DelegatingDataSource {
 
     public String getUrl() {
         return database.url();
+    }
+
+    /** Spring Boot 3.1 does not derive it from the URL. */
+    public String getDriverClassName() {
+        return DatabaseDriver.fromJdbcUrl(database.url()).getDriverClassName();
     }
 
     public String getUsername() {
