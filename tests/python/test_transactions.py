@@ -88,6 +88,8 @@ def test_a_caught_sql_error_rolls_back_everything(client, bank, mode):
 def test_a_caught_deadlock_rolls_back_everything(client, bank, mode):
     mariadb, connection = bank.servers[1], bank.connections[1]
     with contextlib.closing(mariadb.connect()) as rival, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        # At repeatable read, the triggers of its 200 rows may lock a gap that the transfer needs.
+        execute(rival, "set session transaction isolation level read committed")
         # The victim is the transaction that has written less.
         execute(rival, f"insert into account select concat('{bank.account}', seq), 0 from seq_1_to_200")
         with pytest.raises(assent.Error, match="caught SQL error"), client.transaction(mode) as tx:
