@@ -261,10 +261,6 @@ static enum request_next workflow_ended(struct request *r, const struct codec_no
 static enum request_next submit_ended(struct request *r, const struct codec_node *data)
 {
     struct dtm_call *call = r->door;
-    if (call->stage == DTM_STAGE_BEGIN) { /* it is there now */
-        call->stage = DTM_STAGE_FIRST;
-        return dtm_submit(r);
-    }
     enum dtm_status was = status_before(data), now = status_now(data);
     enum dtm_type type = dtm_type_of(text_of(data, "mode"));
     if (type != call->txn.type && type != DTM_TYPE_NR && now == DTM_STATUS_PREPARED &&
@@ -400,10 +396,9 @@ static enum request_next no_txn(struct request *r)
                  (int)gid.size, (const char *)gid.base);
         return dtm_answer(r, DTM_FAILURE, call->why);
     case DTM_SUBMIT:
-        if (call->stage == DTM_STAGE_FIRST && (call->txn.type == DTM_TCC || call->txn.type == DTM_XA)) {
-            call->stage = DTM_STAGE_BEGIN;
-            return dtm_begin_step(r, true);
-        }
+        /* Neither SUCCESS nor FAILURE: another coordinator may have it, or its retention may have ended. */
+        if (call->txn.type == DTM_TCC || call->txn.type == DTM_XA)
+            return dtm_refuse(r, "storage: NotFound: the transaction was not prepared at this coordinator");
         break;
     default:
         break;

@@ -20,7 +20,6 @@ enum dtm_outcome {
 /* Stages of a conversation. */
 enum dtm_stage {
     DTM_STAGE_FIRST, /* the command or query the path asks for */
-    DTM_STAGE_BEGIN, /* submit of an unknown TCC or XA: begun, commit comes next */
     DTM_STAGE_AGAIN, /* the gid belongs to another mode: asked anew in that one */
     DTM_STAGE_FLAGS, /* abort: does the stored transaction want its result waited for? */
     DTM_STAGE_WATCH, /* wait_result: an event or the end of patience is awaited */

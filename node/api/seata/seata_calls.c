@@ -27,6 +27,8 @@
 #define LOOK_EARLY_MS  500 /* before the time of the request is over */
 #define SPARE_CALLS    256
 #define TIMEOUT_MS     60000 /* as clients do who set none */
+/* Older clients, and seata-go, which says 1.1.0, take the status Finished for a successful commit. */
+#define VERSION_REJECTS_FINISHED 10700
 
 /* ---- names ---- */
 
@@ -170,6 +172,12 @@ static int64_t status_of(const struct codec_node *data, bool failed)
 /* Nobody knows such a transaction. */
 static bool finished(struct seata_call *call)
 {
+    const struct seata_connection *c = call->exchange->connection;
+    if (call->operation->type == SEATA_COMMIT) {
+        log_write(&call->seata->node->logger, LOG_WARNING, "seata_commit_unknown", "peer=%s xid=%s",
+                  c->link.peer, call->xid);
+        call->exchange->silent = call->exchange->silent || c->version < VERSION_REJECTS_FINISHED;
+    }
     call->answer.status = call->operation->type == SEATA_REPORT ? call->reported : SEATA_GLOBAL_FINISHED;
     return false;
 }
@@ -194,6 +202,7 @@ static bool decision_write(struct seata_call *call, const struct seata_message *
         m->type == SEATA_ROLLBACK || (m->type == SEATA_REPORT && m->status != SEATA_GLOBAL_COMMITTED &&
                                       m->status != SEATA_GLOBAL_COMMIT_RETRYING);
     call->reported = m->status;
+    call->xid[0] = 0;
     if (!seata_is_xid(m->xid) || (m->type == SEATA_REPORT && !is_telling(m->status)))
         return finished(call);
     memcpy(call->xid, m->xid.base, m->xid.size);
@@ -500,6 +509,7 @@ static void go(struct seata_call *call)
     request_prepare(r, call->seata->node, &face, call, on_done, on_idle);
     r->data = call;
     r->principal = call->exchange->connection->principal;
+    r->reads_archive = call->operation == &status_query;
     call->late = call->failing = false;
     const int status =
         request_step(r, (enum route_kind)call->kind, (struct assent_bytes){call->bytes, call->bytes_size});

@@ -65,7 +65,7 @@ static bool bring(const struct mode *m, int status, char gid[32])
         return two_phase && ok(0, "prepare", m->prepare, gid) &&
                ok(0, "registerBranch", m->branch_stuck, gid) && ok(0, "abort", m->abort, gid);
     case SUCCEED:
-        return ok(0, "submit", m->submit, gid);
+        return (!two_phase || ok(0, "prepare", m->prepare, gid)) && ok(0, "submit", m->submit, gid);
     default:
         if (strcmp(m->name, "saga") == 0)
             return false;
@@ -81,6 +81,8 @@ struct move {
 static int wanted(const struct mode *m, const struct move *move, int status)
 {
     bool two_phase = m->branch != NULL, msg = strcmp(m->name, "msg") == 0;
+    if (strcmp(move->path, "submit") == 0 && two_phase && status == NONE)
+        return 500;
     if (strcmp(move->path, "abort") != 0)
         return move->status[status];
     if (status == NONE)
@@ -216,6 +218,7 @@ static void what_makes_no_sense_is_500(void **state)
          "req_extra"},
         {"submit", "{\"gid\":\"no\",\"trans_type\":\"workflow\",\"req_extra\":{\"status\":\"succeed\"}}",
          "NotFound"},
+        {"submit", "{\"gid\":\"no\",\"trans_type\":\"tcc\"}", "not prepared at this coordinator"},
         {"abort", "{\"gid\":\"no\",\"trans_type\":\"tcc\"}", "NotFound"},
         {"prepareWorkflow", "{\"gid\":\"x\",\"trans_type\":\"tcc\"}", "workflow"},
         {"submit",
@@ -233,7 +236,7 @@ static void what_makes_no_sense_is_500(void **state)
 static void any_text_is_a_gid(void **state)
 {
     (void)state;
-    expect(post(0, "submit", BARE("tcc"), "a b'\xc3\xa4&c"), "submit", 200, NULL);
+    expect(post(0, "submit", BARE("msg"), "a b'\xc3\xa4&c"), "submit", 200, NULL);
     expect_statuses("a%20b'%C3%A4%26c", "/succeed");
 }
 

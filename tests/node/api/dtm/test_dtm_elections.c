@@ -29,7 +29,7 @@ static void nothing_is_definite_while_nobody_leads(void **state)
     expect(http_call(&h, 0, "GET", DTM "/newGid", NULL, NULL), "newGid needs nobody", 200, "SUCCESS");
     fake_lead(h.node[0].log, 2, true);
     harness_settle(&h);
-    expect(post(1, "submit", BARE("tcc"), "lost"), "submit", 200, NULL);
+    expect(post(1, "prepare", BARE("tcc"), "lost"), "prepare", 200, NULL);
 }
 
 static void a_leader_lost_under_way_costs_time_only(void **state)
@@ -37,6 +37,7 @@ static void a_leader_lost_under_way_costs_time_only(void **state)
     (void)state;
     struct client c;
     struct reply r;
+    expect(post(0, "prepare", BARE("tcc"), "under"), "prepare", 200, NULL);
     client_open(&c, &h, 0, false);
     fake_hold(h.node[0].log);
     client_ask(&c, "POST", DTM "/submit", NULL, "{\"gid\":\"under\",\"trans_type\":\"tcc\"}");
@@ -58,7 +59,7 @@ static void what_an_earlier_try_may_have_done_is_a_success(void **state)
         const char *method, *path, *body;
         int status;
     } rows[] = {
-        {{"submit"}, {BARE("tcc")}, "POST", "submit", BARE("tcc"), 200},
+        {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "submit", BARE("tcc"), 200},
         {{"submit"}, {SAGA("")}, "POST", "submit", SAGA(""), 200},
         {{"prepare", "abort"}, {BARE("tcc"), BARE("tcc")}, "POST", "abort", BARE("tcc"), 200},
         {{"prepare", "forceStop"}, {BARE("tcc"), BARE("tcc")}, "POST", "forceStop", BARE("tcc"), 200},
@@ -71,9 +72,9 @@ static void what_an_earlier_try_may_have_done_is_a_success(void **state)
          200},
         /* what cannot have come of it is still told */
         {{"prepare", "abort"}, {BARE("tcc"), BARE("tcc")}, "POST", "submit", BARE("tcc"), 409},
-        {{"submit"}, {BARE("tcc")}, "POST", "abort", BARE("tcc"), 409},
-        {{"submit"}, {BARE("tcc")}, "POST", "forceStop", BARE("tcc"), 409},
-        {{"submit"}, {BARE("tcc")}, "POST", "prepare", BARE("tcc"), 409},
+        {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "abort", BARE("tcc"), 409},
+        {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "forceStop", BARE("tcc"), 409},
+        {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "prepare", BARE("tcc"), 409},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char gid[32], path[64];

@@ -219,6 +219,24 @@ static void an_unknown_transaction_is_finished(void **state)
     peer_close(&p);
 }
 
+static void a_client_that_would_report_success_gets_no_response_to_an_unknown_commit(void **state)
+{
+    (void)state;
+    struct peer p;
+    struct seata_metrics before, now;
+    peer_connect(&p, &h, 1);
+    peer_ask(&p, &(struct seata_message){.type = SEATA_REGISTER_TM,
+                                         .version = bytes_of("1.6.1"),
+                                         .application = bytes_of("shop")});
+    seata_metrics(h.node[1].seata, &before);
+    peer_send(&p, SEATA_REQUEST,
+              &(struct seata_message){.type = SEATA_COMMIT, .xid = bytes_of("10.0.0.9:8091:4711")});
+    harness_until(&h, (seata_metrics(h.node[1].seata, &now), now.unanswered > before.unanswered));
+    assert_int_equal(peer_status(&p, SEATA_ROLLBACK, "10.0.0.9:8091:4711"), SEATA_GLOBAL_FINISHED);
+    assert_int_equal(p.m.type, SEATA_ROLLBACK + 1);
+    peer_close(&p);
+}
+
 static void every_node_takes_every_request(void **state)
 {
     (void)state;
@@ -594,6 +612,7 @@ int main(void)
         cmocka_unit_test(one_connection_may_have_both_roles),
         cmocka_unit_test(a_commit_without_branches_is_done_at_once),
         cmocka_unit_test(an_unknown_transaction_is_finished),
+        cmocka_unit_test(a_client_that_would_report_success_gets_no_response_to_an_unknown_commit),
         cmocka_unit_test(every_node_takes_every_request),
         cmocka_unit_test(operators_see_an_ordinary_transaction),
         cmocka_unit_test(a_commit_that_cannot_be_yet_is_not_answered),
