@@ -449,8 +449,8 @@ static void put_seata(struct node *node, struct text *out)
     counter(out, "seata_ignored_total", "Seata frames ignored.", m.ignored);
     counter(out, "seata_requests_total", "Seata requests.", m.requests);
     counter(out, "seata_failed_total", "Seata requests that failed.", m.failed);
-    counter(out, "seata_unanswered_total", "Seata frames left unanswered because there was no leader.",
-            m.unanswered);
+    counter(out, "seata_unanswered_total",
+            "Seata frames left unanswered because their outcome was not known.", m.unanswered);
     counter(out, "seata_asked_total", "Branch commits and rollbacks sent to Seata resource managers.",
             m.asked);
     counter(out, "seata_asked_failed_total",

@@ -56,6 +56,8 @@ uint64_t sm_event_end(const struct sm *sm);
 int64_t sm_time_us(const struct sm *sm);
 /* The same as wall time: what the leader's clock showed. */
 int64_t sm_wall_us(const struct sm *sm);
+/* The wall time at which the oldest unfinished transaction of any namespace began; 0: there is none. */
+int64_t sm_oldest_unfinished_us(struct sm *sm);
 /* Did the first release begin this state?  Its limits ran on while all nodes were down,
  * and what was stored under that promise keeps it.  A cluster that begins at a newer feature level
  * has a row of META that says no. */

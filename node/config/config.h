@@ -72,6 +72,7 @@ struct config {
     struct config_list seata_nacos;
     char *seata_nacos_namespace, *seata_nacos_group, *seata_nacos_service, *seata_nacos_cluster;
     char *seata_nacos_login_file;
+    uint64_t seata_undo_days;
     bool dtm_environment;
     uint64_t dtm_retry_interval_s, dtm_retry_cap_s, dtm_timeout_to_fail_s, dtm_request_timeout_s;
     uint64_t http_connections, http_idle_s, http_read_s, http_body_mb, rpc_connections, rpc_inflight;

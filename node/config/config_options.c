@@ -246,6 +246,10 @@ const struct option_def config_options[] = {
     {OPTIONS_SEATA, "seata-login-file", TEXT(seata_login_file), NULL, 0, 0, "file",
      "Credentials of Seata clients: one line 'ACCESS-KEY TOKEN' per access key. The token is the client's "
      "secret key."},
+    {OPTIONS_SEATA, "seata-undo-days", UINT(seata_undo_days), "0", 0, 3650, "days",
+     "Have Seata clients delete undo_log rows older than this, unless an unfinished transaction may need "
+     "them. "
+     "0: never."},
     {OPTIONS_SEATA, "seata-nacos", LIST(seata_nacos), NULL, 0, 0, "host:port|URL",
      "Nacos server with which this node registers for Seata clients; repeatable. The default path is "
      "/nacos."},

@@ -2,6 +2,7 @@
 #include "statemachine/archive_lookup.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_index.h"
@@ -323,4 +324,9 @@ int query_txn_counts(struct apply *a)
             codec_pair_uint(a->out, "count", counts[mode][status]);
         }
     return ASSENT_OK;
+}
+
+int64_t sm_oldest_unfinished_us(struct sm *sm)
+{
+    return wall_of(&sm->wall, txn_oldest_unfinished_us(sm_read(sm)));
 }

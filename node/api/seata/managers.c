@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
@@ -19,10 +20,11 @@
 #define SERVED_MAX    65536u /* of all */
 #define DEADLINE_MS   100    /* how often deadlines are looked at */
 #define ID_BITS       27     /* below them, the number of the node */
-/* Old undo rows are cleared as Seata's own server has it done. */
-#define CLEAN_FIRST_MS (3ull * 60 * 1000)
-#define CLEAN_EVERY_MS (24ull * 3600 * 1000)
-#define CLEAN_DAYS     7
+/* With --seata-undo-days, old undo rows are cleared on the schedule of Seata's own server. */
+#define CLEAN_FIRST_MS    (3ull * 60 * 1000)
+#define CLEAN_EVERY_MS    (24ull * 3600 * 1000)
+#define CLEAN_MARGIN_DAYS 2 /* for rounding, and for the time zones of clients and databases */
+#define DAY_US            (24ll * 3600 * 1000000)
 
 /* A name that at least one connection has registered. */
 struct resource {
@@ -401,26 +403,42 @@ static bool is_first_of_identity(const struct manager_resource *served)
     return true;
 }
 
-static void clean_resource(struct managers *ms, const struct resource *r)
+static void clean_resource(struct managers *ms, const struct resource *r, int64_t days)
 {
     const struct seata_message m = {.type = SEATA_UNDO_LOG_DELETE,
                                     .branch_type = SEATA_AT,
                                     .resource = {r->name, r->size},
-                                    .save_days = CLEAN_DAYS};
+                                    .save_days = days};
     for (const struct manager_resource *s = r->served; s != NULL; s = s->next)
         if (is_first_of_identity(s))
             seata_send(s->connection, SEATA_ONE_WAY, next_id(ms), &m);
 }
 
+/* The age in days of the oldest undo row that a transaction may still need.  This replica may lag, so
+ * everything after its last command counts as unfinished. */
+static int64_t count_needed_days(struct node *node)
+{
+    if (!node_sm_enter(node))
+        return INT64_MAX;
+    const int64_t applied_us = sm_wall_us(node->sm), oldest_us = sm_oldest_unfinished_us(node->sm);
+    node_sm_leave(node);
+    const int64_t since_us = oldest_us != 0 ? MIN(oldest_us, applied_us) : applied_us;
+    return (MAX(node_now_us(), applied_us) - since_us) / DAY_US + CLEAN_MARGIN_DAYS;
+}
+
 void managers_clean(struct seata *s, uint64_t now_ms)
 {
     struct managers *ms = s->managers;
-    if (now_ms < ms->clean_ms)
+    if (s->node->config->seata_undo_days == 0 || now_ms < ms->clean_ms)
         return;
     ms->clean_ms = now_ms + CLEAN_EVERY_MS;
+    const int64_t needed = count_needed_days(s->node);
+    const int64_t days = MAX(needed, (int64_t)s->node->config->seata_undo_days);
+    if (days > INT16_MAX)
+        return;
     for (uint32_t i = 0; i < BUCKETS; i++)
         for (const struct resource *r = ms->resources[i]; r != NULL; r = r->next)
-            clean_resource(ms, r);
+            clean_resource(ms, r, days);
 }
 
 /* ---- lifetimes ---- */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include "common/codec/bytes.h"
 #include "node/api/seata/managers.h"
@@ -241,12 +242,24 @@ void seata_on_body(struct seata_connection *c, int32_t id, struct assent_bytes b
         pass_over(c, "type", type, "there is no such message");
 }
 
+/* seata-go reconnects after a reset, but not after an orderly close.  The option also acts when this process
+ * is killed. */
+static void reset_at_close(struct seata_connection *c)
+{
+    const struct linger none = {.l_onoff = 1, .l_linger = 0};
+    uv_os_fd_t fd;
+    if (uv_fileno((const uv_handle_t *)&c->link.tcp, &fd) == 0)
+        (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
+}
+
 void seata_on_frame(struct seata_connection *c, const struct seata_frame *frame)
 {
     if (frame->kind == SEATA_PING)
         seata_send(c, SEATA_PONG, frame->id, NULL);
     if (frame->kind == SEATA_PING || frame->kind == SEATA_PONG)
         return;
+    if (frame->kind == SEATA_ONE_WAY && !c->registered) /* only seata-go registers in this way */
+        reset_at_close(c);
     c->packing = seata_packing_of(frame->compressor, frame->body);
     if (frame->serializer != SEATA_SERIALIZER)
         seata_unreadable(c, frame->id, "serializer", frame->serializer,

@@ -123,6 +123,8 @@ static inline struct assent_bytes seata_strip_port(struct assent_bytes address)
 
 /* Authenticate a transaction manager or resource manager, and answer it, maybe later.  Copies `m`. */
 void seata_register(struct seata_connection *c, int32_t id, const struct seata_message *m);
+/* NULL: `c` serves `resources` from now on.  Otherwise the reason why it may not. */
+const char *seata_add_manager(struct seata_connection *c, struct assent_bytes resources);
 
 /* ---- seata_registry.c ---- */
 
@@ -215,7 +217,7 @@ void managers_close(struct seata *s);
 /* `c` serves these resources too, separated by commas.  False: they are too many. */
 bool managers_add(struct seata_connection *c, struct assent_bytes resources);
 void managers_remove(struct seata_connection *c);
-/* Once a day: have old undo rows cleared. */
+/* Once a day, with --seata-undo-days: have old undo rows cleared. */
 void managers_clean(struct seata *s, uint64_t now_ms);
 /* A resource manager has answered what it was asked under `id`. */
 void managers_answered(struct seata_connection *c, int32_t id, const struct seata_message *m);

@@ -58,8 +58,7 @@ static void count_and_refuse_login(struct seata_connection *c, int32_t id, uint3
     refuse_login(c, id, type, why);
 }
 
-/* NULL: it serves `resources` from now on. */
-static const char *add_manager(struct seata_connection *c, struct assent_bytes resources)
+const char *seata_add_manager(struct seata_connection *c, struct assent_bytes resources)
 {
     static const char no_role[] = "a resource manager needs the role client";
     if (principal_role(&c->principal, REACH_ANY, bytes_of("")) < ROLE_CLIENT) {
@@ -77,7 +76,7 @@ static const char *add_manager(struct seata_connection *c, struct assent_bytes r
 static void complete_registration(struct seata_connection *c, int32_t id, uint32_t type,
                                   struct assent_bytes resources)
 {
-    send_verdict(c, id, type, type == SEATA_REGISTER_RM ? add_manager(c, resources) : NULL);
+    send_verdict(c, id, type, type == SEATA_REGISTER_RM ? seata_add_manager(c, resources) : NULL);
 }
 
 /* ---- resource managers ---- */

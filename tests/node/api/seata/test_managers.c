@@ -1,4 +1,5 @@
 /* Claims about resource managers of Seata's clients: who is asked to end a branch, and what comes of it. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,6 +18,7 @@
 #include "node/base/address.h"
 #include "nodes.h"
 #include "peer.h"
+#include "virtual_clock.h"
 
 #define XID "127.0.0.1:8091:1"
 
@@ -311,29 +313,84 @@ static void an_answer_may_come_over_another_connection(void **state)
     peer_close(&q);
 }
 
-/* One connection of each resource is told, whatever it is, once a day. */
-static void old_undo_rows_are_cleared(void **state)
+/* Runs the daily clean-up, and returns the days to keep that each of the two resources was told; 0: none. */
+static int64_t clean_undo_rows(struct peer *p)
+{
+    static uint64_t days;
+    const uint64_t now_ms = uv_now(&h.loop) + ++days * 24 * 3600 * 1000;
+    managers_clean(h.node[0].seata, now_ms);
+    managers_clean(h.node[0].seata, now_ms + 1000); /* once a day */
+    peer_send(p, SEATA_PING, NULL);
+    uint32_t seen = 0, orders = 0;
+    int64_t kept = 0;
+    for (; peer_next(p) && p->frame.kind != SEATA_PONG; orders++) {
+        assert_int_equal(p->frame.kind, SEATA_ONE_WAY);
+        assert_int_equal(p->m.type, SEATA_UNDO_LOG_DELETE);
+        assert_int_equal(p->m.branch_type, SEATA_AT);
+        kept = p->m.save_days;
+        seen |= 1u << (p->m.resource.base[p->m.resource.size - 1] - 'a');
+    }
+    assert_true(orders == 0 || (orders == 2 && seen == 3));
+    return kept;
+}
+
+static void undo_rows_are_cleared_on_request_and_never_while_they_are_needed(void **state)
 {
     (void)state;
     struct peer p;
-    const uint64_t day_ms = 24ull * 3600 * 1000, now_ms = uv_now(&h.loop);
+    char xid[128], other[128];
+    struct config *config = (struct config *)h.node[0].config;
     peer_open(&p, &h, 0, "stock", "jdbc:a,jdbc:b");
-    managers_clean(h.node[0].seata, now_ms + 1000); /* not at once after a start */
-    managers_clean(h.node[0].seata, now_ms + day_ms);
-    managers_clean(h.node[0].seata, now_ms + day_ms + 1000);
-    uint32_t seen = 0;
-    for (int i = 0; i < 2; i++) {
-        assert_true(peer_next(&p));
-        assert_int_equal(p.frame.kind, SEATA_ONE_WAY);
-        assert_int_equal(p.m.type, SEATA_UNDO_LOG_DELETE);
-        assert_int_equal(p.m.branch_type, SEATA_AT);
-        assert_int_equal(p.m.save_days, 7);
-        seen |= 1u << (p.m.resource.base[p.m.resource.size - 1] - 'a');
-    }
-    assert_int_equal(seen, 3);
-    peer_send(&p, SEATA_PING, NULL);
+    peer_begin(&p, INT32_MAX, xid);
+    assert_int_equal(clean_undo_rows(&p), 0);
+    config->seata_undo_days = 7;
+    assert_int_equal(clean_undo_rows(&p), 7);
+    virtual_clock_advance_us(10ull * 24 * 3600 * 1000000);
+    peer_begin(&p, 60000, other);
+    assert_int_equal(peer_status(&p, SEATA_COMMIT, other), SEATA_GLOBAL_COMMITTED);
+    assert_int_equal(clean_undo_rows(&p), 12);
+    assert_int_equal(peer_status(&p, SEATA_ROLLBACK, xid), SEATA_GLOBAL_ROLLBACKED);
+    assert_int_equal(clean_undo_rows(&p), 7);
+    config->seata_undo_days = 0;
+    peer_close(&p);
+}
+
+/* seata-go announces a resource over one of its connections, and registers branches over all of them. */
+static void a_connection_that_registers_a_branch_serves_its_resource(void **state)
+{
+    (void)state;
+    struct peer p;
+    char xid[128];
+    peer_open(&p, &h, 0, "stock", NULL);
+    peer_begin(&p, 60000, xid);
+    const struct seata_message m = {.type = SEATA_BRANCH_REGISTER,
+                                    .xid = bytes_of(xid),
+                                    .branch_type = SEATA_TCC,
+                                    .resource = bytes_of("deduct")};
+    assert_int_equal(peer_ask(&p, &m)->result, SEATA_SUCCESS);
+    struct outcome o = {0};
+    struct manager_branch b = branch("stock", SEATA_TCC, "");
+    b.resource = m.resource;
+    assert_non_null(managers_call(&h.node[0], &b, on_answer, &o));
+    answer(&p, SEATA_BRANCH_COMMITTED, "");
+    harness_until(&h, o.calls == 1);
+    assert_int_equal(o.branch_status, SEATA_BRANCH_COMMITTED);
+    peer_close(&p);
+}
+
+/* seata-go, which registers without asking for a response, does not reconnect after an orderly close. */
+static void a_connection_of_seata_go_ends_with_a_reset(void **state)
+{
+    (void)state;
+    struct peer p;
+    char byte;
+    peer_connect(&p, &h, 0);
+    peer_send(&p, SEATA_ONE_WAY,
+              &(struct seata_message){
+                  .type = SEATA_REGISTER_TM, .version = bytes_of("1.1.0"), .application = bytes_of("go")});
     assert_true(peer_next(&p));
-    assert_int_equal(p.frame.kind, SEATA_PONG); /* and nothing before it */
+    tcp_connection_close(h.node[0].seata->door.connections);
+    harness_until(&h, recv(p.c.fd, &byte, 1, MSG_DONTWAIT) < 0 && errno == ECONNRESET);
     peer_close(&p);
 }
 
@@ -348,7 +405,9 @@ int main(void)
         cmocka_unit_test(resources_may_come_later),
         cmocka_unit_test(who_goes_or_is_silent_is_told_so),
         cmocka_unit_test(an_answer_may_come_over_another_connection),
-        cmocka_unit_test(old_undo_rows_are_cleared),
+        cmocka_unit_test(undo_rows_are_cleared_on_request_and_never_while_they_are_needed),
+        cmocka_unit_test(a_connection_that_registers_a_branch_serves_its_resource),
+        cmocka_unit_test(a_connection_of_seata_go_ends_with_a_reset),
     };
     return cmocka_run_group_tests(tests, nodes_start, nodes_stop);
 }
