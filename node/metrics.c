@@ -440,6 +440,9 @@ static void put_seata(struct node *node, struct text *out)
     seata_metrics(node->seata, &m);
     gauge(out, "seata_connections", "Open Seata connections.", m.connections);
     gauge(out, "seata_managers", "Open connections of Seata resource managers.", m.managers);
+    gauge(out, "seata_other_coordinators",
+          "Instances of other coordinators that Nacos lists under the same service.",
+          node->other_coordinators);
     gauge(out, "seata_in_flight", "Seata frames in progress.", m.in_flight);
     counter(out, "seata_accepted_total", "Seata connections accepted.", m.accepted);
     counter(out, "seata_refused_total", "Seata connections and registrations refused.", m.refused);

@@ -86,6 +86,7 @@ struct node {
     struct state_pages state_pages;
     struct state_look *state_look; /* NULL: none is under way */
     bool state_damaged;            /* what the last stop had kept did not match its checksum */
+    uint32_t other_coordinators;   /* instances that Nacos lists under the name of this cluster */
     struct room room;              /* in the state */
 
     pthread_mutex_t sm_mutex; /* held by the worker that restores a snapshot */

@@ -10,14 +10,15 @@ ROUTES = {
         ("PUT", "/v1/ns/instance/beat"): "beat", ("DELETE", "/v1/ns/instance"): "remove",
         ("GET", "/v1/ns/instance/list"): "list"},
     3: {("POST", "/v3/auth/user/login"): "login", ("POST", "/v3/client/ns/instance"): "register",
-        ("DELETE", "/v3/client/ns/instance"): "remove"},
+        ("DELETE", "/v3/client/ns/instance"): "remove", ("GET", "/v3/client/ns/instance/list"): "list"},
 }
 
 
 class Nacos:
     def __init__(self, api=1, login=None):
         self.api, self.credentials, self.token = api, login, "first"
-        self.instances = set()  # (namespace, group, service, cluster, address)
+        self.instances = {}  # (namespace, group, service, cluster, address): metadata
+        self.lists = 0
         self.lock = threading.Lock()
         nacos = self
 
@@ -56,17 +57,23 @@ class Nacos:
         group, name = form["serviceName"].split("@@") if self.api == 1 else (form["groupName"], form["serviceName"])
         service = (form.get("namespaceId") or "public", group, name)
         if action == "list":
+            self.lists += 1
+            if self.api == 3:
+                return 200, {"code": 0, "data": self.listing(service, {**form, "clusters": form["clusterName"]})["hosts"]}
             return 200, self.listing(service, form)
         instance = (*service, form["clusterName"], f"{form['ip']}:{form['port']}")
         if action == "beat" or form.get("heartBeat") == "true":
             known = instance in self.instances
             return 200, {"code": (10200 if known else 20404) if self.api == 1 else (0 if known else 21003)}
-        (self.instances.add if action == "register" else self.instances.discard)(instance)
+        self.instances.pop(instance, None)
+        if action == "register":
+            self.instances[instance] = json.loads(form["metadata"])
         return 200, "ok" if self.api == 1 else {"code": 0, "message": "success", "data": "ok"}
 
     def listing(self, service, form):
         hosts = [{"ip": address.split(":")[0], "port": int(address.split(":")[1]), "weight": 1, "healthy": True,
-                  "enabled": True, "clusterName": cluster, "serviceName": form["serviceName"], "metadata": {}}
+                  "enabled": True, "clusterName": cluster, "serviceName": form["serviceName"],
+                  "metadata": self.instances[(*key, cluster, address)]}
                  for *key, cluster, address in sorted(self.instances) if (*key, cluster) == (*service, form["clusters"])]
         return {"name": form["serviceName"], "clusters": form["clusters"], "cacheMillis": 200, "hosts": hosts,
                 "lastRefTime": int(time.time() * 1000)}

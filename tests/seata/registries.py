@@ -128,6 +128,26 @@ def nacos_3_with_a_login(build, stack):
     print("ok Nacos 3 with a login")
 
 
+def another_coordinator_has_the_name(build, nacos):
+    seata = ("public", "SEATA_GROUP", "seata-server", "default", "127.0.0.9:8091")
+    nacos.restart()
+    nacos.instances[seata] = {}
+    with Cluster(build, 1, ["--seata-nacos", nacos.address]) as cluster:
+        node, lists = cluster.nodes[0], nacos.lists
+        until(lambda: nacos.lists > lists + 1, "the node has read the list twice")
+        assert nacos.addresses() == {seata[-1]}
+        assert "127.0.0.9" in node.read_log() and "another coordinator" in cluster.ctl("status").stderr
+        with nacos.lock:
+            del nacos.instances[seata]
+        until(lambda: nacos.addresses() == set(cluster.list_addresses()), "the node has registered")
+        assert node.read_metric("seata_other_coordinators") == 0
+        with nacos.lock:
+            nacos.instances[seata] = {"assent.cluster": "another"}
+        until(lambda: node.read_metric("seata_other_coordinators") == 1, "the node reports the newcomer")
+        assert len(nacos.addresses()) == 2
+    print("ok another coordinator has the name")
+
+
 def bad_options(cluster, nacos):
     cluster.write_file("word", "password\n")
     for options, said in ((["nacos"], "takes host:port"),
@@ -145,6 +165,8 @@ def main(build):
         nacos = stack.enter_context(contextlib.closing(Nacos()))
         with Cluster(build, 3, ["--seata-nacos", nacos.address]) as cluster:
             nodes_come_and_go(cluster, nacos)
+            assert not any("nacos_other_coordinator" in node.read_log() for node in cluster.nodes)
+        another_coordinator_has_the_name(build, nacos)
         nacos_3_with_a_login(build, stack)
         bad_options(stack.enter_context(contextlib.closing(Cluster(build, 1))), nacos)
 

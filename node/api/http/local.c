@@ -118,6 +118,7 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
         !archive.failing && archive.lag_ms > ARCHIVE_BEHIND_MS ? "the archive is more than a minute behind"
                                                                : NULL,
         archive.missing > 0 ? "the archive has lost records" : NULL,
+        node->other_coordinators > 0 ? "Nacos lists another coordinator under the same service name" : NULL,
         access_exposed(node->access) != NULL
             ? "no authentication: --insecure on an address that other machines can reach"
             : NULL,

@@ -1,7 +1,7 @@
 /* Registration with Nacos.
  *
- * A timer chooses the next request, one at a time: log in, remove this node or a dead one, register, send a
- * heartbeat.  After a failure the next server is tried.  Nacos 1 and 2 have the HTTP API v1, and Nacos 3
+ * A timer chooses the next request, one at a time: log in, list the instances, remove this node or a
+ * dead one, register, send a heartbeat.  After a failure the next server is tried.  Nacos 1 and 2 have the HTTP API v1, and Nacos 3
  * has v3; a server that does not know one is asked by the other. */
 #include "node/api/seata/nacos.h"
 
@@ -25,12 +25,13 @@
 #define WARN_MS      60000
 #define LOGIN_BYTES  512
 #define TOKEN_BYTES  2048
-#define ANSWER_BYTES 4096
+#define ANSWER_BYTES (256 * 1024)
+#define CLUSTER_KEY  "assent.cluster" /* in the metadata of an instance */
 /* What a heartbeat for an unknown instance gets from v1 and from v3. */
 #define CODE_UNKNOWN_V1 20404
 #define CODE_UNKNOWN_V3 21003
 
-enum action { ACTION_LOGIN, ACTION_REGISTER, ACTION_HEARTBEAT, ACTION_REMOVE, ACTION_NR };
+enum action { ACTION_LOGIN, ACTION_LIST, ACTION_REGISTER, ACTION_HEARTBEAT, ACTION_REMOVE, ACTION_NR };
 
 static const struct {
     const char *name;
@@ -39,6 +40,7 @@ static const struct {
     } api[2]; /* v1, v3 */
 } actions[ACTION_NR] = {
     [ACTION_LOGIN] = {"login", {{"POST", "/v1/auth/users/login"}, {"POST", "/v3/auth/user/login"}}},
+    [ACTION_LIST] = {"list", {{"GET", "/v1/ns/instance/list"}, {"GET", "/v3/client/ns/instance/list"}}},
     [ACTION_REGISTER] = {"register", {{"POST", "/v1/ns/instance"}, {"POST", "/v3/client/ns/instance"}}},
     [ACTION_HEARTBEAT] = {"heartbeat", {{"PUT", "/v1/ns/instance/beat"}, {"POST", "/v3/client/ns/instance"}}},
     [ACTION_REMOVE] = {"remove", {{"DELETE", "/v1/ns/instance"}, {"DELETE", "/v3/client/ns/instance"}}},
@@ -54,8 +56,9 @@ struct nacos {
     char token[TOKEN_BYTES];
     bool v3;
     uint32_t server, failures; /* failures: in a row */
-    uint64_t pause_until_ms, login_due_ms, heartbeat_due_ms, listed_ms, warn_due_ms[ACTION_NR];
+    uint64_t pause_until_ms, login_due_ms, heartbeat_due_ms, list_due_ms, listed_ms, warn_due_ms[ACTION_NR];
 
+    bool alone;      /* the last list had no instance of another coordinator */
     bool listed;     /* a registration was sent, and no removal has followed */
     bool registered; /* and it is known to have succeeded */
     struct seata_member self;
@@ -89,12 +92,19 @@ static void put_server(struct text *out, const char *server)
                 server, strchr(authority, '/') != NULL ? "" : "/nacos");
 }
 
-/* The instance as v1 wants it in a heartbeat. */
-static void put_beat(struct text *out, const struct nacos *n, const char *service)
+static void format_cluster_id(const struct nacos *n, char out[17])
 {
-    json_t *beat = json_pack("{ss ss si ss si s{}}", "serviceName", service, "ip", n->subject.host, "port",
+    struct raftlog_status status;
+    raftlog_status(n->node->log, &status);
+    snprintf(out, 17, "%016llx", (unsigned long long)status.cluster_id);
+}
+
+/* The instance as v1 wants it in a heartbeat. */
+static void put_beat(struct text *out, const struct nacos *n, const char *service, const char *cluster_id)
+{
+    json_t *beat = json_pack("{ss ss si ss si s{ss}}", "serviceName", service, "ip", n->subject.host, "port",
                              (int)n->subject.port, "cluster", n->node->config->seata_nacos_cluster, "weight",
-                             1, "metadata");
+                             1, "metadata", CLUSTER_KEY, cluster_id);
     char *text = json_dumps(beat, JSON_COMPACT);
     put_parameter(out, "beat", text != NULL ? text : "");
     free(text);
@@ -104,18 +114,25 @@ static void put_beat(struct text *out, const struct nacos *n, const char *servic
 static void put_instance(struct text *out, const struct nacos *n)
 {
     const struct config *c = n->node->config;
-    char service[2 * ASSENT_NAME_BYTES_MAX + 3];
+    char service[2 * ASSENT_NAME_BYTES_MAX + 3], cluster_id[17], metadata[64];
+    format_cluster_id(n, cluster_id);
+    snprintf(metadata, sizeof metadata, "{\"" CLUSTER_KEY "\":\"%s\"}", cluster_id);
     snprintf(service, sizeof service, "%s@@%s", c->seata_nacos_group, c->seata_nacos_service);
     put_parameter(out, "namespaceId", c->seata_nacos_namespace);
     put_parameter(out, "groupName", c->seata_nacos_group);
     put_parameter(out, "serviceName", n->v3 ? c->seata_nacos_service : service);
-    put_parameter(out, "clusterName", c->seata_nacos_cluster);
-    put_parameter(out, "ip", n->subject.host);
-    text_printf(out, "&port=%u&ephemeral=true", n->subject.port);
+    put_parameter(out, n->action == ACTION_LIST && !n->v3 ? "clusters" : "clusterName",
+                  c->seata_nacos_cluster);
+    if (n->action != ACTION_LIST) {
+        put_parameter(out, "ip", n->subject.host);
+        text_printf(out, "&port=%u&ephemeral=true", n->subject.port);
+    }
+    if (n->action == ACTION_REGISTER)
+        put_parameter(out, "metadata", metadata);
     if (n->action == ACTION_HEARTBEAT && n->v3)
         put_parameter(out, "heartBeat", "true");
     else if (n->action == ACTION_HEARTBEAT)
-        put_beat(out, n, service);
+        put_beat(out, n, service, cluster_id);
     if (n->token[0] != 0)
         put_parameter(out, "accessToken", n->token);
 }
@@ -145,6 +162,7 @@ static void send_request(struct nacos *n, enum action action, const struct seata
                                            .headers = &type,
                                            .n_headers = 1,
                                            .timeout_ms = TIMEOUT_MS,
+                                           .get = action == ACTION_LIST,
                                            .method = actions[action].api[n->v3].method,
                                            .keep_max = ANSWER_BYTES};
     n->call.data = n;
@@ -224,7 +242,10 @@ static const struct seata_member *choose_action(struct nacos *n, const struct se
         return NULL;
     /* first, so that a failing removal cannot starve it */
     *action = n->registered ? ACTION_HEARTBEAT : ACTION_REGISTER;
-    if (!n->registered || uv_now(n->node->loop) >= n->heartbeat_due_ms)
+    if (n->registered ? uv_now(n->node->loop) >= n->heartbeat_due_ms : n->alone)
+        return &n->self;
+    *action = ACTION_LIST;
+    if (uv_now(n->node->loop) >= n->list_due_ms)
         return &n->self;
     *action = ACTION_REMOVE;
     for (uint32_t i = 0; i < n->n_peers; i++)
@@ -252,6 +273,8 @@ static void on_poll(uv_timer_t *timer)
         return;
     if (n->login[0] != 0 && now_ms >= n->login_due_ms)
         action = ACTION_LOGIN;
+    if (action == ACTION_LIST)
+        n->list_due_ms = now_ms + (n->registered ? HEARTBEAT_MS : PAUSE_MS);
     n->listed = n->listed || action == ACTION_REGISTER;
     send_request(n, action, subject);
 }
@@ -274,6 +297,10 @@ static void handle_failure(struct nacos *n, int status, const char *error)
     const uint32_t servers = n->node->config->seata_nacos.n;
     const bool unknown_api = status == 404 || status == 410 || status == 501;
     n->v3 ^= unknown_api;
+    if (n->action == ACTION_REGISTER) /* much may change before the next attempt */
+        n->alone = false;
+    if (!n->registered)
+        n->list_due_ms = 0;
     if (unknown_api && n->v3)
         return;
     warn(n, error);
@@ -302,6 +329,51 @@ static bool take_token(struct nacos *n, const json_t *answer)
     memcpy(n->token, token, strlen(token) + 1);
     n->login_due_ms =
         uv_now(n->node->loop) + (ttl_s > 0 && ttl_s < INT32_MAX ? (uint64_t)ttl_s * 500 : LOGIN_MS);
+    return true;
+}
+
+/* Nodes of earlier versions have no metadata, so their addresses count too. */
+static bool is_own_instance(const json_t *instance, const struct seata_members *members,
+                            const char *cluster_id)
+{
+    const char *id = json_string_value(json_object_get(json_object_get(instance, "metadata"), CLUSTER_KEY));
+    const char *host = json_string_value(json_object_get(instance, "ip"));
+    const json_int_t port = json_integer_value(json_object_get(instance, "port"));
+    for (uint32_t i = 0; host != NULL && i < members->n; i++)
+        if (members->member[i].port == port && strcmp(members->member[i].host, host) == 0)
+            return true;
+    return id != NULL && strcmp(id, cluster_id) == 0;
+}
+
+/* False: the response has no list. */
+static bool count_other_coordinators(struct nacos *n, const json_t *answer)
+{
+    const json_t *instances = json_object_get(answer, n->v3 ? "data" : "hosts"), *other = NULL;
+    struct seata_members members;
+    char cluster_id[17];
+    uint32_t count = 0;
+    if (!json_is_array(instances) || n->node->log == NULL)
+        return false;
+    seata_members_get(n->seata, NULL, &members);
+    format_cluster_id(n, cluster_id);
+    for (size_t i = 0; i < json_array_size(instances); i++) {
+        const json_t *instance = json_array_get(instances, i);
+        if (json_is_false(json_object_get(instance, "healthy")) ||
+            json_is_false(json_object_get(instance, "enabled")) ||
+            is_own_instance(instance, &members, cluster_id))
+            continue;
+        other = instance;
+        count++;
+    }
+    if (count > 0 && count != n->node->other_coordinators) {
+        const char *host = json_string_value(json_object_get(other, "ip"));
+        log_write(&n->node->logger, LOG_ERROR, "nacos_other_coordinator",
+                  "instances=%u registered=%d port=%lld host=%.255s", count, n->registered,
+                  (long long)json_integer_value(json_object_get(other, "port")), host != NULL ? host : "");
+    }
+    n->node->other_coordinators = count;
+    n->alone = count == 0;
+    n->failures = 0;
     return true;
 }
 
@@ -341,12 +413,16 @@ static void on_answer(struct caller_call *call, int status, const char *error)
     n->calling = false;
     if (n->action == ACTION_HEARTBEAT &&
         (json_integer_value(code) == CODE_UNKNOWN_V1 || json_integer_value(code) == CODE_UNKNOWN_V3)) {
-        n->registered = false;
+        n->registered = n->alone = false;
+        n->list_due_ms = 0;
     } else if (error[0] != 0) {
         handle_failure(n, status, error);
     } else if (n->action == ACTION_LOGIN) {
         if (!take_token(n, answer))
             handle_failure(n, status, "the response has no usable accessToken");
+    } else if (n->action == ACTION_LIST) {
+        if (!count_other_coordinators(n, answer))
+            handle_failure(n, status, "the response has no list of instances");
     } else if (is_success(body, code)) {
         handle_success(n);
     } else {

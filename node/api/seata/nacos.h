@@ -3,7 +3,11 @@
  * Each node registers itself as an ephemeral instance, and sends heartbeats while it is serving
  * (seata_members.h).  Nacos would take 15 seconds to notice a dead node, so every survivor removes it as soon
  * as their link breaks.  A node that was removed wrongly registers again with its next heartbeat.  A node
- * that is asked to stop removes itself. */
+ * that is asked to stop removes itself.
+ *
+ * Two coordinators under one name have two lock tables, so a node does not register while the list has a usable
+ * instance of another.  If one appears later, the node reports it but stays: leaving would strand its open
+ * transactions. */
 #ifndef NODE_SEATA_NACOS_H
 #define NODE_SEATA_NACOS_H
 
