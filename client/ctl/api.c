@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <time.h>
 
@@ -13,6 +14,7 @@
 
 #define REPLY_BYTES_MAX (64u << 20) /* a page of 1000 rows with payloads of 64 KiB */
 #define PAUSE_MS        100
+#define PROBE_MS        1000 /* in the first round over the endpoints; each round adds as much */
 
 struct reply {
     char *bytes;
@@ -196,9 +198,28 @@ void api_nobody(const struct ctl *ctl, const char *why, struct answer *out)
     out->endpoint[0] = '\0';
 }
 
+/* A frozen node accepts connections, and would use up the whole timeout of a request that perhaps must not be
+ * repeated.  The request reuses the connection of this probe. */
+static bool probe_endpoint(const struct ctl *ctl, CURL *curl, const char *endpoint, int64_t timeout_ms,
+                           struct answer *a)
+{
+    const struct attempt t = {.method = "GET",
+                              .path = "/livez",
+                              .body = "",
+                              .key = "",
+                              .ns = "",
+                              .timeout_ms = (uint32_t)timeout_ms};
+    bool sent;
+    attempt(ctl, curl, endpoint, &t, a, &sent);
+    if (sent)
+        say(a, EXIT_UNREACHABLE, "UNREACHABLE", "it accepts connections but does not respond");
+    return strcmp(a->error, "UNREACHABLE") != 0;
+}
+
 void api_call(const struct ctl *ctl, const char *method, const char *path, const char *body, bool once,
               struct answer *out)
 {
+    static uint32_t first; /* the endpoint that gave the last definite response */
     bool get = strcmp(method, "GET") == 0;
     char key[40] = "";
     if (!get && !once)
@@ -215,12 +236,18 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
         if (left <= 0)
             break;
         bool sent;
-        t.timeout_ms = (uint32_t)left;
-        attempt(ctl, curl, ctl->endpoints[i % ctl->endpoints_n], &t, out, &sent);
+        const uint32_t chosen = (first + i) % ctl->endpoints_n;
+        const int64_t probe_ms = MIN(left, (int64_t)PROBE_MS * (1 + i / ctl->endpoints_n));
+        if (ctl->endpoints_n == 1 || probe_endpoint(ctl, curl, ctl->endpoints[chosen], probe_ms, out)) {
+            t.timeout_ms = (uint32_t)MAX(until - ctl_now_ms(), 1);
+            attempt(ctl, curl, ctl->endpoints[chosen], &t, out, &sent);
+        }
         bool again = out->code == EXIT_UNREACHABLE || (out->code == EXIT_UNKNOWN && !once);
         unknown |= out->code == EXIT_UNKNOWN && !get;
-        if (!again)
+        if (!again) {
+            first = chosen;
             break;
+        }
         if (strcmp(out->error, "UNREACHABLE") != 0 && out->code == EXIT_UNREACHABLE) {
             busy = *out;
             busy.text = NULL;
