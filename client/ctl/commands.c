@@ -9,6 +9,7 @@
 #include "client/ctl/archive.h"
 #include "client/ctl/business.h"
 #include "client/ctl/help.h"
+#include "client/ctl/namespaces.h"
 
 #define BASE "/api/v1"
 
@@ -30,6 +31,7 @@ struct row {
     bool waits;   /* takes waitMs=, which stands in the query string */
     bool acts;    /* goes on record with who and why, as those of recorded() do */
     bool repeats; /* is sent again with the `after` of its response, until there is none */
+    bool spans;   /* takes --all-namespaces */
     /* Optional steps, in the order in which they run.  `call` and `show` replace the usual step. */
     enum exit_code (*take_options)(struct fields *f, int *argc, char **argv);
     enum exit_code (*adjust_fields)(struct fields *f);
@@ -61,7 +63,8 @@ static const struct row rows[] = {
          "xid status mode businessType businessKey branchCount pendingCount failures createdUs lastError",
      .fields = "status outcome mode businessType businessKey errorText failing fromUs toUs "
                "olderThanMs resource order archive " PAGE,
-     .query = QUERY_TXN_LIST},
+     .more = "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
+     .query = QUERY_TXN_LIST, .spans = true},
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid", "show a transaction's branches and timeline",
      .fields = "archive", .query = QUERY_TXN},
     {"txn", "tree", "GET", BASE "/transaction/{xid}/tree", "xid",
@@ -480,13 +483,11 @@ static enum exit_code put_who(struct fields *f, struct who who)
     return code == EXIT_DONE && who.reason != NULL ? fields_set(f, "reason", who.reason) : code;
 }
 
-static enum exit_code send_request(const struct ctl *ctl, const struct row *row, struct fields *f)
+static enum exit_code send_request(const struct ctl *ctl, const struct row *row, struct fields *f,
+                                   const char *path)
 {
-    char path[PATH_BYTES];
     struct answer a;
-    enum exit_code code = make_path(f, row, path);
-    if (code != EXIT_DONE)
-        return code;
+    enum exit_code code = EXIT_DONE;
     for (bool again = true; again;) {
         char *body = has_body(row) ? fields_format(f) : NULL;
         if (row->call != NULL)
@@ -508,7 +509,8 @@ static enum exit_code send_request(const struct ctl *ctl, const struct row *row,
 
 static enum exit_code run(const struct ctl *ctl, const struct row *row, int argc, char **argv)
 {
-    char listed[1024];
+    char listed[1024], path[PATH_BYTES];
+    const bool all = row->spans && namespaces_take_option(&argc, argv);
     (void)snprintf(listed, sizeof listed, "%s %s %s%s", row->waits ? "waitMs#" : "stale", row->positional,
                    recorded(row) ? "by reason " : "", row->fields != NULL ? row->fields : "");
     struct fields f = {.schema = find_schema(row), .listed = listed, .values = json_object()};
@@ -519,7 +521,9 @@ static enum exit_code run(const struct ctl *ctl, const struct row *row, int argc
     if (code == EXIT_DONE && recorded(row))
         code = put_who(&f, who);
     if (code == EXIT_DONE)
-        code = send_request(ctl, row, &f);
+        code = make_path(&f, row, path);
+    if (code == EXIT_DONE)
+        code = all ? namespaces_list_transactions(ctl, path, row->columns) : send_request(ctl, row, &f, path);
     json_decref(f.values);
     return code;
 }

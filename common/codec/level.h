@@ -59,6 +59,8 @@ enum {
     LEVEL_APPLICATION_RESOURCES = 9, /* resources of kind "application"; `finished` names a branch */
     LEVEL_ARCHIVE = 10,              /* the archive's queue and outcome rows (statemachine/archive.h) */
     LEVEL_COMPRESSED = 10,           /* snapshots and backups are compressed */
+    LEVEL_DOUBTS_SETTLED_FIRST = 11, /* presumeAbort is refused while a transaction is in doubt */
+    LEVEL_ACKNOWLEDGE_SHRUNK = 11,   /* a committed saga that has shrunk accepts a repeated acknowledgement */
     LEVEL_NEWEST = 11
 };
 

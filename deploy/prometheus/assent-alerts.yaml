@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: "{{ humanizePercentage $value }} of participant calls fail, not counting refusals."
           description: >-
-            `assentctl txn list failing=true` shows the transactions, `assentctl events --type call` the errors.
+            `assentctl txn list -A failing=true` shows the transactions, `assentctl events --type call` the errors.
           runbook: docs/how-to/stuck-transactions.md#unreachable-participants
       - alert: AssentTransactionsFail
         expr: >-
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "{{ humanizePercentage $value }} of transactions end by a timeout, a retry limit or a forced stop."
           description: >-
-            `assentctl txn list status=ROLLED_BACK` shows the reasons. Fix the participant, or raise the timeouts and
+            `assentctl txn list -A status=ROLLED_BACK` shows the reasons. Fix the participant, or raise the timeouts and
             retry limits.
           runbook: docs/how-to/stuck-transactions.md#find-them
       - alert: AssentTransactionsSuspended
@@ -126,7 +126,7 @@ groups:
         annotations:
           summary: "Transactions that wait for an operator: {{ $value }}."
           description: >-
-            They stay suspended until you resume, correct or stop them: `assentctl txn list status=SUSPENDED`.
+            They stay suspended until you resume, correct or stop them: `assentctl txn list -A status=SUSPENDED`.
           runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentTransactionsInDoubt
         expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
@@ -134,7 +134,7 @@ groups:
         annotations:
           summary: "Transactions whose decision a restore may have lost: {{ $value }}."
           description: >-
-            They hold their locks until you settle them: `assentctl txn list outcome=IN_DOUBT`.
+            They hold their locks until you settle them: `assentctl txn list -A outcome=IN_DOUBT`.
           runbook: docs/how-to/backup-restore.md#after-a-restore-or-recover
       - alert: AssentOutcomesNotReviewed
         expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
@@ -142,7 +142,7 @@ groups:
         annotations:
           summary: "Transactions with the outcome {{ $labels.outcome }}: {{ $value }}."
           description: >-
-            Their data may disagree with their status. Check those of `assentctl txn list
+            Their data may disagree with their status. Check those of `assentctl txn list -A
             outcome={{ $labels.outcome }}`, then run `assentctl txn settle XID --decision reviewed`.
           runbook: docs/how-to/register-databases.md#heuristic-outcomes
       - alert: AssentTransactionHangs
@@ -152,7 +152,7 @@ groups:
         annotations:
           summary: A transaction has been unfinished for {{ humanizeDuration $value }}.
           description: >-
-            Its calls keep failing, or it is undecided. See `assentctl txn list order=oldest olderThanMs=3600000`.
+            Its calls keep failing, or it is undecided. See `assentctl txn list -A order=oldest olderThanMs=3600000`.
             Raise this threshold if your transactions may take longer.
           runbook: docs/how-to/stuck-transactions.md#operator-actions
       - alert: AssentCallsQueue
@@ -189,7 +189,7 @@ groups:
         annotations:
           summary: A database branch has a heuristic or unverified outcome.
           description: >-
-            The databases may be inconsistent. `assentctl txn list outcome=HEURISTIC,UNVERIFIED` shows the
+            The databases may be inconsistent. `assentctl txn list -A outcome=HEURISTIC,UNVERIFIED` shows the
             transactions; check and repair their rows.
           runbook: docs/how-to/monitoring.md#what-to-watch
 

@@ -5,6 +5,7 @@
 #include "statemachine/apply_admin.h"
 #include "statemachine/audit.h"
 #include "statemachine/settings.h"
+#include "statemachine/transactions/txn_index.h"
 
 static int answer(struct apply *a, const struct settings *s)
 {
@@ -37,6 +38,10 @@ int settings_put(struct apply *a)
         return refuse(a, ASSENT_INVALID, "retentionMs: at least a minute");
     if (s.audit_retention_ms < AUDIT_RETENTION_MS_MIN)
         return refuse(a, ASSENT_INVALID, "auditRetentionMs: at least a day");
+    if (a->level >= LEVEL_DOUBTS_SETTLED_FIRST && arg_bool(c, SETTINGS_PUT_PRESUME_ABORT, false) &&
+        names_lost(a->txn) && txn_count_outcome(a->txn, NULL, TXN_OUTCOME_IN_DOUBT) > 0)
+        return refuse(a, ASSENT_CONFLICT,
+                      "presumeAbort: first settle the in-doubt transactions of all namespaces");
     settings_save(a->txn, &s);
     const char *presume = "";
     if (arg_present(c, SETTINGS_PUT_PRESUME_ABORT)) {
