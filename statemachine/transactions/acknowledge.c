@@ -19,6 +19,7 @@
 #include "statemachine/timer.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/work.h"
 
@@ -116,9 +117,12 @@ int branch_acknowledge(struct apply *a)
         return refuse(a, ASSENT_INVALID, "outcome: success or failure");
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    if (t.shrunk)
+    if (t.shrunk && (a->level < LEVEL_ACKNOWLEDGE_SHRUNK || !success || t.status != TXN_COMMITTED ||
+                     t.mode != TXN_MODE_SAGA))
         return txn_decided(a, &t);
-    if (!branch_load(a->txn, xid, name, &i, &plan))
+    if (t.shrunk && txn_has_branch(a->txn, xid, &t, name)) /* every step of a committed saga is done */
+        return answer(a, xid, &t, name, &(struct branch_progress){.status = BRANCH_EXECUTED});
+    if (t.shrunk || !branch_load(a->txn, xid, name, &i, &plan))
         return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)name.size, (const char *)name.base);
     if (plan.acknowledge_ms == 0)
         return refuse(a, ASSENT_INVALID, "the step %.*s is not asynchronous", (int)name.size,

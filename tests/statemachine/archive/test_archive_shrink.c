@@ -114,6 +114,27 @@ static void every_mode_answers_as_before(void **state)
     }
 }
 
+static void a_repeated_acknowledgement_gets_the_same_response(void **state)
+{
+    struct sm_harness *h = *state;
+    char before[256];
+    enable_archive(h, 0);
+    run_command(h, COMMAND_SAGA_SUBMIT,
+                "{'xid':'t','steps':[{'actionUrl':'http://p/a','acknowledgeMs':1000}]}");
+    run_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'success'}");
+    snprintf(before, sizeof before, "%s", sm_json(h));
+    drain_queue(h);
+    assert_string_equal(find_form(h, "t"), "shrunk");
+    run_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'success'}");
+    assert_string_equal(sm_json(h), before);
+    assert_int_equal(
+        try_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'01','outcome':'failure'}"),
+        ASSENT_TXN_DECIDED);
+    assert_int_equal(
+        try_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'02','outcome':'success'}"),
+        ASSENT_BRANCH_NOT_FOUND);
+}
+
 static void the_outcome_row_is_small(void **state)
 {
     struct sm_harness *h = *state;
@@ -200,9 +221,9 @@ int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_archive, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
-        CASE(every_mode_answers_as_before),          CASE(the_outcome_row_is_small),
-        CASE(every_branch_precedes_its_transaction), CASE(a_nested_saga_can_still_turn_back),
-        CASE(what_needs_an_operator_stays_whole),
+        CASE(every_mode_answers_as_before),      CASE(a_repeated_acknowledgement_gets_the_same_response),
+        CASE(the_outcome_row_is_small),          CASE(every_branch_precedes_its_transaction),
+        CASE(a_nested_saga_can_still_turn_back), CASE(what_needs_an_operator_stays_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
