@@ -210,7 +210,7 @@ class Cluster(contextlib.AbstractContextManager):
         def attempt():
             for node in self.nodes:
                 status, text = node.request(method, path, body, headers)
-                if status not in (0, 501, 503, 504) or "ARCHIVE_UNAVAILABLE" in text:  # 501: no feature level yet
+                if status not in (0, 501, 503, 504) or "ARCHIVE_UNAVAILABLE" in text:  # 501: an upgrade is under way
                     return status, text
             return None
 

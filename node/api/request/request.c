@@ -347,7 +347,8 @@ static void judge(struct request *r)
         hold(r);
         return;
     case ASSENT_UPGRADE_PENDING:
-        if (r->sealed) { /* as are all: a follower that has just started waits until it knows the level */
+        /* A follower that has just started waits until it knows the level. */
+        if (r->sealed || upgrade_level(&r->node->upgrade) == LEVEL_OLDEST) {
             hold(r);
             return;
         }

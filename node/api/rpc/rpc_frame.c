@@ -248,8 +248,9 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
     if (status == ASSENT_OK &&
         !serves_it(c->link.serves, serves_command(command.type, false), why, sizeof why))
         status = ASSENT_FORBIDDEN;
-    if (status == ASSENT_OK && command.level > upgrade_level(&rpc->node->upgrade))
-        status = ASSENT_UPGRADE_PENDING;
+    if (status == ASSENT_OK &&
+        command.level > upgrade_level(&rpc->node->upgrade)) /* before the first election it is not known */
+        status = rpc->node->leader == 0 ? ASSENT_NOT_LEADER : ASSENT_UPGRADE_PENDING;
     if (status == ASSENT_OK)
         status = room_check(rpc->node, command.type);
     if (status == ASSENT_OK) {
