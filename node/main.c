@@ -88,6 +88,8 @@ static int recover(int argc, char **argv)
     }
     char err[512] = "";
     int status = raftlog_recover(data, id, address, err, sizeof err);
+    if (status == ASSENT_OK)
+        status = backup_give_to_owner(data, err, sizeof err);
     if (status != ASSENT_OK) {
         fprintf(stderr, "assentd: recover failed: %s\n", err[0] ? err : assent_error_sentence(status));
         return EXIT_FAILURE;

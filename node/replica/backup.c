@@ -9,6 +9,8 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -150,7 +152,7 @@ static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
     return ASSENT_OK;
 }
 
-/* True: it holds nothing, or is not there yet. */
+/* True: it holds nothing, or is not there yet.  A new ext4 volume has lost+found. */
 static bool directory_empty(const char *path)
 {
     DIR *dir = opendir(path);
@@ -158,9 +160,34 @@ static bool directory_empty(const char *path)
         return errno == ENOENT;
     bool empty = true;
     for (struct dirent *d; empty && (d = readdir(dir)) != NULL;)
-        empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0;
+        empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
+                strcmp(d->d_name, "lost+found") == 0;
     closedir(dir);
     return empty;
+}
+
+static struct stat owner; /* nftw() passes no argument */
+
+static int give_file(const char *path, const struct stat *file, int type, struct FTW *at)
+{
+    (void)type;
+    if (at->level == 1 && strcmp(path + at->base, "lost+found") == 0)
+        return FTW_SKIP_SUBTREE;
+    /* A second link may be that of a file elsewhere. */
+    const bool ours = file->st_uid == 0 && (S_ISDIR(file->st_mode) || file->st_nlink == 1);
+    return ours && lchown(path, owner.st_uid, owner.st_gid) != 0 ? FTW_STOP : FTW_CONTINUE;
+}
+
+int backup_give_to_owner(const char *dir, char *err, size_t err_size)
+{
+    char path[PATH_MAX];
+    if (geteuid() != 0)
+        return ASSENT_OK;
+    if (realpath(dir, path) != NULL && stat(path, &owner) == 0 &&
+        (owner.st_uid == 0 || nftw(path, give_file, 8, FTW_PHYS | FTW_ACTIONRETVAL) == 0))
+        return ASSENT_OK;
+    snprintf(err, err_size, "the files in %.300s cannot be given to its owner: %s", dir, strerror(errno));
+    return ASSENT_IO;
 }
 
 static int restore(const char *file, const struct config *c, char *err, size_t err_size)
@@ -183,6 +210,8 @@ static int restore(const char *file, const struct config *c, char *err, size_t e
     int status = examine(file, &r.snapshot, &r.offset, err, err_size);
     if (status == ASSENT_OK)
         status = raftlog_restore(&r, err, err_size);
+    if (status == ASSENT_OK)
+        status = backup_give_to_owner(c->data, err, err_size);
     if (status == ASSENT_OK)
         printf("Node %llu of a new cluster of %u begins behind entry %llu of term %llu, digest %016llx.\n"
                "Restore the other members from the same file, then start all of them.\n",

@@ -24,4 +24,8 @@ bool backup_cover_decode(const uint8_t cover[BACKUP_COVER_BYTES], struct raftlog
 /* The command `assentd restore FILE ...`; argv[0] is "restore".  Gives the exit status. */
 int backup_restore_main(int argc, char **argv, char **env);
 
+/* After root has restored or recovered `dir`: give the new files to the owner of the directory, as whom the node
+ * runs.  IO, with a sentence in `err`. */
+int backup_give_to_owner(const char *dir, char *err, size_t err_size);
+
 #endif /* NODE_BACKUP_H */
