@@ -46,6 +46,24 @@ static bool ensure(const char *dir, const char *file, const struct certificate_w
     return good;
 }
 
+/* Does DIR/NAME.pem exist, and lack one of the hosts?  An unreadable one is kept as it is. */
+static bool is_of_other_hosts(const char *dir, const char *name, const char *hosts)
+{
+    char err[PATH_MAX + 256], host[256];
+    struct certificate there;
+    bool other = false;
+    if (!certificate_read(&there, dir, name, err, sizeof err))
+        return false;
+    for (const char *at = hosts; !other && *at != '\0'; at += strspn(at, ",")) {
+        const size_t size = strcspn(at, ",");
+        (void)snprintf(host, sizeof host, "%.*s", (int)size, at);
+        other = !gnutls_x509_crt_check_hostname(there.crt, host);
+        at += size;
+    }
+    certificate_free(&there);
+    return other;
+}
+
 enum exit_code cert_make(const char *dir, int days, char *const *hosts, int hosts_n, bool quiet)
 {
     const int64_t now_s = time(NULL);
@@ -70,7 +88,10 @@ enum exit_code cert_make(const char *dir, int days, char *const *hosts, int host
     bool good = true;
     for (int i = 0; i < hosts_n && good; i++) {
         char name[32], all[4096];
-        (void)snprintf(name, sizeof name, "node-%d", i + 1);
+        int number = i;
+        do /* a host that none of the existing certificates names gets the next free number */
+            (void)snprintf(name, sizeof name, "node-%d", ++number);
+        while (hosts != NULL && is_of_other_hosts(dir, name, hosts[i]));
         bool fits = (size_t)snprintf(all, sizeof all, "%s%s" HERE, hosts != NULL ? hosts[i] : "",
                                      hosts != NULL ? "," : "") < sizeof all;
         wish.name = name;
