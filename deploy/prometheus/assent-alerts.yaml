@@ -14,6 +14,18 @@ groups:
           description: >-
             Three nodes tolerate only one failure. Restart the node, on an empty directory if its disk is lost.
           runbook: docs/how-to/membership.md#replace-a-node
+      - alert: AssentClusterDown
+        # Also if the targets have vanished, as deleted pods do.  The alert then ends after a day.
+        expr: >-
+          max by (job, namespace) (max_over_time(up{job=~"assent.*"}[1d]))
+          unless max by (job, namespace) (up{job=~"assent.*"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of the cluster responds.
+          description: >-
+            Start the nodes. If they run, Prometheus cannot reach them: check its network, CA and token.
+          runbook: docs/how-to/troubleshooting.md#no-leader
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0
         for: 30s

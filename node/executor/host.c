@@ -393,8 +393,12 @@ void host_judge(struct executor *ex, struct call *c, enum host_answer answer)
 
 /* ---- for metrics and operators ---- */
 
+#define UNPROBED_MS (10ull * 60 * 1000)
+
 static void count_breaker(const struct executor *ex, const struct breaker *b, struct executor_metrics *out)
 {
+    if (b->until_ms != 0 && uv_now(ex->config.loop) > b->until_ms + UNPROBED_MS)
+        return; /* no call goes there any more, for example after its URL was corrected */
     out->hosts++;
     out->hosts_open += breaker_state(ex, b) == BREAKER_OPEN;
     out->hosts_half_open += breaker_state(ex, b) == BREAKER_HALF_OPEN;

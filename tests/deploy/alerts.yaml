@@ -6,9 +6,19 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="assent", instance="a"}', values: 1x5 0x5}
+      - {series: 'up{job="assent", instance="b"}', values: 1x10}
     promql_expr_test:
       - {expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 6m}
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="AssentNodeDown"}', value: 1}]}
+  - name: all nodes stop, return, and then vanish from service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="assent", instance="a"}', values: 1x5 0x3 1x5 stale}
+    promql_expr_test:
+      - {expr: &critical 'count by (alertname) (ALERTS{alertstate="firing", severity="critical"})', eval_time: 6m}
+      - {expr: *critical, eval_time: 8m, exp_samples: [{labels: '{alertname="AssentClusterDown"}', value: 1}]}
+      - {expr: *critical, eval_time: 12m}
+      - {expr: *critical, eval_time: 30m, exp_samples: [{labels: '{alertname="AssentClusterDown"}', value: 1}]}
   - name: nobody leads
     interval: 1m
     input_series:
