@@ -34,6 +34,16 @@ expect 'imagePullSecrets[0].name=extra' 1 '^        - name: extra$'
 expect 'extraVolumes[0].name=extra' 1 '^        - name: extra$'
 expect 'extraEnv[0].name=extra,extraVolumeMounts[0].name=extra' 2 '^            - name: extra$'
 helm template assent deploy/helm/assent --set replicas=2 2>&1 | grep -q 'replicas must be odd'
+expect nodeSelector.pool=coordinators 1 '^        pool: coordinators$'
+expect 'tolerations[0].key=coordinators' 1 '^      - key: coordinators$'
+expect 'topologySpreadConstraints[0].topologyKey=zone' 1 '^      - topologyKey: zone$'
+expect priorityClassName=high 1 '^      priorityClassName: high$'
+expect nodeAffinity.kept=as-written 1 '^          kept: as-written$'
+expect podLabels.team=pay,podAnnotations.team=pay 2 '^        team: pay$'
+for slip in antiAffinity=Required replicaCount=5 storage.storageClass=fast monitoring.enabled=false; do
+    helm template assent deploy/helm/assent --set "$slip" 2>&1 | grep -q "don't meet the specifications" ||
+        { echo "$slip is accepted"; exit 1; }
+done
 
 # Growing changes nothing but the number, so no pod restarts.
 helm template assent deploy/helm/assent >"$work/three"
@@ -42,6 +52,7 @@ sed 's/^  replicas: 3$/  replicas: 5/' "$work/three" | diff -u - "$work/five"
 
 # upgrade REPLICAS READY VALUES: render as `helm upgrade` does; a value stands in for the API server's response.
 cp -rL deploy/helm/assent "$work/chart"
+rm "$work/chart/values.schema.json"
 sed -i 's/lookup "apps[^|]*|/.Values.installed |/' "$work/chart/templates/_helpers.tpl"
 upgrade() {
     cat >"$work/installed.yaml" <<EOF

@@ -53,6 +53,14 @@ resources:
 
 # required: one node per machine, so that one failure cannot cost the majority.  preferred: best effort.
 antiAffinity: required
+# Added to each pod as written.
+nodeSelector: {}
+tolerations: []
+nodeAffinity: {}
+topologySpreadConstraints: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
 
 # Creates a ServiceMonitor and alert rules for the Prometheus operator.
 monitoring: false
