@@ -211,6 +211,7 @@ add_library(assent_node STATIC
     config/serves.c
     leader/business_check.c
     leader/binder.c
+    leader/archive_check.c
     leader/commit_check.c
     leader/evidence.c
     leader/fault_call.c

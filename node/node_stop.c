@@ -14,6 +14,7 @@
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
 #include "node/executor/transport/networks.h"
+#include "node/leader/archive_check.h"
 #include "node/leader/commit_check.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
@@ -143,6 +144,7 @@ static void close_databases(struct node *node)
     archive_reader_stop(&node->requests->archive);
     resource_calls_fail(node, ASSENT_SHUTDOWN);
     commit_checks_cancel(node);
+    archive_checks_cancel(node);
     manager_calls_close(node->manager_calls);
     node->manager_calls = NULL;
     if (node->databases != NULL)

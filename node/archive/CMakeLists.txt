@@ -10,6 +10,7 @@ file(CONFIGURE OUTPUT archive_sql.inc CONTENT "${sql}\n")
 
 add_library(assent_history STATIC
     batch.c
+    decisions.c
     document.c
     statements.c)
 target_include_directories(assent_history PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -9,6 +9,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "node/databases/databases.h"
+#include "node/leader/archive_check.h"
 #include "node/replica/context.h"
 #include "node/seal/seal.h"
 #include "statemachine/binding.h"
@@ -212,7 +213,7 @@ int commit_check_propose(struct node *node, struct raftlog_propose *req, struct 
         if (sm_resources_tag(node->sm) != 0)
             status = start_check(node, req, command, cb);
     }
-    return status == ASSENT_NOT_FOUND ? raftlog_propose(node->log, req, command, cb) : status;
+    return status == ASSENT_NOT_FOUND ? archive_check_propose(node, req, command, cb) : status;
 }
 
 void commit_checks_cancel(struct node *node)

@@ -1,7 +1,8 @@
 /* Collects evidence with one database request at a time:
  *
- *   1. each registered branch is inspected where it is;
- *   2. for XA and AT, each resource is searched for branches whose registration a restore has lost:
+ *   1. for a transaction in doubt, the archive is asked for its decision;
+ *   2. each registered branch is inspected where it is;
+ *   3. for XA and AT, each resource is searched for branches whose registration a restore has lost:
  *      among its prepared transactions, in its guard table and in its table of AT branches. */
 #include "node/leader/evidence.h"
 
@@ -11,6 +12,7 @@
 
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
+#include "node/archive/decisions.h"
 #include "node/leader/prepared_row.h"
 #include "node/replica/context.h"
 #include "node/seal/seal.h"
@@ -36,6 +38,7 @@ struct evidence {
     uint32_t xid_size;
     struct incarnation incarnation;
     char status[16];
+    int64_t created_us; /* 0: the archive is not to be asked, or has been */
     bool searches, more;
     uint64_t until_ms;                          /* loop time */
     uint32_t ordinal;                           /* of the next registered branch */
@@ -73,6 +76,38 @@ static struct finding *add_finding(struct evidence *e, struct assent_bytes branc
     copy_text(f->branch, sizeof f->branch, branch);
     copy_text(f->resource, sizeof f->resource, resource);
     return f;
+}
+
+/* ---- the archive ---- */
+
+static void on_archive(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    const bool read = answer->outcome == SM_OUTCOME_SUCCESS;
+    struct finding *f =
+        !read || answer->rows > 0 ? add_finding(call->evidence, bytes_of(""), bytes_of("(archive)")) : NULL;
+    if (f != NULL && read)
+        f->evidence = bytes_equal(answer->cells[DECISION_DECISION], bytes_of("commit"))
+                          ? DATABASES_COMMITTED
+                          : DATABASES_ROLLED_BACK;
+    if (f != NULL)
+        snprintf(f->detail, sizeof f->detail, "%s", answer->error);
+    proceed(call);
+}
+
+static void ask_archive(struct resource_call *call)
+{
+    struct evidence *e = call->evidence;
+    struct assent_bytes ns;
+    const struct assent_bytes xid = scoped_name(stored_xid(e), &ns);
+    struct sm_archive archive;
+    if (e->created_us != 0 && sm_archive_load(call->node->sm, &archive) && archive.previous_stream != 0) {
+        json_t *wanted = json_pack("[{ss% sI}]", "xid", (const char *)xid.base, xid.size, "created",
+                                   (json_int_t)e->created_us);
+        call->request = archive_find_decisions(call->node->databases, &archive, ns, wanted, on_archive, call);
+        json_decref(wanted);
+    }
+    e->created_us = 0;
 }
 
 /* ---- registered branches ---- */
@@ -314,6 +349,7 @@ static void proceed(struct resource_call *call)
         e->more = true;
     } else if (call->node->role == RAFTLOG_LEADER && call->node->ready) {
         /* No snapshot is installed meanwhile.  The requests take the state's lock themselves. */
+        ask_archive(call);
         inspect_next(call);
         if (e->searches)
             search_next(call);
@@ -345,6 +381,8 @@ static int load_transaction(struct evidence *e, struct node *node)
                                   incarnation = codec_as_bytes(codec_get(r.data, "incarnation"));
         copy_text(e->status, sizeof e->status, codec_as_bytes(codec_get(r.data, "status")));
         (void)incarnation_read(&e->incarnation, (const char *)incarnation.base, incarnation.size);
+        if (bytes_equal(codec_as_bytes(codec_get(r.data, "outcome")), bytes_of("IN_DOUBT")))
+            e->created_us = codec_as_int(codec_get(r.data, "createdUs"));
         e->searches = bytes_equal(mode, bytes_of("XA")) || bytes_equal(mode, bytes_of("AT"));
     }
     node_sm_leave(node);

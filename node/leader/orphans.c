@@ -12,9 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "common/planted.h"
 #include "node/databases/at/at.h"
 #include "node/databases/at_upgrade.h"
+#include "node/leader/archive_check.h"
 #include "node/replica/context.h"
 #include "node/telemetry/alert.h"
 
@@ -288,7 +290,7 @@ static void finish(struct orphans *o, const struct orphan *r)
 }
 
 /* What this node knows is as new as anybody's: does it still say the same? */
-static void on_current(struct orphans *o, int status)
+static void on_current(struct orphans *o, int status, bool committed)
 {
     struct node *node = o->node;
     o->asking = false;
@@ -301,6 +303,8 @@ static void on_current(struct orphans *o, int status)
     bool leads = status == ASSENT_OK && node->role == RAFTLOG_LEADER && node->ready && node_sm_enter(node);
     if (leads) {
         prepared_row_judge(&r->row, node);
+        if (committed)
+            r->row.fate = SM_FATE_COMMIT;
         node_sm_leave(node);
     }
     if (leads && is_due(o, r) && r->row.seata)
@@ -313,14 +317,20 @@ static void on_current(struct orphans *o, int status)
 
 static void on_read(struct read_wait *wait, int status)
 {
-    on_current(wait->data, status);
+    on_current(wait->data, status, false);
 }
 
-/* The state now holds the answer. */
+/* The state now holds the answer, unless that is a commit which only the archive knows. */
 static void on_resolved(struct raftlog_propose *req, int status, struct assent_bytes result)
 {
-    (void)result;
-    on_current(req->data, status);
+    struct codec_arena arena;
+    struct result decoded;
+    codec_arena_init(&arena);
+    const bool committed = status == ASSENT_OK && result_decode(&arena, result, &decoded) &&
+                           bytes_equal(codec_as_bytes(codec_get(decoded.data, "decision")),
+                                       bytes_of(sm_fate_name(SM_FATE_COMMIT)));
+    codec_arena_close(&arena);
+    on_current(req->data, status, committed);
 }
 
 /* Log a resolve for a branch of an unknown xid.  False: none is needed or possible. */
@@ -344,7 +354,7 @@ static bool resolve(struct orphans *o, const struct orphan *r)
     o->asking =
         command_decode(&arena, codec_written(&w), false, true, &command, why, sizeof why) == ASSENT_OK &&
         command.level <= upgrade_level(&o->node->upgrade) &&
-        raftlog_propose(o->node->log, &o->resolve, codec_written(&w), on_resolved) == ASSENT_OK;
+        archive_check_propose(o->node, &o->resolve, codec_written(&w), on_resolved) == ASSENT_OK;
     codec_writer_close(&w);
     codec_arena_close(&arena);
     return o->asking;

@@ -106,9 +106,10 @@ struct node {
     struct seal *seal;         /* keys of sealed texts; NULL: there are none */
     struct seal_watch seal_watch;
     struct databases *databases;
-    struct resource_call *resource_calls;    /* under way; NULL: none */
-    struct resource_left *resource_left;     /* of resource_call.c; NULL: nothing */
-    LIST_HEAD(, commit_check) commit_checks; /* that wait for a database */
+    struct resource_call *resource_calls;      /* under way; NULL: none */
+    struct resource_left *resource_left;       /* of resource_call.c; NULL: nothing */
+    LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
+    LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
     struct requests *requests; /* these twelve are never NULL */
     struct http_requests *http_requests;

@@ -318,6 +318,55 @@ def check_restore(pg, participant):
     assert pg.execute("select count(*) from restored.audit where actor in ('lost', 'first', 'second')") == "3"
 
 
+def check_decisions(pg, participant):
+    """What the lost cluster decided and archived after the backup stays decided."""
+    url, backup = participant.url, str(pg.folder / "decisions")
+    branch = {"branch": "pay", "confirmUrl": url, "cancelUrl": url}
+    ends = {"paid": "commit", "refused": "rollback", "paid-too": "commit", "open": None}
+    with Cluster(BUILD) as cluster:
+        cluster.register(pg.address)
+        enable(cluster, "decisions")
+        for xid in ends:
+            cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0, "branches": [branch]}, "shop")
+        cluster.await_archived()
+        cluster.ctl("snapshot", "save", backup, check=True)
+        for xid in "paid", "refused", "paid-too":
+            cluster.call("POST", f"/transaction/{ends[xid]}", {"xid": xid}, "shop")
+            cluster.await_end(xid, "shop")
+        # Only the archive will know these.  The prepared id of the second has no space for its xid.
+        ids = [cluster.call("POST", "/transaction/begin", {"xid": xid, "mode": "XA", "branches": [
+            {"branch": "b", "confirmUrl": url, "cancelUrl": url}, {"branch": "db", "resource": "history"}]},
+            "shop")["preparedIds"]["db"] for xid in ("later", "l" * 120)]
+        for xid, prepared in zip(("later", "l" * 120), ids):
+            pg.execute(f"begin; prepare transaction '{prepared}'")
+            cluster.call("POST", "/transaction/commit", {"xid": xid}, "shop")
+            cluster.await_end(xid, "shop")
+        cluster.await_archived()
+    pg.execute(f"create table paid (); begin; insert into paid default values; prepare transaction '{ids[0]}'")
+    with Cluster(BUILD, backup=backup, options=["--orphan-after-ms", "1000"]) as cluster:
+        def settle(path, decision, **more):
+            return cluster.send("POST", f"/api/v1{path}/settle", {"decision": decision, **WHY, **more}, "shop")
+
+        def resolve(**fields):
+            return cluster.call("POST", "/transaction/resolve", fields, "shop")["decision"]
+
+        until(lambda: pg.execute("select count(*) from paid") == "1", "the scan commits the branch that only the archive knows")
+        assert [resolve(preparedId=prepared) for prepared in ids] == ["COMMIT", "COMMIT"]
+        assert resolve(xid="later", branch="db") == "COMMIT"
+        suggestions = [cluster.call("GET", f"/transaction/{xid}/evidence", None, "shop")["suggestion"] for xid in ends]
+        assert suggestions == ["COMMIT", "ROLLBACK", "COMMIT", ""], suggestions
+        pg.stop()
+        assert "ARCHIVE_UNAVAILABLE" in settle("/transaction/paid", "rollback")[1]
+        pg.start()
+        assert settle("/transaction/paid", "rollback")[0] == 409
+        assert json.loads(settle("/transactions", "rollback", mode="TCC")[1])["data"]["acted"] == 2
+        for xid in ends:
+            cluster.await_end(xid, "shop")
+        assert [cluster.call("GET", f"/transaction/status/{xid}", None, "shop")["status"] for xid in ends] == [
+            "COMMITTED", "ROLLED_BACK", "COMMITTED", "ROLLED_BACK"]
+        assert resolve(xid="later", branch="never-registered") == "OPERATOR"
+
+
 def check_retention(pg, participant):
     """A week goes with its counts of encrypted values once its newest row has expired."""
     keys = pg.folder / "keys"

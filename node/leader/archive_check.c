@@ -1,0 +1,314 @@
+/* Finds the transactions that a command would decide, and applies the archive's decisions to them. */
+#include "node/leader/archive_check.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "common/codec/bytes.h"
+#include "common/codec/commands/all.h"
+#include "common/codec/prepared.h"
+#include "node/archive/decisions.h"
+#include "node/replica/context.h"
+
+struct archive_check {
+    LIST_ENTRY(archive_check) link; /* while `request` is under way */
+    struct node *node;
+    struct raftlog_propose *req;
+    raftlog_propose_cb cb;
+    struct databases_request *request;
+    struct raftlog_propose settle;
+    json_t *wanted;       /* for archive_find_decisions() */
+    json_t *contradicted; /* pairs of xid and archived decision that are still to be proposed */
+    struct codec_arena arena;
+    struct command command;
+    size_t size;
+    uint8_t bytes[];
+};
+
+static void free_check(struct archive_check *check)
+{
+    json_decref(check->wanted);
+    json_decref(check->contradicted);
+    codec_arena_close(&check->arena);
+    free(check);
+}
+
+static void end_check(struct archive_check *check, int status, struct assent_bytes result)
+{
+    check->req->index = check->req->term = 0;
+    check->cb(check->req, status, result);
+    free_check(check);
+}
+
+static struct assent_bytes get_argument(const struct archive_check *check, uint32_t field)
+{
+    return codec_as_bytes(codec_at(check->command.args, field));
+}
+
+static struct assent_bytes get_decision(const struct archive_check *check)
+{
+    return get_argument(check,
+                        check->command.type == COMMAND_TXN_ACT ? TXN_ACT_DECISION : TXN_ACT_MANY_DECISION);
+}
+
+/* NULL for an empty text. */
+static json_t *make_text(struct assent_bytes text)
+{
+    return text.size > 0 ? json_stringn_nocheck((const char *)text.base, text.size) : NULL;
+}
+
+static struct assent_bytes get_text(const json_t *text)
+{
+    return (struct assent_bytes){(const uint8_t *)json_string_value(text), json_string_length(text)};
+}
+
+/* ---- what to ask for ---- */
+
+static void want_unknown(struct archive_check *check)
+{
+    struct sm *sm = check->node->sm;
+    struct prepared_branch id = {.incarnation = {0, 0}};
+    struct assent_bytes stored = get_argument(check, TXN_RESOLVE_XID), xid = scoped_name(stored, NULL);
+    struct assent_bytes branch = get_argument(check, TXN_RESOLVE_BRANCH);
+    uint8_t found[STORED_XID_BYTES_MAX];
+    char incarnation[INCARNATION_DIGITS + 1];
+    const char *status;
+    if (stored.size == 0) {
+        if (!prepared_read(&id, get_argument(check, TXN_RESOLVE_PREPARED_ID)) ||
+            id.tag != sm_resources_tag(sm) ||
+            (id.xid_size > 0 && !bytes_equal(check->command.session.ns,
+                                             (struct assent_bytes){(const uint8_t *)id.ns, id.ns_size})))
+            return; /* the log refuses it */
+        stored = (struct assent_bytes){found, sm_prepared_xid(sm, &id, found)};
+        xid = (struct assent_bytes){(const uint8_t *)id.xid, id.xid_size};
+        branch = (struct assent_bytes){(const uint8_t *)id.branch, id.branch_size};
+    }
+    const enum sm_fate fate = sm_fate(sm, stored, id.incarnation, branch, &status);
+    if (fate == SM_FATE_UNKNOWN || fate == SM_FATE_LOST)
+        json_array_append_new(check->wanted,
+                              json_pack("{so* so* so*}", "xid", make_text(xid), "branch", make_text(branch),
+                                        "incarnation",
+                                        make_text(bytes_of(incarnation_write(incarnation, id.incarnation)))));
+}
+
+/* A workflow is left out: only its application can end it. */
+static void want_if_in_doubt(struct archive_check *check, const struct codec_node *txn)
+{
+    if (bytes_equal(codec_as_bytes(codec_get(txn, "outcome")), bytes_of("IN_DOUBT")) &&
+        !bytes_equal(codec_as_bytes(codec_get(txn, "mode")), bytes_of("WORKFLOW")))
+        json_array_append_new(check->wanted,
+                              json_pack("{so sI}", "xid", make_text(codec_as_bytes(codec_get(txn, "xid"))),
+                                        "created", (json_int_t)codec_as_int(codec_get(txn, "createdUs"))));
+}
+
+/* The page of a listing with the command's filter holds every transaction that the command acts on. */
+static void write_query(const struct archive_check *check, struct codec_writer *query)
+{
+    const struct command_session session = {.kind = SESSION_NONE, .ns = check->command.session.ns};
+    if (check->command.type == COMMAND_TXN_ACT) {
+        command_begin(query, QUERY_TXN, &session, 1);
+        codec_text(query, scoped_name(get_argument(check, TXN_ACT_XID), NULL));
+        return;
+    }
+    command_begin(query, QUERY_TXN_LIST, &session, QUERY_TXN_LIST_NR);
+    for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++) {
+        const struct codec_node *value = codec_at(check->command.args, TXN_ACT_MANY_FILTER + i);
+        if (i == QUERY_TXN_LIST_OUTCOME && codec_kind(value) == CODEC_NIL)
+            codec_cstr(query, "IN_DOUBT");
+        else
+            codec_value(query, value);
+    }
+}
+
+static void want_in_doubt(struct archive_check *check)
+{
+    struct codec_writer query;
+    struct codec_arena arena;
+    struct result result;
+    if (get_decision(check).size == 0) /* another action than settle */
+        return;
+    codec_writer_init(&query);
+    codec_arena_init(&arena);
+    write_query(check, &query);
+    if (result_decode(&arena, sm_query(check->node->sm, codec_written(&query)), &result) &&
+        result.code == ASSENT_OK) {
+        const struct codec_node *rows = codec_get(result.data, "transactions");
+        want_if_in_doubt(check, result.data);
+        for (uint32_t i = 0; i < codec_size(rows); i++)
+            want_if_in_doubt(check, codec_at(rows, i));
+    }
+    codec_arena_close(&arena);
+    codec_writer_close(&query);
+}
+
+/* ---- what follows from the archive's rows ---- */
+
+static void respond_commit(struct archive_check *check, const struct assent_bytes *row)
+{
+    const json_t *wanted = json_array_get(check->wanted, 0);
+    struct codec_writer w;
+    codec_writer_init(&w);
+    codec_list(&w, 3);
+    codec_uint(&w, ASSENT_OK);
+    codec_map(&w, 5);
+    codec_pair_text(&w, "xid",
+                    get_text(json_object_get(wanted, "xid"))); /* it may be of another namespace otherwise */
+    codec_pair_text(&w, "branch", get_text(json_object_get(wanted, "branch")));
+    codec_pair_cstr(&w, "decision", sm_fate_name(SM_FATE_COMMIT));
+    codec_pair_text(&w, "status", row[DECISION_STATUS]);
+    codec_pair_bool(&w, "presumed", false);
+    codec_nil(&w);
+    end_check(check, ASSENT_OK, codec_written(&w));
+    codec_writer_close(&w);
+}
+
+static void propose_next(struct archive_check *check);
+
+static void on_settled(struct raftlog_propose *req, int status, struct assent_bytes bytes)
+{
+    struct archive_check *check = req->data;
+    const json_t *pair = json_array_get(check->contradicted, 0);
+    char detail[ASSENT_XID_BYTES_MAX + 384];
+    struct codec_arena arena;
+    struct result result = {.code = ASSENT_MALFORMED};
+    if (status != ASSENT_OK) { /* the operator's command was not proposed, and may be repeated */
+        end_check(check, status == ASSENT_UNKNOWN_OUTCOME ? ASSENT_NOT_LEADER : status, bytes_of(""));
+        return;
+    }
+    codec_arena_init(&arena);
+    (void)result_decode(&arena, bytes, &result);
+    snprintf(detail, sizeof detail, "the archive has the decision %s for %s, which cannot be applied: %.*s",
+             json_string_value(json_array_get(pair, 1)), json_string_value(json_array_get(pair, 0)),
+             (int)result.detail.size, result.detail.size > 0 ? (const char *)result.detail.base : "");
+    codec_arena_close(&arena);
+    json_array_remove(check->contradicted, 0);
+    if (result.code == ASSENT_OK)
+        propose_next(check);
+    else
+        end_check(check, ASSENT_CONFLICT, bytes_of(detail));
+}
+
+static int propose_settle(struct archive_check *check, const json_t *pair)
+{
+    const struct command_session session = {.kind = SESSION_NONE, .ns = check->command.session.ns};
+    struct codec_writer w;
+    struct command_fields f = {.w = &w, .n = TXN_ACT_DECISION + 1};
+    codec_writer_init(&w);
+    command_begin(&w, COMMAND_TXN_ACT, &session, f.n);
+    command_field_text(&f, TXN_ACT_XID, get_text(json_array_get(pair, 0)));
+    command_field_text(&f, TXN_ACT_ACT, bytes_of("settle"));
+    command_field_text(&f, TXN_ACT_BY, bytes_of("archive"));
+    command_field_text(&f, TXN_ACT_REASON, bytes_of("the archive has this decision"));
+    command_field_text(&f, TXN_ACT_DECISION, get_text(json_array_get(pair, 1)));
+    check->settle = (struct raftlog_propose){.data = check};
+    const int status = raftlog_propose(check->node->log, &check->settle, codec_written(&w), on_settled);
+    codec_writer_close(&w);
+    return status;
+}
+
+/* The archive's decisions one after the other, then the command itself. */
+static void propose_next(struct archive_check *check)
+{
+    const json_t *pair = json_array_get(check->contradicted, 0);
+    const int status = pair != NULL
+                           ? propose_settle(check, pair)
+                           : raftlog_propose(check->node->log, check->req,
+                                             (struct assent_bytes){check->bytes, check->size}, check->cb);
+    node_wake(check->node);
+    if (status != ASSENT_OK)
+        end_check(check, status, bytes_of(""));
+    else if (pair == NULL)
+        free_check(check);
+}
+
+static void on_found(void *data, const struct databases_answer *answer)
+{
+    struct archive_check *check = data;
+    LIST_REMOVE(check, link);
+    if (answer->outcome != SM_OUTCOME_SUCCESS || answer->more) {
+        log_write(&check->node->logger, LOG_WARNING, "archive_read_failed", "err=%s", answer->error);
+        end_check(check, ASSENT_ARCHIVE_UNAVAILABLE,
+                  bytes_of("the archive may hold the decision, and cannot be read"));
+        return;
+    }
+    for (size_t i = 0; i < answer->rows; i++) {
+        const struct assent_bytes *row = &answer->cells[i * DECISION_COLUMNS];
+        if (check->command.type == COMMAND_TXN_RESOLVE) {
+            if (!bytes_equal(row[DECISION_DECISION], bytes_of("commit")))
+                break;
+            respond_commit(check, row);
+            return;
+        }
+        if (!bytes_equal(row[DECISION_DECISION], get_decision(check)))
+            json_array_append_new(check->contradicted, json_pack("[oo]", make_text(row[DECISION_XID]),
+                                                                 make_text(row[DECISION_DECISION])));
+    }
+    propose_next(check);
+}
+
+/* ---- the beginning ---- */
+
+/* ASSENT_NOT_FOUND: the command needs no check. */
+static int start_check(struct archive_check *check, const struct sm_archive *archive)
+{
+    char why[128];
+    if (command_decode_committed(&check->arena, (struct assent_bytes){check->bytes, check->size},
+                                 &check->command, why, sizeof why) != ASSENT_OK)
+        return ASSENT_NOT_FOUND;
+    if (check->command.type == COMMAND_TXN_RESOLVE)
+        want_unknown(check);
+    else
+        want_in_doubt(check);
+    if (json_array_size(check->wanted) == 0)
+        return ASSENT_NOT_FOUND;
+    if (check->node->databases == NULL)
+        return ASSENT_SHUTDOWN;
+    check->request = archive_find_decisions(check->node->databases, archive, check->command.session.ns,
+                                            check->wanted, on_found, check);
+    if (check->request == NULL)
+        return ASSENT_NOMEM;
+    LIST_INSERT_HEAD(&check->node->archive_checks, check, link);
+    return ASSENT_OK;
+}
+
+int archive_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
+                          raftlog_propose_cb cb)
+{
+    const uint32_t type = command_type(command);
+    struct sm_archive archive;
+    if (node->role != RAFTLOG_LEADER ||
+        (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT && type != COMMAND_TXN_ACT_MANY))
+        return raftlog_propose(node->log, req, command, cb);
+    if (!node->ready ||
+        upgrade_holds_calls(&node->upgrade)) /* its state does not show yet what is in doubt */
+        return ASSENT_NO_LEADER;
+    if (!sm_archive_load(node->sm, &archive) || archive.previous_stream == 0)
+        return raftlog_propose(node->log, req, command, cb);
+    struct archive_check *check = malloc(sizeof *check + command.size);
+    if (check == NULL)
+        return ASSENT_NOMEM;
+    *check = (struct archive_check){.node = node,
+                                    .req = req,
+                                    .cb = cb,
+                                    .wanted = json_array(),
+                                    .contradicted = json_array(),
+                                    .size = command.size};
+    memcpy(check->bytes, command.base, command.size);
+    codec_arena_init(&check->arena);
+    const int status = start_check(check, &archive);
+    if (status != ASSENT_OK)
+        free_check(check);
+    return status == ASSENT_NOT_FOUND ? raftlog_propose(node->log, req, command, cb) : status;
+}
+
+void archive_checks_cancel(struct node *node)
+{
+    struct archive_check *check;
+    while ((check = LIST_FIRST(&node->archive_checks)) != NULL) {
+        LIST_REMOVE(check, link);
+        databases_drop(check->request);
+        end_check(check, ASSENT_SHUTDOWN, bytes_of(""));
+    }
+}
