@@ -20,9 +20,8 @@ declare
     name text;
 begin
     for needed in
-        select date_trunc('week', timestamp 'epoch' + c * interval '1 microsecond') as week,
-               timestamptz 'epoch' + max(greatest(c, f)) * interval '1 microsecond' as newest_at
-        from jsonb_to_recordset(batch) as (r bigint, c bigint, f bigint)
+        select date_trunc('week', timestamp 'epoch' + c * interval '1 microsecond') as week
+        from jsonb_to_recordset(batch) as (r bigint, c bigint)
         where r >= first_record
         group by 1
     loop
@@ -34,7 +33,7 @@ begin
                            to_char(needed.week, 'YYYY-MM-DD "00:00+00"'),
                            to_char(needed.week + interval '7 days', 'YYYY-MM-DD "00:00+00"'));
         end if;
-        insert into partitions as p values (needed.week, needed.newest_at)
+        insert into partitions as p values (needed.week, now())
         on conflict (week) do update set newest_at = excluded.newest_at where p.newest_at < excluded.newest_at;
     end loop;
     return found;
@@ -159,8 +158,8 @@ begin
 end
 $$;
 
--- Drop the oldest week whose newest row is older than the retention by the clocks of both the leader and the
--- server.  Returns it, or null.
+-- Drop the oldest week that was last written longer ago than the retention, by the clocks of both the server and
+-- the leader.  The times in the rows are not used: a leader's clock may have been wrong.  Returns the week, or null.
 create or replace function drop_expired_week(expected_owner bigint, retention_days bigint, leader_us bigint)
 returns text language plpgsql set search_path from current set lock_timeout = '500ms' as $$
 declare
@@ -171,6 +170,14 @@ begin
     select min(week) into expired from partitions
     where least(now(), timestamptz 'epoch' + leader_us * interval '1 microsecond') - newest_at >
           retention_days * interval '24 hours';
+    -- The hash chain may only lose its beginning.  What was written before this week's last audit row has expired
+    -- too, even if its own week is kept for a transaction that ended late.
+    delete from audit a using streams s
+    where s.stream = a.stream and (s.started_at, a.record) <= (
+        select o.started_at, l.record from audit l join streams o using (stream)
+        where l.created_at >= expired::timestamp at time zone 'UTC'
+          and l.created_at < (expired + 7)::timestamp at time zone 'UTC'
+        order by 1 desc, 2 desc limit 1);
     -- A partition that an operator has detached is not dropped.
     for child in
         select i.inhrelid from unnest(array['transactions', 'branches', 'events', 'audit']) parent, pg_inherits i

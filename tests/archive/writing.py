@@ -368,7 +368,7 @@ def check_decisions(pg, participant):
 
 
 def check_retention(pg, participant):
-    """A week goes with its counts of encrypted values once its newest row has expired."""
+    """A week goes with its counts of encrypted values once the last write to it has expired."""
     keys = pg.folder / "keys"
     subprocess.run([f"{BUILD}/client/ctl/assentctl", "key", "new", keys], check=True, stdout=subprocess.DEVNULL)
     with Cluster(BUILD, options=["--seal-key-file", keys]) as cluster:
@@ -386,14 +386,22 @@ def check_retention(pg, participant):
             return {"r": 0, "n": "", "x": name, "c": int((time.time() - created_days * 86400) * 1e6), "p": 0, "k": [7],
                     "f": int((time.time() - finished_days * 86400) * 1e6), "d": {"status": "COMMITTED", "mode": "TCC"}}
 
-        rows = [row("old", 100, 100), row("older", 200, 200), row("ended late", 150, 1), row("young", 20, 20)]
+        rows = [row("old", 100, 100), row("older", 200, 200), row("ended late", 150, 1), row("wrong clock", 999, 999)]
         with pg.hold("lock weeks.transactions in access share mode"):  # a long query does not delay new partitions
             pg.execute(f"set search_path = weeks; select insert_rows(1, 0, '{json.dumps(rows)}', '[]', '[]', '[]')")
+        # The first audit row is in the week that stays, and the second in one that goes.
+        audit = [{"r": r, "n": "chain", "c": at["c"], "o": 0, "d": {"position": r, "timeUs": at["c"], "link": r}}
+                 for r, at in ((1, rows[2]), (2, rows[0]), (3, rows[3]))]
+        pg.execute("set search_path = weeks; insert into streams (stream, position, started_at) values (1, 0, '2000-01-01');"
+                   f"select insert_rows(1, 0, '[]', '[]', '[]', '{json.dumps(audit)}');"
+                   "update partitions set newest_at = now() - interval '31 days' where week in ("
+                   "select date_trunc('week', created_at at time zone 'UTC') from transactions where xid like 'old%')")
         enable(cluster, "weeks", "--retention-days", "30")
         until(lambda: pg.execute("select sum(count) from weeks.keys where key = 7") == "2", "two weeks are dropped")
-        assert {row["xid"] for row in pg.query("select xid from weeks.transactions")} == {xid, "ended late", "young"}
+        assert {row["xid"] for row in pg.query("select xid from weeks.transactions")} == {xid, "ended late", "wrong clock"}
+        assert pg.execute("select link from weeks.audit where namespace = 'chain'") == "3"
         assert pg.execute("set search_path = weeks; select drop_expired_week(owner, 30, 4e15::bigint) from meta") == ""
-        pg.execute("delete from weeks.transactions where xid in ('young', 'ended late')")
+        pg.execute("delete from weeks.transactions where xid in ('wrong clock', 'ended late')")
         assert pg.execute("select string_agg(distinct key::text, ',') from weeks.keys") == "1"
 
 
