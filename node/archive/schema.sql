@@ -1,7 +1,7 @@
 -- The tables of the archive (docs/reference/archive-tables.md), version 1.
 --
 -- The leader runs this file and functions.sql in one transaction whenever it starts to write.  The settings
--- assent.schema and assent.owner and the search path are set before.
+-- assent.schema, assent.owner and assent.written and the search path are set before.
 do $$
 declare
     known record;
@@ -16,6 +16,12 @@ begin
     perform set_config('lock_timeout', '5s', true);
     -- A former leader may be running the same.
     perform pg_advisory_xact_lock(hashtextextended('assent archive ' || current_setting('assent.schema'), 0));
+    -- pg_restore adds foreign keys last.  Creating or writing anything before that would make it fail.
+    if current_setting('assent.written')::boolean
+       and not exists (select from pg_constraint where conrelid = to_regclass('keys') and contype = 'f') then
+        raise 'the schema % is missing or incomplete: load its dump, or disable the archive and enable it anew',
+            current_setting('assent.schema');
+    end if;
     -- CREATE SCHEMA IF NOT EXISTS needs the privilege even if the schema exists.
     if to_regnamespace(quote_ident(current_setting('assent.schema'))) is null then
         execute format('create schema %I', current_setting('assent.schema'));

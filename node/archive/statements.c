@@ -37,8 +37,8 @@ struct databases_request *archive_install_schema(struct databases *db, const str
     text_printf(&sql,
                 "select set_config('search_path', '\"%.*s\", pg_temp', true), "
                 "set_config('assent.schema', '%.*s', true), set_config('assent.owner', '%" PRId64
-                "', true);\n",
-                size, schema, size, schema, (int64_t)archive->owner);
+                "', true), set_config('assent.written', '%d', true);\n",
+                size, schema, size, schema, (int64_t)archive->owner, archive->previous_stream != 0);
     text_put(&sql, (const char *)install_sql, sizeof install_sql);
     return run_text(db, archive, &sql, NULL, 0, cb, data);
 }

@@ -168,8 +168,10 @@ def check_outages(pg, participant):
         assert_exactly(pg, "outages", [*xids, lost])
 
         cluster.await_shrunk(lost)
-        pg.execute(f"begin; lock outages.meta; drop schema outages cascade; {dump}; commit")
+        pg.execute("begin; lock outages.meta; drop schema outages cascade; commit")
         xids.append(cluster.run_saga(url))
+        await_error(cluster, "load its dump")
+        pg.execute(dump)
         until(lambda: cluster.read_status()["missing"] > 0, "the gap is reported")
         cluster.await_archived()
         assert_exactly(pg, "outages", xids)
