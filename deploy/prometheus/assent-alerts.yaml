@@ -147,7 +147,7 @@ groups:
           summary: "Transactions whose decision a restore may have lost: {{ $value }}."
           description: >-
             They hold their locks until you settle them: `assentctl txn list -A outcome=IN_DOUBT`.
-          runbook: docs/how-to/backup-restore.md#after-a-restore-or-recover
+          runbook: docs/how-to/in-doubt.md#procedure
       - alert: AssentOutcomesNotReviewed
         expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
         labels: {severity: warning}

@@ -16,7 +16,7 @@ PAGES = {
     "rate limit": "how-to/listeners.md",
     "audit log": "how-to/audit-log.md",
     "backup": "how-to/backup-restore.md",
-    "in-doubt": "how-to/backup-restore.md",
+    "in-doubt": "how-to/in-doubt.md",
     "isolation": "reference/locks.md",
     "fsync": "reference/guarantees.md",
 }

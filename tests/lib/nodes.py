@@ -29,6 +29,7 @@ class Node:
 
     def __init__(self, cluster, number):
         self.cluster, self.number, self.process = cluster, number, None
+        self.joins = False  # True: --join in place of --cluster
         self.program = f"{cluster.build}/node/assentd"
         self.data, self.log = cluster.folder / str(number), cluster.folder / f"{number}.log"
         self.ports = dict(zip(cluster.listeners, free_ports(len(cluster.listeners))))
@@ -43,7 +44,9 @@ class Node:
 
     def identify(self):
         members = ",".join(f"{i + 1}=127.0.0.1:{port}" for i, port in enumerate(self.cluster.peers))
-        return ["--id", str(self.number), "--data", str(self.data), "--cluster", members]
+        own = f"127.0.0.1:{self.cluster.peers[self.number - 1]}"
+        return ["--id", str(self.number), "--data", str(self.data),
+                *(["--join", "--raft-listen", own] if self.joins else ["--cluster", members])]
 
     def build_command(self, *more):
         options = [str(option) for option in (*self.cluster.options, *more)]
