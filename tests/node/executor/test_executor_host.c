@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "executor_world.h"
+#include "virtual_clock.h"
 
 /* `n` transactions "<prefix>0"... of 100 branches each, decided: all that is due to one path of
  * a host. */
@@ -77,6 +78,22 @@ static void a_host_that_does_not_answer_is_left_alone(void **state)
     assert_int_equal(w->failures, 4);
     assert_int_equal(w->p.requests, 14);
     world_assert_idle(w);
+}
+
+static void a_host_that_no_call_needs_any_more_stops_counting_as_down(void **state)
+{
+    struct world *w = *state;
+    world_executor(
+        w, (struct executor_config){.per_host_max = 8, .breaker_failures = 3, .breaker_open_ms = 60000});
+    w->p.down = true;
+    backlog(w, "t", 1, "127.0.0.1", w->p.port, "/ok");
+    until(w, world_metrics(w).hosts_open == 1);
+    world_run(w, COMMAND_TXN_ACT, "{'xid':'t0','act':'force','by':'ann','reason':'it has moved'}");
+    virtual_clock_advance_us(2ull * 60 * 1000000);
+    until(w, world_metrics(w).hosts_half_open == 1);
+    virtual_clock_advance_us(10ull * 60 * 1000000);
+    until(w, world_metrics(w).hosts_half_open == 0);
+    assert_int_equal(world_metrics(w).hosts_open, 0);
 }
 
 static void one_call_at_a_time_tries_it_again(void **state)
@@ -323,6 +340,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, world_setup, world_teardown)
     static const struct CMUnitTest tests[] = {
         T(a_host_that_does_not_answer_is_left_alone),
+        T(a_host_that_no_call_needs_any_more_stops_counting_as_down),
         T(one_call_at_a_time_tries_it_again),
         T(answers_in_between_keep_a_host_open_for_calls),
         T(failures_are_remembered_without_work),
