@@ -288,6 +288,7 @@ static void an_unknown_xid_is_in_doubt_until_abort_is_presumed_again(void **stat
     restore(h);
     assert_string_equal(resolve(h, "lost", "'branch':'a'"), "OPERATOR");
     expect(h, "lost", "SUSPENDED", "IN_DOUBT");
+    name_cluster(h, 11, 2);
     assert_int_equal(sm_run(h, COMMAND_SETTINGS_PUT, "{'presumeAbort':true," WHO "}"), ASSENT_CONFLICT);
     assert_int_equal(settle(h, "lost", "continue"), ASSENT_INVALID);
     assert_int_equal(settle(h, "lost", "commit"), ASSENT_OK);

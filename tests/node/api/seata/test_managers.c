@@ -345,7 +345,10 @@ static void undo_rows_are_cleared_on_request_and_never_while_they_are_needed(voi
     assert_int_equal(clean_undo_rows(&p), 0);
     config->seata_undo_days = 7;
     assert_int_equal(clean_undo_rows(&p), 7);
+    peer_close(&p);
     virtual_clock_advance_us(10ull * 24 * 3600 * 1000000);
+    harness_settle(&h);
+    peer_open(&p, &h, 0, "stock", "jdbc:a,jdbc:b");
     peer_begin(&p, 60000, other);
     assert_int_equal(peer_status(&p, SEATA_COMMIT, other), SEATA_GLOBAL_COMMITTED);
     assert_int_equal(clean_undo_rows(&p), 12);
