@@ -50,7 +50,7 @@ class Page:
                        "PGUSER": self.pg.user, "PGDATABASE": self.pg.database}
         script = f'assentctl() {{ command assentctl --timeout {PATIENCE_S} "$@"; }}\n' + re.sub("(?m)^systemctl .*", "", commands)
         done = subprocess.run(["bash", "-ec", script], cwd=cluster.folder, env=environment, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, check=False)
+                              stderr=subprocess.STDOUT, text=True, timeout=2 * PATIENCE_S, check=False)
         missing = differs(block.shown, done.stdout.replace(str(cluster.folder), "").splitlines())
         assert done.returncode == 0 and not missing, f"{block.where}: status {done.returncode}, no '{missing}' in\n{done.stdout}"
         return True

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from processes import PATIENCE_S, free_ports, until
 
-# A node that gets no CPU for a moment must not lose its leadership.  A later option replaces this one.
+# A node that gets no CPU for a moment must not lose its leadership.
 ELECTION_MS = 2000
 
 
@@ -49,10 +49,14 @@ class Node:
                 *(["--join", "--raft-listen", own] if self.joins else ["--cluster", members])]
 
     def build_command(self, *more):
-        options = [str(option) for option in (*self.cluster.options, *more)]
-        return [self.program, *self.identify(), "--name", f"node-{self.number}", "--election-ms", str(ELECTION_MS),
-                "--log-presize-mb", "0", *([] if "--tls-cert-file" in options else ["--insecure"]),
-                *(word for name, port in self.ports.items() for word in (f"--{name}", f"127.0.0.1:{port}")), *options]
+        """An option of the cluster replaces a default, and one in `more` replaces both."""
+        words = ["--name", f"node-{self.number}", "--election-ms", ELECTION_MS, "--log-presize-mb", 0,
+                 *(word for name, port in self.ports.items() for word in (f"--{name}", f"127.0.0.1:{port}"))]
+        for options in self.cluster.options, more:
+            for option in set(options) & {word for word in words if str(word).startswith("--")}:
+                del words[words.index(option):words.index(option) + 2]
+            words += options
+        return [self.program, *self.identify(), *map(str, words), *([] if "--tls-cert-file" in words else ["--insecure"])]
 
     def start(self, *more):
         with open(self.log, "a", encoding="utf-8") as log:
