@@ -29,7 +29,7 @@ from servers import PASSWORD, Servers  # noqa: E402
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 BOOT = "3.5.6"
 MOVED_IN_BOOT_4 = {"actuate.health": "health.contributor", "test.autoconfigure.jdbc": "jdbc.test.autoconfigure",
-                   "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure"}
+                   "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure", "autoconfigure.jdbc": "jdbc.autoconfigure"}
 
 
 def copy_library(target):

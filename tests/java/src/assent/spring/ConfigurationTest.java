@@ -20,6 +20,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.actuate.health.HealthIndicator;
+import org.springframework.boot.autoconfigure.jdbc.JdbcConnectionDetails;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
@@ -127,6 +128,21 @@ class ConfigurationTest {
         try (ConfigurableApplicationContext context = describe("assent.datasource-resource=bank-a")
                 .initializers((GenericApplicationContext c) -> c.registerBean("reports", DataSource.class,
                         () -> World.plain(MARIADB), definition -> definition.setAutowireCandidate(false))).run()) {
+            transfer(context);
+        }
+        assertEquals(List.of(-5L, 5L), World.balances(account));
+    }
+
+    /** As Testcontainers and Docker Compose supply them. */
+    record Details(String getJdbcUrl, String getUsername, String getPassword) implements JdbcConnectionDetails {
+    }
+
+    @Test
+    void connectionDetailsTakePrecedenceOverSpringDatasource() throws Exception {
+        try (ConfigurableApplicationContext context =
+                describe("assent.datasource-resource=bank-a", "spring.datasource.url=" + POSTGRESQL + "-missing")
+                .initializers((GenericApplicationContext c) -> c.registerBean("details", JdbcConnectionDetails.class,
+                        () -> new Details(POSTGRESQL, "assent", World.PASSWORD))).run()) {
             transfer(context);
         }
         assertEquals(List.of(-5L, 5L), World.balances(account));
