@@ -188,6 +188,7 @@ static const struct {
 } ranges[] = {
     {"/transaction/workflow/prepare", "timeoutMs", 0, NOTHING}, /* who runs it says when it ends */
     {"/version/history", "limit", 0, 0},
+    {"/resource/{resource}/prune", "olderThanMs", 1, 0},
     {NULL, "limit", 1, 0},
     {NULL, "count", 1, 0},
     {NULL, "id", 1, 0},
