@@ -95,6 +95,8 @@ def test_what_a_session_cannot_join_is_refused(sqlite, engine, tmp_path):
         assert pending in session
     with pytest.raises(ValueError, match="twophase"):
         UNSIGNED.create_table(orm.Session(engine, twophase=True))
+    with pytest.raises(ValueError, match="no default bind"):
+        UNSIGNED.create_table(orm.Session(binds={Account: engine}))
     with pytest.raises(TypeError, match="Engine is not supported"):
         UNSIGNED.create_table(engine)
     assert list_accounts(sqlite) == []
@@ -161,6 +163,29 @@ def test_a_message_is_sent_although_a_hook_fails(assent_client, sqlite, layer):
 
     sqlite.run("insert into account values ('a', 0)")
     Stack(layer, "sqlite3", "sqlite").run(sqlite, test)
+
+
+@pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])
+def test_a_failed_hook_does_not_report_a_rollback(assent_client, bank, layer):
+    def refuse():
+        raise assent.Refused("too late")
+
+    async def test(layer):
+        with pytest.raises(RuntimeError, match="has committed.*TXN_NOT_FOUND"), assent_client.transaction() as tx:
+            tx.join("postgresql", layer.handle)
+            await layer.add(bank.account, 25)
+            layer.on_commit(lambda: assent_client.state("missing"))
+        assert bank.servers[0].balance(bank.account) == 125
+
+    async def test_guard(layer):
+        with pytest.raises(RuntimeError, match="has committed.*too late"):
+            with UNSIGNED.enter(layer.handle, make_request("action", bank.account, "5")):
+                await layer.add(bank.account, 25)
+                layer.on_commit(refuse)
+        assert bank.servers[0].balance(bank.account) == 150
+
+    for step in test, test_guard:
+        Stack(layer, "psycopg", "postgresql").run(bank.servers[0], step)
 
 
 def test_django_transactions_around_and_inside_the_block(sqlite):

@@ -21,7 +21,7 @@ Row = tuple[Any, ...]
 GUARD_TABLE = "assent_branch"
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
-ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit or rollback"
+ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 
 

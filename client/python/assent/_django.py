@@ -8,7 +8,7 @@ from django.db import connections, transaction
 
 from ._blocking import is_blocking
 from ._database import ENDED, wrap_connection
-from ._errors import Error
+from ._errors import Error, wrap_hook_errors
 from ._local import Local
 
 
@@ -28,7 +28,7 @@ class DjangoLocal(Local):
         if not self.handle.get_autocommit():
             raise ValueError(
                 f"the database {self.handle.alias!r} already has a transaction: leave atomic() first, or exempt "
-                "the view from ATOMIC_REQUESTS with @assent.django.participant or @non_atomic_requests"
+                "the view from ATOMIC_REQUESTS with @non_atomic_requests (a participant: @assent.django.participant)"
             )
         await super().check_idle()
 
@@ -79,7 +79,8 @@ class DjangoLocal(Local):
 
     async def conclude(self, is_committed: bool) -> None:
         for _, hook, is_robust in self._hooks if is_committed else ():
-            self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
+            with wrap_hook_errors():
+                self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
 
 
 def open_django(handle: Any) -> Local:

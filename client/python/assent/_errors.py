@@ -1,5 +1,8 @@
 """The library's exceptions.  Errors of database drivers pass through unchanged."""
 
+import contextlib
+from collections.abc import Iterator
+
 
 class Error(Exception):
     """The request had no effect, or the transaction is rolled back.  `code` is one of docs/reference/errors.md."""
@@ -44,3 +47,12 @@ class Refused(Exception):
     def __init__(self, message: str, status: int = 409) -> None:
         super().__init__(message)
         self.status = status
+
+
+@contextlib.contextmanager
+def wrap_hook_errors() -> Iterator[None]:
+    """After a commit, no exception may say that the work had no effect: its handler would repeat the work."""
+    try:
+        yield
+    except (Error, Refused) as error:
+        raise RuntimeError(f"the transaction has committed, but one of its hooks failed: {error}") from error

@@ -14,7 +14,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run, shield
 from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
-from ._errors import Error
+from ._errors import Error, wrap_hook_errors
 from ._local import HAS_TRANSACTION, Local
 
 T = TypeVar("T")
@@ -244,7 +244,8 @@ class SessionLocal(ConnectionLocal):
             return
         try:
             if is_committed:
-                await self._call(self._session.commit)
+                with wrap_hook_errors():
+                    await self._call(self._session.commit)
         finally:
             if self._session.get_transaction() is self._transaction:  # the outcome is unknown, or a hook has failed
                 await self._call(self._transaction.close)
@@ -258,7 +259,10 @@ async def open_sqlalchemy(handle: Any) -> Local:
     target = getattr(target, "sync_session", None) or getattr(target, "sync_connection", None) or target
     if not isinstance(target, Connection | Session):
         raise TypeError(f"SQLAlchemy's {type(handle).__name__} is not supported: pass a session or an open connection")
-    bind = target.get_bind() if isinstance(target, Session) else target
+    try:
+        bind = target.get_bind() if isinstance(target, Session) else target
+    except exc.UnboundExecutionError as error:
+        raise ValueError("the session has no default bind: for XA or AT, see assent.sqlalchemy.begin()") from error
     if bind.dialect.is_async and is_blocking.get():
         raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
     if target.in_transaction() or (isinstance(bind, Connection) and bind.in_transaction()):

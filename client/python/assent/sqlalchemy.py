@@ -8,6 +8,7 @@ from sqlalchemy import Engine
 from sqlalchemy.orm import Session
 
 from . import AsyncTransaction, Transaction
+from ._errors import wrap_hook_errors
 from ._sqlalchemy import mute_after_commit
 from ._transaction import BaseTransaction, log
 
@@ -26,7 +27,8 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
 
 def _run_hooks(session: Session, tx: BaseTransaction) -> None:
     if tx._has_committed():
-        session.dispatch.after_commit(session)
+        with wrap_hook_errors():
+            session.dispatch.after_commit(session)
     elif session.dispatch.after_commit:
         log.warning("the after_commit listeners of %r do not run, because it is %s", tx.xid, tx.state.status)
 
