@@ -96,7 +96,8 @@ static void count_failing(const struct apply *a, struct summary *s, uint32_t sca
         .wall = a->wall,
         .to_us = INT64_MAX,
         .limit = scanned_max,
-        .scanned_max = scanned_max};
+        .scanned_max = scanned_max,
+        .branch_bytes_max = UINT64_MAX};
     struct txn_place next;
     s->complete = !txn_page(a->txn, &filter, count_row, &s->failing, &next);
 }
