@@ -28,7 +28,7 @@ static struct databases_request *run_text(struct databases *db, const struct sm_
 }
 
 struct databases_request *archive_install_schema(struct databases *db, const struct sm_archive *archive,
-                                                 databases_cb cb, void *data)
+                                                 bool may_create, databases_cb cb, void *data)
 {
     char buffer[CALL_BYTES_MAX + sizeof install_sql];
     struct text sql = TEXT_IN(buffer);
@@ -38,7 +38,7 @@ struct databases_request *archive_install_schema(struct databases *db, const str
                 "select set_config('search_path', '\"%.*s\", pg_temp', true), "
                 "set_config('assent.schema', '%.*s', true), set_config('assent.owner', '%" PRId64
                 "', true), set_config('assent.written', '%d', true);\n",
-                size, schema, size, schema, (int64_t)archive->owner, archive->previous_stream != 0);
+                size, schema, size, schema, (int64_t)archive->owner, !may_create);
     text_put(&sql, (const char *)install_sql, sizeof install_sql);
     return run_text(db, archive, &sql, NULL, 0, cb, data);
 }

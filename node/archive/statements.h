@@ -8,9 +8,9 @@
 #include "node/archive/batch.h"
 #include "node/databases/databases.h"
 
-/* Create the schema if it is missing, check its owner and version, and replace its functions. */
+/* Create the schema if it is missing and `may_create`, check its owner and version, and replace its functions. */
 struct databases_request *archive_install_schema(struct databases *db, const struct sm_archive *archive,
-                                                 databases_cb cb, void *data);
+                                                 bool may_create, databases_cb cb, void *data);
 
 /* The answer has one row with these columns. */
 enum { ARCHIVE_WRITE_POSITION, ARCHIVE_WRITE_MISSING, ARCHIVE_WRITE_COLUMNS };

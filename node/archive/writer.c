@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
@@ -222,6 +223,7 @@ static void on_installed(void *data, const struct databases_answer *answer)
         return;
     }
     w->installed = w->urgent = true;
+    w->moved = false;
     if (w->failed_in_row == 0)
         w->retention_due_ms = 0;
     run_step(w);
@@ -270,8 +272,12 @@ static bool is_batch_due(const struct archive_writer *w, const struct sm_archive
 
 static void reset_target(struct archive_writer *w, const struct sm_archive *archive)
 {
+    const struct archive_target old = w->target;
     drop_request(w);
     make_target(&w->target, archive);
+    w->moved = old.stream != 0 && archive->stream != 0 &&
+               (w->moved || strcmp(old.resource, w->target.resource) != 0 ||
+                strcmp(old.schema, w->target.schema) != 0);
     w->installed = w->urgent = false;
     w->failed_in_row = 0;
     w->retry_due_ms = 0;
@@ -293,7 +299,8 @@ static void run_step(struct archive_writer *w)
         w->retention_due_ms = now_ms + RETENTION_MS;
         w->request = archive_drop_week(db, &archive, node_now_us(), on_week_dropped, w);
     } else if (!w->installed) {
-        w->request = archive_install_schema(db, &archive, on_installed, w);
+        const bool may_create = archive.previous_stream == 0 || w->moved;
+        w->request = archive_install_schema(db, &archive, may_create, on_installed, w);
     } else if (is_batch_due(w, &archive)) {
         write_batch(w, &archive);
     }

@@ -37,6 +37,7 @@ struct archive_writer {
     struct raftlog_propose report;
     bool reporting; /* the log has `report` */
     bool installed;
+    bool moved;             /* an operator has named another resource or schema, which may be empty */
     bool urgent;            /* the next batch follows at once */
     uint32_t failed_in_row; /* steps */
     uint64_t contact_ms;    /* loop time of the last successful batch */
