@@ -205,7 +205,7 @@ static void bodies_come_in_pieces(void **state)
     struct client c;
     struct reply r;
     static const char text[] =
-        "POST " DTM "/submit HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+        "POST " DTM "/prepare HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
         "10\r\n{\"gid\":\"pieces\",\r\n13\r\n\"trans_type\":\"tcc\"}\r\n0\r\n\r\n";
     client_open(&c, &h, 2, false);
     client_send(&c, text, strlen(text));
@@ -239,6 +239,9 @@ static void the_door_may_have_an_address_and_a_namespace(void **state)
     struct client c;
     struct reply r;
     client_open_at(&c, &h, address);
+    client_ask(&c, "POST", DTM "/prepare", NULL, "{\"gid\":\"there\",\"trans_type\":\"tcc\"}");
+    client_wait(&c, &r);
+    expect(r, "prepare", 200, "SUCCESS");
     client_ask(&c, "POST", DTM "/submit", NULL, "{\"gid\":\"there\",\"trans_type\":\"tcc\"}");
     client_wait(&c, &r);
     expect(r, "submit", 200, "SUCCESS");
