@@ -6,7 +6,7 @@ SHELL := /bin/bash
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
-TEST_JOBS ?= $(shell echo $$((2 * $(JOBS))))
+TEST_JOBS ?= $(shell echo $$((3 * $(JOBS))))
 FUZZ_SECONDS ?= 60
 JEPSEN_SECONDS ?= 60
 JEPSEN_JOBS ?= 5

@@ -93,6 +93,7 @@ foreach(folder statemachine common raftlog node client cluster console interface
 endforeach()
 include(jepsen/blackbox.cmake)
 include(jepsen/museum.cmake)
+assent_test_cost(50 jepsen_closed jepsen_cleanup jepsen_museum jepsen_fresh_run)
 add_subdirectory(layers)
 add_subdirectory(lint)
 add_subdirectory(summary)

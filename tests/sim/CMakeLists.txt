@@ -57,6 +57,7 @@ set_tests_properties(sim_seeds sim_repeats sim_burns_in_a_change sim_museum sim_
 # The generator reaches what it must: marks that are due within so many seeds (marks.c).
 add_test(NAME sim_marks COMMAND assent-sim --seeds 100 --marks)
 set_tests_properties(sim_marks PROPERTIES TIMEOUT 300 LABELS sim)
+assent_test_cost(40 sim_seeds sim_museum sim_marks)
 
 # A run that finds something shrinks: a guard that is missing, and a planted bug.
 set(shrink ${CMAKE_CURRENT_SOURCE_DIR}/shrink.sh $<TARGET_FILE:assent-sim-planted>)
