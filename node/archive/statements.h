@@ -8,7 +8,7 @@
 #include "node/archive/batch.h"
 #include "node/databases/databases.h"
 
-/* Create the schema if it is missing and `may_create`, check its owner and version, and replace its functions. */
+/* Create a missing schema if `may_create`, check its owner and version, and replace its functions. */
 struct databases_request *archive_install_schema(struct databases *db, const struct sm_archive *archive,
                                                  bool may_create, databases_cb cb, void *data);
 

@@ -1,4 +1,4 @@
-/* Before the leader lets a command decide a transaction whose decision the state may lack, it asks the archive.
+/* The leader asks the archive before a command decides a transaction whose decision the state may lack.
  *
  *     resolve, of an unknown xid      archived as committed: that is the response, and nothing is proposed
  *     settle, of what is in doubt     archived with another decision: that one is proposed first, so the log

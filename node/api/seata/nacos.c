@@ -1,8 +1,8 @@
 /* Registration with Nacos.
  *
  * A timer chooses the next request, one at a time: log in, list the instances, remove this node or a
- * dead one, register, send a heartbeat.  After a failure the next server is tried.  Nacos 1 and 2 have the HTTP API v1, and Nacos 3
- * has v3; a server that does not know one is asked by the other. */
+ * dead one, register, send a heartbeat.  After a failure the next server is tried.  Nacos 1 and 2 have the
+ * HTTP API v1, and Nacos 3 has v3; a server that does not know one is asked by the other. */
 #include "node/api/seata/nacos.h"
 
 #include <curl/curl.h>

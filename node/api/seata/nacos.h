@@ -5,9 +5,9 @@
  * as their link breaks.  A node that was removed wrongly registers again with its next heartbeat.  A node
  * that is asked to stop removes itself.
  *
- * Two coordinators under one name have two lock tables, so a node does not register while the list has a usable
- * instance of another.  If one appears later, the node reports it but stays: leaving would strand its open
- * transactions. */
+ * Two coordinators under one name have two lock tables, so a node does not register while the list has a
+ * usable instance of another.  If one appears later, the node reports it but stays: leaving would strand its
+ * open transactions. */
 #ifndef NODE_SEATA_NACOS_H
 #define NODE_SEATA_NACOS_H
 
