@@ -172,6 +172,9 @@ static struct raftlog_status status_of(const struct node *n)
  * committed what the node does not hold. */
 static struct node *restart_slow_follower(struct node **l, uint32_t backlog, uint32_t ms)
 {
+    /* If applying the backlog takes much CPU time, a snapshot is due, which would shorten the replay. */
+    for (uint32_t i = 0; i < 3; i++)
+        nodes[i].dump_error = ASSENT_IO;
     *l = await_leader();
     write_backlog(*l, backlog);
     until(follower() != NULL && follower()->state.count == (*l)->state.count);
