@@ -14,8 +14,7 @@
 #include "sm_harness.h"
 #include "store_case.h"
 
-char dir[256], image[300];
-__attribute__((visibility("hidden"))) char err[512]; /* the C library has a function of this name */
+char dir[256], image[300], err[512];
 struct store *store;
 bool compressed;
 

@@ -15,8 +15,9 @@
 int store_case_open(void **state);
 int store_case_close(void **state);
 
-extern char dir[256], err[512];
-extern char image[300]; /* where dump() and image_of() write to, in `dir` */
+extern char dir[256];
+extern char err[512] __asm__("store_case_err"); /* the C library has a function of this name */
+extern char image[300];                         /* where dump() and image_of() write to, in `dir` */
 extern struct store *store;
 extern bool compressed; /* the format of dump(); false at the start of each test */
 
