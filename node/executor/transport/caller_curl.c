@@ -106,12 +106,22 @@ static void begin_http2(struct link *l)
         link_failed(l, false, "an HTTP/2 session cannot be started");
 }
 
+static int duplicate_socket(int fd)
+{
+#ifdef __SANITIZE_THREAD__
+    /* It does not see libuv close a descriptor, and only socket() makes it forget the number's last user. */
+    return dup3(fd, socket(AF_UNIX, SOCK_STREAM, 0), O_CLOEXEC);
+#else
+    return fcntl(fd, F_DUPFD_CLOEXEC, 0);
+#endif
+}
+
 /* Without TLS the link keeps only the socket: libcurl's handles take ten times its memory. */
 static void begin_lean(struct link *l)
 {
     curl_socket_t fd = CURL_SOCKET_BAD;
     curl_easy_getinfo(l->easy, CURLINFO_ACTIVESOCKET, &fd);
-    const int own = l->origin->tls ? fd : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    const int own = l->origin->tls ? fd : duplicate_socket(fd);
     epoll_ctl(l->router->curl.epoll, EPOLL_CTL_DEL, fd, NULL); /* closing would not, since `own` is open */
     if (!l->origin->tls)
         link_close_handles(l);
