@@ -405,5 +405,6 @@ struct databases_config node_app_databases(struct node *node)
                                      .tag = tag_of,
                                      .statements = list_statements,
                                      .load_binding = binder_load,
-                                     .bind = binder_report};
+                                     .bind = binder_report,
+                                     .has_branches = binder_has_branches};
 }

@@ -101,6 +101,7 @@ struct databases_config {
     bool (*load_binding)(void *data, struct assent_bytes resource, struct sm_binding *out);
     /* Report a database that differs from the binding.  False: it is another one, and branches are open. */
     bool (*bind)(void *data, struct assent_bytes resource, uint64_t revision, const struct sm_binding *found);
+    bool (*has_branches)(void *data, struct assent_bytes resource); /* sm_resource_has_branches() */
 };
 
 /* Copies `config`.  ASSENT_NOMEM. */

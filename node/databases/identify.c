@@ -111,11 +111,22 @@ static void create_identity(struct databases_request *r)
     run_text(r, sql, read_identity);
 }
 
+/* Branches that are open when the resource is first bound, as after an upgrade of the cluster, would depend on
+ * the location alone, which a dump or pg_upgrade changes. */
+static bool needs_identity(const struct databases_request *r)
+{
+    const struct databases_config *config = &r->db->config;
+    struct sm_binding bound;
+    return r->identification == IDENTIFY_REQUIRE ||
+           (r->slot->kind == DIALECT_POSTGRESQL && load_binding(r, &bound) && bound.role[0] == 0 &&
+            config->has_branches(config->data, bytes_of(r->pool->name)));
+}
+
 static void on_identity_read(struct databases_request *r, const struct conn_answer *a)
 {
     if (!take_fact(r, a, 0, r->slot->found.identity))
         return;
-    if (r->slot->found.identity[0] == 0 && r->identification == IDENTIFY_REQUIRE && !r->created_identity)
+    if (r->slot->found.identity[0] == 0 && !r->created_identity && needs_identity(r))
         create_identity(r);
     else
         compare_binding(r);

@@ -59,3 +59,13 @@ bool binder_report(void *data, struct assent_bytes resource, uint64_t revision,
         propose_binding(node, resource, revision, found);
     return accepted;
 }
+
+bool binder_has_branches(void *data, struct assent_bytes resource)
+{
+    struct node *node = data;
+    if (!node_sm_enter(node))
+        return false;
+    const bool found = sm_resource_has_branches(node->sm, resource);
+    node_sm_leave(node);
+    return found;
+}
