@@ -13,6 +13,7 @@
   <modules>
     <module>assent-client</module>
     <module>assent-jta</module>
+    <module>assent-spring-boot-health</module>
     <module>assent-spring-boot-starter</module>
   </modules>
 

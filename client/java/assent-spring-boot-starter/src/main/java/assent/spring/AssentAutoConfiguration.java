@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
+import assent.spring.health.HealthConfiguration;
 import java.nio.file.Path;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;

@@ -1,4 +1,4 @@
-package assent.spring;
+package assent.spring.health;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
@@ -11,7 +11,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
 /** The health indicator {@code assent}, which is up while a node knows a leader. */
-final class HealthConfiguration {
+public final class HealthConfiguration {
     private static final String NAME = "assentHealthIndicator";
     private static final String ENABLED = "${management.health.assent.enabled:${management.health.defaults.enabled:true}}";
     private static final Duration TIMEOUT = Duration.ofSeconds(3);
@@ -36,7 +36,7 @@ final class HealthConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.boot.actuate.health.HealthIndicator")
     @ConditionalOnExpression(ENABLED)
-    static class Boot3 {
+    public static class Boot3 {
         @Bean(NAME)
         @ConditionalOnMissingBean(name = NAME)
         org.springframework.boot.actuate.health.HealthIndicator createIndicator(AssentClient client) {
@@ -52,7 +52,7 @@ final class HealthConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.boot.health.contributor.HealthIndicator")
     @ConditionalOnExpression(ENABLED)
-    static class Boot4 {
+    public static class Boot4 {
         @Bean(NAME)
         @ConditionalOnMissingBean(name = NAME)
         org.springframework.boot.health.contributor.HealthIndicator createIndicator(AssentClient client) {
