@@ -111,8 +111,8 @@ static void create_identity(struct databases_request *r)
     run_text(r, sql, read_identity);
 }
 
-/* Branches that are open when the resource is first bound, as after an upgrade of the cluster, would depend on
- * the location alone, which a dump or pg_upgrade changes. */
+/* Branches that are open when the resource is first bound, as after an upgrade of the cluster, would depend
+ * on the location alone, which a dump or pg_upgrade changes. */
 static bool needs_identity(const struct databases_request *r)
 {
     const struct databases_config *config = &r->db->config;
