@@ -156,7 +156,7 @@ groups:
           description: >-
             Their data may disagree with their status. Check those of `assentctl txn list -A
             outcome={{ $labels.outcome }}`, then run `assentctl txn settle XID --decision reviewed`.
-          runbook: docs/how-to/register-databases.md#heuristic-outcomes
+          runbook: docs/how-to/heuristic-outcomes.md#heuristic-outcomes
       - alert: AssentTransactionHangs
         expr: max by (job, namespace) (assent_transaction_oldest_unfinished_seconds) > 3600
         for: 5m
