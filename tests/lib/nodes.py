@@ -152,8 +152,10 @@ class Cluster(contextlib.AbstractContextManager):
         """Fails unless the nodes stop cleanly, which includes the leak check.  A failure shows the ends of their logs."""
         running = [node for node in self.nodes if node.process]
         for process in self.companions + [node.process for node in running]:
-            process.terminate()
+            # SIGCONT goes first.  During the leak check at exit, it would cancel the stop that the
+            # checker waits for, and the process would never end.
             process.send_signal(signal.SIGCONT)
+            process.terminate()
         for process in self.companions:
             process.wait(PATIENCE_S)
         # SIGTERM ends a node that is still starting.
