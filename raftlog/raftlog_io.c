@@ -353,6 +353,13 @@ static void on_link(void *data, uint64_t id, bool up)
         core_peer_disconnected(log->core, id);
 }
 
+static void on_refused(void *data, uint64_t id)
+{
+    struct raftlog *log = data;
+    if (!log->stopped)
+        log_check(log, core_peer_refused(log->core, log_now_ms(), id));
+}
+
 static bool on_stranger(void *data, uint64_t id)
 {
     const struct raftlog *log = data;
@@ -382,5 +389,6 @@ void log_transport_callbacks(struct raftlog *log, struct transport_callbacks *ou
                                         .stranger = on_stranger,
                                         .removed = on_removed,
                                         .link = on_link,
+                                        .refused = on_refused,
                                         .event = io_event};
 }

@@ -282,6 +282,8 @@ uint64_t core_deadline_ms(const struct core *c)
     uint64_t member = membership_deadline(c);
     uint64_t reads = read_index_deadline(c);
     uint64_t volume = volume_deadline(c);
+    uint64_t failover = failover_deadline(c);
+    deadline = failover < deadline ? failover : deadline;
     deadline = volume < deadline ? volume : deadline;
     deadline = member < deadline ? member : deadline;
     return reads < deadline ? reads : deadline;
@@ -332,7 +334,7 @@ int core_tick(struct core *c, uint64_t now_ms)
 {
     if (!core_enter(c, now_ms))
         return ASSENT_STOPPED;
-    if (c->now_ms >= raft_deadline(c))
+    if (failover_begin_round(c) || c->now_ms >= raft_deadline(c))
         (void)fire_timeout(c);
     recall_tick(c);
     return core_settle(c);

@@ -172,6 +172,9 @@ int core_member(struct core *core, uint64_t now_ms, uint64_t member_id, enum raf
 /* The connection to a peer broke: whatever answers next must report its volume first.  Has no effects, so
  * callbacks of core_io may call it. */
 void core_peer_disconnected(struct core *core, uint64_t id);
+/* The peer has no connection to us, and its address refuses ours: its process has probably ended.  The signal
+ * may be false (failover.h). */
+int core_peer_refused(struct core *core, uint64_t now_ms, uint64_t id);
 /* Queue what is known of the peers' progress and not saved yet; for a clean stop. */
 void core_save_marks(struct core *core);
 

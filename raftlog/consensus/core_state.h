@@ -8,6 +8,7 @@
  *   recall.c        entries whose payload is on the disk only
  *   inflight.c      entries that need not be sent again
  *   disk_wait.c     votes on their way to the disk; a leader whose disk hangs
+ *   failover.c      an election as soon as the leader's process has ended
  *   membership.c    one change or transfer at a time
  *   read_index.c    linearizable reads
  *   volume.c        nodes whose volume was emptied or restored
@@ -17,6 +18,7 @@
 
 #include "raftlog/consensus/core.h"
 #include "raftlog/consensus/disk_wait.h"
+#include "raftlog/consensus/failover.h"
 #include "raftlog/consensus/guard.h"
 #include "raftlog/consensus/inflight.h"
 #include "raftlog/consensus/membership.h"
@@ -112,6 +114,7 @@ struct core {
     uint64_t told_committed, told_uncommitted, told_uncommitted_term; /* configuration in force */
 
     struct disk_wait disk_wait;
+    struct failover failover;
     struct membership member;
     struct read_index reads;
     struct volume volume;

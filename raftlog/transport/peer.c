@@ -11,6 +11,10 @@
 
 #include "raftlog/transport/transport_private.h"
 
+/* When a connection that has lasted this long ends, the back-off begins at its smallest: a refusal of the next
+ * attempt starts a failover.  One that keeps breaking gets the usual back-off. */
+#define STABLE_MS 100
+
 /* ---- slots and addresses ---- */
 
 struct peer *peer_find(const struct transport *t, uint64_t id)
@@ -121,6 +125,8 @@ void peer_down(struct peer *p, const char *reason)
     p->state = PEER_IDLE;
     if (p->wanted && !t->closing) {
         p->state = PEER_WAITING;
+        if (was_up && uv_now(t->loop) - p->up_ms >= STABLE_MS)
+            p->backoff_ms = 1;
         p->backoff_ms = p->backoff_ms == 0 ? t->config.reconnect_min_ms : 2 * p->backoff_ms;
         if (p->backoff_ms > t->config.reconnect_max_ms)
             p->backoff_ms = t->config.reconnect_max_ms;
@@ -151,7 +157,10 @@ static void on_connected(uv_connect_t *req, int status)
         .host = peer_address_split(p->address, host, sizeof host, port, sizeof port) ? host : ""};
     int rv = status != 0 ? status : connection_begin(c, transport_silence_ms(p->t), &security);
     if (rv != 0) {
+        const struct transport_callbacks *callbacks = &p->t->callbacks;
         peer_down(p, uv_strerror(rv));
+        if (rv == UV_ECONNREFUSED && p->in == NULL && callbacks->refused != NULL)
+            callbacks->refused(callbacks->data, p->id);
         return;
     }
     p->state = PEER_GREETING;
@@ -263,6 +272,7 @@ void peer_greeted(struct peer *p, const struct message *m)
     p->levels = transport_hello_levels(m);
     p->out->greeted = true;
     p->state = PEER_UP;
+    p->up_ms = uv_now(t->loop);
     p->backoff_ms = 0;
     p->silent = false;
     transport_event(t, 1, "peer_connected", "peer=%llu address=%s%s", (unsigned long long)p->id, p->address,

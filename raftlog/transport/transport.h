@@ -63,6 +63,8 @@ struct transport_callbacks {
     /* Our connection to a peer came up or went down. */
     void (*link)(void *data, uint64_t id, bool up);
     void (*event)(void *data, int level, const char *event, const char *details);
+    /* A peer's address has refused our connection, and the peer has none to us.  May be NULL. */
+    void (*refused)(void *data, uint64_t id);
 };
 
 int transport_open(struct transport **t, uv_loop_t *loop, const struct transport_config *config,

@@ -37,6 +37,7 @@ struct peer {
     struct resolve *resolve;
     uv_timer_t retry;
     uint32_t backoff_ms;
+    uint64_t up_ms;                                  /* when `out` last came up */
     uint32_t failures;                               /* tries that led to no connection */
     bool moved;                                      /* it is to be reached where it speaks from */
     char speaks_from[MESSAGE_ADDRESS_BYTES_MAX + 1]; /* of its newest HELLO */

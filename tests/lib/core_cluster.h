@@ -136,6 +136,9 @@ void cluster_isolate(struct cluster *c, uint32_t id, bool cut);
 /* A link is so slow that what is sent now and later arrives after this time only. */
 void cluster_clog(struct cluster *c, uint32_t from, uint32_t to, uint64_t us);
 void cluster_heal(struct cluster *c);
+/* After so many microseconds, the address of `peer` refuses a connection of node `id`, whether or not the peer
+ * is running (core_peer_refused()). */
+void cluster_signal_refusal(struct cluster *c, uint32_t id, uint32_t peer, uint64_t after_us);
 /* Random faults on or off. */
 void cluster_chaos(struct cluster *c, bool on);
 /* Deliver this message now, whatever the network is like. Borrows. */

@@ -182,6 +182,21 @@ void cluster_heal(struct cluster *c)
     }
 }
 
+static void on_refusal(void *data, uint64_t peer)
+{
+    struct node *n = data;
+    if (n->core == NULL || stands(n))
+        return;
+    cluster_say(n->cluster, "node %u: node %u refuses a connection", n->id, (uint32_t)peer);
+    (void)core_peer_refused(n->core, local_ms(n), peer);
+    after(n->cluster, n);
+}
+
+void cluster_signal_refusal(struct cluster *c, uint32_t id, uint32_t peer, uint64_t after_us)
+{
+    cluster_at_node(c, id, after_us, on_refusal, node_of(c, id), peer);
+}
+
 void cluster_chaos(struct cluster *c, bool on)
 {
     c->chaos = on;

@@ -9,6 +9,7 @@ assent_test(test_core consensus/test_core.c LIBS core_chaos)
 assent_test(test_core_chaos consensus/test_core_chaos.c LIBS core_chaos LABEL raftlog)
 assent_test(test_guard consensus/test_guard.c LIBS core_chaos)
 assent_test(test_figure8 consensus/test_figure8.c LIBS core_chaos)
+assent_test(test_failover_signal consensus/test_failover_signal.c LIBS core_chaos)
 assent_test(test_volume consensus/test_volume.c LIBS core_chaos)
 assent_test(test_guards_off consensus/test_guards_off.c consensus/guard_scenarios.c consensus/guard_scenarios_lone.c
     LIBS raftlog_testguards core_chaos)

@@ -400,6 +400,25 @@ static void fault_outage(struct world *w)
     participants_outage(w, which, !participants_away(w, which));
 }
 
+/* ---- refused connections ---- */
+
+static uint64_t mix(uint64_t x)
+{
+    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return x ^ (x >> 31);
+}
+
+/* The signal that a node's process has ended reaches most of the others, each at its own time. */
+static void signal_refusals(struct world *w, uint32_t node)
+{
+    for (uint32_t i = 1; i <= w->servers; i++) {
+        const uint64_t number = mix(w->knobs.seed ^ cluster_now_us(w->cluster) << 4 ^ i);
+        if (i != node && number % 4 != 0)
+            cluster_signal_refusal(w->cluster, i, node, number / 4 % (10 * MS));
+    }
+}
+
 /* ---- rounds ---- */
 
 void faults_round(struct world *w)
@@ -430,16 +449,11 @@ void faults_round(struct world *w)
     uint32_t i = (uint32_t)pick(w, sizeof faults / sizeof faults[0]);
     if (faults[i].on && world_fault(w, faults[i].what))
         faults[i].apply(w);
+    else if (!faults[i].on && k->refusals && i % 4 == 0 && world_fault(w, "false refusals"))
+        signal_refusals(w, cluster_leader(w->cluster));
 }
 
 /* ---- starting again ---- */
-
-static uint64_t mix(uint64_t x)
-{
-    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return x ^ (x >> 31);
-}
 
 static void on_restart(void *data, uint64_t boot)
 {
@@ -455,6 +469,8 @@ void faults_died(struct sim_node *n)
     uint64_t number = mix(n->world->knobs.seed * 64 + n->id + ((uint64_t)n->boot << 40));
     uint64_t after_us = number % 2 == 0 ? number / 2 % (200 * MS) : number / 2 % (10000 * MS);
     cluster_at(n->world->cluster, 1000 + after_us, on_restart, n, n->boot);
+    if (n->world->knobs.refusals)
+        signal_refusals(n->world, n->id);
 }
 
 /* ---- healing ---- */

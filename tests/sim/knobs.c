@@ -30,7 +30,7 @@ const struct knob_class knob_classes[] = {
     NUMBER(corrupt),  NUMBER(reply_lost),     NUMBER(late),      NUMBER(refuse),
     NUMBER(error),    NUMBER(ongoing),        NUMBER(twice),     FLAG(outages),
     FLAG(wild),       NUMBER(report_lazy_ms), FLAG(hangs),       FLAG(damaged_snapshots),
-    FLAG(volumes),
+    FLAG(volumes),    FLAG(refusals),
 };
 const uint32_t knob_classes_n = sizeof knob_classes / sizeof knob_classes[0];
 #undef FLAG
@@ -100,6 +100,7 @@ void knobs_draw(struct knobs *k, uint64_t seed)
     k->hangs = HALF;
     k->damaged_snapshots = HALF;
     k->volumes = HALF && !k->wipes && !k->core_only; /* those two need every remaining node to vote */
+    k->refusals = DRAW(4) == 0;
 #undef DRAW
 #undef HALF
 }

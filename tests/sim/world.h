@@ -41,6 +41,7 @@ struct knobs {
     bool members;         /* the set of servers changes */
     bool wipes;           /* a machine loses its disk and comes back as a new server; with `members` */
     bool volumes;         /* nodes check their volumes, and come back on empty ones under their old ids */
+    bool refusals;        /* followers learn at once that a process has ended, and sometimes falsely */
     bool snapshots;
     /* Disks. */
     bool freezes, slow_disks, sync_errors;

@@ -31,6 +31,10 @@
 #define BIT(n) (1u << (n))
 /* How often held requests are tried again without any news, and deadlines are looked at. */
 #define REQUEST_TIMER_MS 20
+/* A new leader refuses requests until its first entry is committed, and does not announce that moment.  For
+ * the first EAGER_MS of a request, a follower therefore asks again after EAGER_RETRY_MS. */
+#define EAGER_MS       200
+#define EAGER_RETRY_MS 2
 
 #define AFTER (BIT(REQUEST_START) | BIT(REQUEST_WATCHING) | BIT(REQUEST_DONE)) /* after a call of any kind */
 static const uint8_t request_next[REQUEST_STATE_NR] = {
@@ -268,6 +272,8 @@ static bool is_repeatable(const struct request *r)
            (r->face != NULL && r->face->repeatable);
 }
 
+static void on_timer(uv_timer_t *timer);
+
 /* Nobody does it now: wait for news, or give up. */
 static void hold(struct request *r)
 {
@@ -276,6 +282,10 @@ static void hold(struct request *r)
     uint64_t waited_ms = uv_now(r->node->loop) - r->started_ms;
     bool give_up =
         r->never_forward || r->node->state != NODE_RUNNING || waited_ms >= r->node->config->hold_ms;
+    uv_timer_t *timer = &r->node->requests->timer;
+    if (!give_up && r->state == REQUEST_FORWARDED && r->status == ASSENT_NO_LEADER && waited_ms < EAGER_MS &&
+        uv_timer_get_due_in(timer) > EAGER_RETRY_MS)
+        uv_timer_start(timer, on_timer, EAGER_RETRY_MS, REQUEST_TIMER_MS);
     if (!give_up)
         request_move(r, REQUEST_HELD);
     else if (r->uncertain)

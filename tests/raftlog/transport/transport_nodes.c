@@ -87,7 +87,8 @@ static void on_closed(void *data)
 
 struct transport_callbacks callbacks_of(struct node *n)
 {
-    return (struct transport_callbacks){n, on_message, on_adopt, on_stranger, on_removed, on_link, on_event};
+    return (struct transport_callbacks){n,          on_message, on_adopt, on_stranger,
+                                        on_removed, on_link,    on_event, NULL};
 }
 
 struct transport_config config_of(uint64_t id)
