@@ -1,8 +1,8 @@
 """Real nodes on networks that misbehave: closed streams, one-way links, dropped flows and HTTP/2 servers with limits.
 
-    python3 networks.py BUILD [nginx]
+    python3 networks.py BUILD [nginx|haproxy]
 
-With `nginx` it runs only the case that needs that program."""
+With the name of a proxy it runs only the case that needs that program."""
 import contextlib
 import http.server
 import os
@@ -175,6 +175,33 @@ def nginx_with_few_requests_per_connection_fails_no_call(cluster):
         assert count_failures(cluster, xid) == 0
 
 
+def haproxy_that_closes_connections_fails_no_call(cluster):
+    """The first listener closes each connection after one response; the second speaks HTTP/2, four streams at a time."""
+    closing, narrow = free_ports(2)
+    pem = cluster.write_file("haproxy.pem", "".join((cluster.folder / "certs" / name).read_text()
+                                                    for name in ("node-1.pem", "node-1-key.pem")))
+    settings = cluster.write_file("haproxy.cfg", f"""global
+            maxconn 400
+            nbthread 1
+            tune.h2.max-concurrent-streams 4
+        defaults
+            mode http
+            option http-buffer-request
+            timeout client {PATIENCE_S}s
+        frontend closing
+            bind 127.0.0.1:{closing}
+            option httpclose
+            http-request return status 200
+        frontend narrow
+            bind 127.0.0.1:{narrow} ssl crt {pem} alpn h2
+            http-request return status 200\n""")
+    cluster.spawn("haproxy", "-db", "-f", settings)
+    until(lambda: is_listening(closing) and is_listening(narrow), "HAProxy listens")
+    for xid, url in ("closing", f"http://127.0.0.1:{closing}/take"), ("narrow", f"https://127.0.0.1:{narrow}/take"):
+        run_saga(cluster, xid, [url] * 100, payload={"n": 1})
+        assert count_failures(cluster, xid) == 0, xid
+
+
 def a_follower_that_cannot_connect_to_the_leader_is_not_ready(build):
     cluster = Cluster(build, size=3)
     relays = [Relay(target, port) for target, port in zip(free_ports(3), cluster.peers)]
@@ -191,14 +218,15 @@ def a_follower_that_cannot_connect_to_the_leader_is_not_ready(build):
         cut[0].await_ready()
 
 
-def main(build, nginx=None):
+def main(build, proxy=None):
     tests = [a_closed_stream_frees_its_slot_and_a_half_closed_one_goes_on, a_retry_takes_no_second_dead_connection,
              http_1_1_required_is_no_failure, a_stream_refused_by_goaway_is_no_failure_unless_all_are]
-    if nginx:
+    if proxy:
         os.environ["PATH"] += ":/usr/sbin"
-        require("nginx")
+        require(proxy)
         isolate_network()
-        tests = [nginx_with_few_requests_per_connection_fails_no_call]
+        tests = [{"nginx": nginx_with_few_requests_per_connection_fails_no_call,
+                  "haproxy": haproxy_that_closes_connections_fails_no_call}[proxy]]
     cluster = Cluster(build, options=["--event-streams", 1, "--event-heartbeat-ms", 600000, "--tls-ca-file", "certs/ca.pem",
                                       "--branch-timeout-ms", PATIENCE_S * 1000, "--branch-calls-per-host", 1000])
     cluster.ctl("cert", "init", "--dir", cluster.folder / "certs", "127.0.0.1", check=True)
@@ -206,7 +234,7 @@ def main(build, nginx=None):
         for test in tests:
             test(cluster)
             print(f"[ok] {test.__name__}", flush=True)
-    if not nginx:
+    if not proxy:
         a_follower_that_cannot_connect_to_the_leader_is_not_ready(build)
 
 
