@@ -137,18 +137,21 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
  * DTM finds the words anywhere in the body, also inside others; in native style they must be what the answer
  * says (call_outcome.h), because data may hold them.  In native style confirm and cancel know only success
  * and error: they must succeed in the end. */
-static enum sm_outcome classify_dtm(const struct caller_call *http, int status)
+static enum sm_outcome classify_dtm(const struct caller_call *http, int status, bool *unreadable)
 {
     if (status == 425 || caller_answer_has(http, CALLER_WORD_ONGOING))
         return SM_OUTCOME_ONGOING;
     if (status == 409 || caller_answer_has(http, CALLER_WORD_FAILURE))
         return SM_OUTCOME_FAILURE;
-    return status == 200 ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
+    *unreadable = caller_answer_size(http) > CALLER_READ_MAX;
+    return status == 200 && !*unreadable ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
 }
 
 static enum call_outcome find_word(const struct caller_call *http)
 {
     const uint64_t size = caller_answer_size(http);
+    if (size > CALLER_READ_MAX) /* a word may be in the part that was not read */
+        return CALL_ERROR;
     if (size > READ_ALWAYS_BYTES && !caller_answer_has(http, CALLER_WORD_ONGOING) &&
         !caller_answer_has(http, CALLER_WORD_FAILURE))
         return CALL_SUCCESS;
@@ -173,8 +176,8 @@ static enum sm_outcome classify(const struct call *c, int status, bool *unreadab
 {
     if (status == 0)
         return PLANTED(TIMEOUT_IS_SUCCESS) ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
-    const enum sm_outcome outcome =
-        c->style == SM_STYLE_DTM ? classify_dtm(c->http, status) : classify_native(c, status, unreadable);
+    const enum sm_outcome outcome = c->style == SM_STYLE_DTM ? classify_dtm(c->http, status, unreadable)
+                                                             : classify_native(c, status, unreadable);
     return outcome == SM_OUTCOME_SUCCESS && c->jsonrpc ? answer_jsonrpc(caller_answer(c->http)) : outcome;
 }
 

@@ -20,9 +20,10 @@
 #include "common/codec/commands/all.h"
 
 #define CALLER_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
-#define CALLER_BODY_KEPT       4100          /* bytes of an answer that are kept for the error text */
-#define CALLER_BODY_MAX        (1024 * 1024) /* bytes of an answer after which the call is cut off */
-#define CALLER_HEAD_MAX        (64 * 1024)   /* bytes of all status lines and headers after which it fails */
+#define CALLER_BODY_KEPT       4100               /* bytes of an answer that are kept for the error text */
+#define CALLER_BODY_MAX        (1024 * 1024)      /* most bytes of an answer that are kept */
+#define CALLER_READ_MAX        (16 * 1024 * 1024) /* bytes after which the call is cut off */
+#define CALLER_HEAD_MAX        (64 * 1024) /* bytes of all status lines and headers after which it fails */
 /* Longest URL: a branch's, and what a style appends to it. */
 #define CALLER_URL_BYTES_MAX (ASSENT_URL_BYTES_MAX + 2048)
 #define CALLER_HEADERS_MAX   160 /* of one call: 64 of the branch, 64 of the transaction, our own */

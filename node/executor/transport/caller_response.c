@@ -140,14 +140,14 @@ static bool keep_bytes(struct caller_response *r, const char *data, size_t size)
 /* The status of a gRPC call follows the reply, which is therefore read to its end. */
 static bool is_cut_off(const struct caller_response *r)
 {
-    return r->size > CALLER_BODY_MAX && !(r->grpc && r->coding == DECODER_IDENTITY);
+    return r->size > CALLER_READ_MAX && !(r->grpc && r->coding == DECODER_IDENTITY);
 }
 
 static bool add_decoded(void *response, const char *data, size_t size)
 {
     struct caller_response *r = response;
-    if (r->size < CALLER_BODY_MAX)
-        find_words(r, data, size < CALLER_BODY_MAX - r->size ? size : (size_t)(CALLER_BODY_MAX - r->size));
+    if (r->size < CALLER_READ_MAX)
+        find_words(r, data, size < CALLER_READ_MAX - r->size ? size : (size_t)(CALLER_READ_MAX - r->size));
     if (!keep_bytes(r, data, size))
         return false;
     r->size += size;

@@ -39,7 +39,7 @@ void response_begin(struct caller_response *r, int status);
 bool response_count_head(struct caller_response *r, size_t size);
 /* A header or, once `head_ended` is set, a trailer. */
 void response_add_header(struct caller_response *r, struct assent_bytes name, struct assent_bytes value);
-/* A piece of the body as it travels.  False: it takes no more, because it has CALLER_BODY_MAX bytes or
+/* A piece of the body as it travels.  False: it takes no more, because it has CALLER_READ_MAX bytes or
  * because of `failure`. */
 bool response_add_body(struct caller_response *r, const void *data, size_t size);
 /* Nothing more will come.  Sets `failure` if the head or the encoded body is incomplete.  A gRPC reply

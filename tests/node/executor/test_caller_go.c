@@ -215,10 +215,7 @@ static void responses_of_any_size_arrive(void **state)
             const struct outcome r = ASK(*state, s, "reply", bytes_of(sizes[i]));
             const uint64_t size = strtoull(sizes[i], NULL, 10);
             expect_ok(r, NULL);
-            if (is_grpc(s) || size <= CALLER_BODY_MAX)
-                assert_int_equal(r.size, size);
-            else
-                assert_in_range(r.size, CALLER_BODY_MAX + 1, size - 1);
+            assert_int_equal(r.size, size);
         }
     }
 }

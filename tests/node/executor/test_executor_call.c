@@ -67,9 +67,9 @@ static void answers_of_either_style(void **state)
         {"/status/500", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
         {"/later", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
         {"/gzip", SM_OUTCOME_FAILURE, SM_OUTCOME_FAILURE},
-        {"/big", SM_OUTCOME_SUCCESS, SM_OUTCOME_FAILURE},    /* searched to its end; data in native style */
-        {"/bigger", SM_OUTCOME_SUCCESS, SM_OUTCOME_SUCCESS}, /* cut off before it */
-        {"/bomb", SM_OUTCOME_SUCCESS, SM_OUTCOME_SUCCESS},
+        {"/big", SM_OUTCOME_SUCCESS, SM_OUTCOME_FAILURE},  /* searched to its end; data in native style */
+        {"/bigger", SM_OUTCOME_ERROR, SM_OUTCOME_FAILURE}, /* too large to be parsed */
+        {"/bomb", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},     /* not read to its end */
         {"/moved", SM_OUTCOME_SUCCESS, SM_OUTCOME_SUCCESS},
         {"/redirect", SM_OUTCOME_ERROR, SM_OUTCOME_SUCCESS},
         {"/circle", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
@@ -254,7 +254,7 @@ static void json_rpc_codes_decide(void **state)
         {"/status/200?method=take", SM_OUTCOME_ERROR}, /* no JSON-RPC */
         {"/status/409?method=take", SM_OUTCOME_FAILURE},
         {"/big?method=take", SM_OUTCOME_FAILURE}, /* in native style it is no JSON-RPC */
-        {"/bigger?method=take", SM_OUTCOME_ERROR},
+        {"/bigger?method=take", SM_OUTCOME_FAILURE},
     };
     struct world *w = *state;
     world_executor(w, (struct executor_config){0});
@@ -263,7 +263,7 @@ static void json_rpc_codes_decide(void **state)
         snprintf(xid, sizeof(xid), "t%zu", i);
         action(w, xid, i % 2 ? SM_STYLE_DTM : SM_STYLE_NATIVE, rows[i / 2].path,
                ",'protocol':'json-rpc','payload':{'n':1}");
-        bool data = i % 2 == 0 && strncmp(rows[i / 2].path, "/big?", 5) == 0;
+        bool data = i % 2 == 0 && strncmp(rows[i / 2].path, "/big", 4) == 0;
         assert_int_equal(outcome(w, xid), data ? SM_OUTCOME_ERROR : rows[i / 2].outcome);
         assert_memory_equal(w->p.last, "POST /", 6);
         assert_null(strstr(w->p.last, "gid="));
