@@ -17,6 +17,7 @@ add_library(assent_codec STATIC
     codec/commands/clocks.c
     codec/commands/transactions.c
     codec/frame.c
+    codec/mask.c
     codec/parameters.c
     codec/prepared.c
     codec/role.c

@@ -134,6 +134,7 @@ add_library(assent_node STATIC
     api/dtm/dtm_metrics.c
     api/dtm/dtm_openapi.c
     api/dtm/dtm_read.c
+    api/dtm/dtm_registry.c
     api/dtm/dtm_routes.c
     api/dtm/dtm_rpc.c
     api/dtm/dtm_view.c
@@ -172,6 +173,7 @@ add_library(assent_node STATIC
     api/request/request_large.c
     api/request/request_limits.c
     api/request/request_page.c
+    api/request/request_services.c
     api/request/request_step.c
     api/rpc/rpc.c
     api/rpc/rpc_frame.c

@@ -438,6 +438,8 @@ static void put_seata(struct node *node, struct text *out)
 {
     struct seata_metrics m;
     seata_metrics(node->seata, &m);
+    gauge(out, "dtm_other_coordinators", "Entries of other coordinators that etcd lists under dtm-register.",
+          node->other_dtm_coordinators);
     gauge(out, "seata_connections", "Open Seata connections.", m.connections);
     gauge(out, "seata_managers", "Open connections of Seata resource managers.", m.managers);
     gauge(out, "seata_other_coordinators",

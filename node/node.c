@@ -17,6 +17,7 @@
 #include "common/call/signature.h"
 #include "common/codec/bytes.h"
 #include "node/api/dtm/dtm.h"
+#include "node/api/dtm/dtm_registry.h"
 #include "node/api/grpc/grpc.h"
 #include "node/api/http/http.h"
 #include "node/api/http/request_http.h"
@@ -389,6 +390,9 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
         status = spans_open(node->spans, node, &caller);
     if (status == ASSENT_OK)
         status = seata_open_nacos(node->seata, &caller, err, err_size);
+    if (status == ASSENT_OK)
+        status = dtm_registry_open(&node->dtm_registry, node, grpc_address_at(node->grpc, 0), &caller, err,
+                                   err_size);
     if (status == ASSENT_OK)
         status = open_log(node, err, err_size);
     if (status == ASSENT_OK)

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "node/api/dtm/dtm.h"
+#include "node/api/dtm/dtm_registry.h"
 #include "node/api/grpc/grpc.h"
 #include "node/api/http/http.h"
 #include "node/api/http/request_http.h"
@@ -227,13 +228,16 @@ static void stop_poll(struct node *node)
         requests_wake(node->requests); /* held ones are refused now */
     }
     bool idle = http_busy(node->http) == 0 && rpc_busy(node->rpc) == 0 && grpc_busy(node->grpc) == 0 &&
-                seata_busy(node->seata) == 0 && node->forward->jobs == 0;
+                seata_busy(node->seata) == 0 && node->forward->jobs == 0 &&
+                !dtm_registry_is_busy(node->dtm_registry);
     if (node->state == NODE_DRAINING && (idle || (late && handing_ms >= replies_ms))) {
         move(node, NODE_CLOSING);
         uv_timer_stop(&node->stop_timer);
         uv_timer_stop(&node->due_timer);
         uv_timer_stop(&node->keep_timer);
         state_look_stop(node);
+        dtm_registry_close(node->dtm_registry);
+        node->dtm_registry = NULL;
         alerts_close(node->alerts);
         spans_close(node->spans);
         outcomes_close(node->outcomes);
@@ -267,6 +271,7 @@ void node_close(struct node *node)
 void node_unwind(struct node *node)
 {
     state_look_stop(node);
+    dtm_registry_close(node->dtm_registry);
     alerts_close(node->alerts);
     spans_close(node->spans);
     outcomes_close(node->outcomes);

@@ -63,6 +63,7 @@ add_library(assent_statemachine STATIC
     transactions/database_use.c
     transactions/doubt.c
     transactions/fate.c
+    transactions/import.c
     transactions/message.c
     transactions/namespaces.c
     transactions/nest.c

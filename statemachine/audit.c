@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/codec/chain.h"
+#include "common/codec/mask.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/archive_lookup.h"
 #include "statemachine/archive_queue.h"
@@ -175,6 +176,11 @@ void audit_put(struct apply *a, const struct audit *e)
     assert(e->act.size <= ACT_BYTES_MAX && e->reason.size <= AUDIT_REASON_BYTES_MAX);
     if (e->xid.size > 0)
         scoped_name(e->xid, &r.ns);
+    uint8_t reason[AUDIT_REASON_BYTES_MAX], subject[AUDIT_SUBJECT_BYTES_MAX];
+    if (a->level >= LEVEL_MASKED) {
+        r.reason = mask_credentials(r.reason, reason);
+        r.subject = mask_credentials(r.subject, subject);
+    }
     if (a->level >= LEVEL_AUDIT_CHAIN)
         link_next(a, &r);
     row_put_all(&w, &r);

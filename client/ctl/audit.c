@@ -15,6 +15,7 @@
 #include "client/ctl/ctl.h"
 #include "common/codec/bytes.h"
 #include "common/codec/chain.h"
+#include "common/codec/mask.h"
 
 #define PAGE_ROWS 1000
 
@@ -107,7 +108,13 @@ static void verify_row(struct verify *v, const json_t *row)
     struct chain_hash made = hash_of(v, row, previous);
     const bool hidden = json_is_true(json_object_get(row, "hidden"));
     v->hidden += hidden;
-    if (!readable || (!hidden && !same(&made, &hash)))
+    /* A row from before LEVEL_MASKED is hashed with the credentials that it is shown without. */
+    const bool masked =
+        !hidden && !same(&made, &hash) &&
+        (mask_finds_placeholder(text_of(row, "subject")) || mask_finds_placeholder(text_of(row, "reason")));
+    if (masked)
+        show_error("link %" PRIu64 " is shown with masked credentials, so its content is not verified", link);
+    if (!readable || (!hidden && !masked && !same(&made, &hash)))
         fault(v, link, "it was changed: its hash is that of another row");
     if (link == v->noted && !same(&v->noted_hash, &hash))
         fault(v, link, "its hash is not the one that was noted");

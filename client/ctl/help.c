@@ -119,6 +119,12 @@ static const struct help others[] = {
      "--secret-file FILE signs the calls and checks bad signatures. --header 'NAME: VALUE' adds a header. "
      "--rounds N repeats each race (default 10). Exits with status 1 if a check fails, or else 4 if one is "
      "inconclusive."},
+    {"dtm", "import", "URL [--page-size N]", "copy topics and finished transactions' outcomes from DTM", NULL,
+     "URL is DTM's HTTP address, such as http://dtm:36789. DTM is only read, N transactions at a time "
+     "(default 1000), and what the cluster has already is kept, so the command can be repeated. It lists "
+     "the transactions that are still open at DTM and whatever it could not import, and exits with status 1 "
+     "if there are any.",
+     .audited = true},
     {"faults", "show", "", "list the rules for simulated faults", NULL, NULL},
     {"faults", "set", "RULE...", "replace the rules for simulated faults on every node", NULL,
      "The nodes must run with --allow-simulated-faults. A node that restarts has the rules of --simulate "

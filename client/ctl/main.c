@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
+#include "client/ctl/dtm_import.h"
 #include "client/ctl/participant/participant.h"
 #include "common/value.h"
 #include "common/version.h"
@@ -100,6 +101,8 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
         return key_main(ctl, argc - 1, argv + 1);
     if (strcmp(argv[0], "participant") == 0 && argc > 1 && strcmp(argv[1], "check") == 0)
         return participant_run_check(ctl, argc - 2, argv + 2);
+    if (strcmp(argv[0], "dtm") == 0 && argc > 1 && strcmp(argv[1], "import") == 0)
+        return dtm_run_import(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "faults") == 0 && argc > 1 && help_knows("faults", argv[1]))
         return faults_main(ctl, argv[1], argc - 2, argv + 2);
     if (strcmp(argv[0], "status") == 0)

@@ -74,12 +74,35 @@ static bool are_addresses(struct assent_bytes list)
     return true;
 }
 
+/* `query` is at the question mark of etcd:///ADDRESSES?key=KEY/package.Service/Method. */
+static bool parse_key_in_query(struct assent_bytes url, const uint8_t *query, struct service_url *out)
+{
+    static const char parameter[] = "?key=";
+    const uint8_t *end = url.base + url.size, *slashes = memchr(url.base, '/', url.size);
+    if (out->kind != SERVICE_GO_ZERO || query - slashes <= 3 || slashes[2] != '/' ||
+        (size_t)(end - query) < sizeof parameter || memcmp(query, parameter, sizeof parameter - 1) != 0)
+        return false;
+    const uint8_t *key = query + sizeof parameter - 1, *method = memchr(key, '/', (size_t)(end - key));
+    const uint8_t *last = memrchr(key, '/', (size_t)(end - key));
+    if (method == NULL || method == key || last - method < 2 || last == end - 1 ||
+        memchr(method + 1, '/', (size_t)(last - method - 1)) != NULL ||
+        memchr(key, '?', (size_t)(end - key)) != NULL || memchr(key, '&', (size_t)(method - key)) != NULL)
+        return false;
+    out->registry = slice(slashes + 3, query);
+    out->name = slice(key, method);
+    out->method = slice(method, end);
+    out->key_in_query = true;
+    return are_addresses(out->registry);
+}
+
 bool service_url_parse(struct assent_bytes url, struct service_url *out)
 {
     *out = (struct service_url){.kind = service_url_classify(url)};
-    if (out->kind == SERVICE_NONE || memchr(url.base, '?', url.size) != NULL ||
-        memchr(url.base, '#', url.size) != NULL)
+    if (out->kind == SERVICE_NONE || memchr(url.base, '#', url.size) != NULL)
         return false;
+    const uint8_t *query = memchr(url.base, '?', url.size);
+    if (query != NULL)
+        return parse_key_in_query(url, query, out);
     const uint8_t *end = url.base + url.size, *registry = memchr(url.base, '/', url.size);
     registry += 2;
     const uint8_t *path = memchr(registry, '/', (size_t)(end - registry));

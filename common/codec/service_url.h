@@ -3,6 +3,7 @@
  *   dns:///HOST:PORT/package.Service/Method
  *   direct:///HOST:PORT,HOST:PORT/package.Service/Method
  *   etcd://[ETCD:PORT,...]/KEY/package.Service/Method         go-zero; discov:// is the same
+ *   etcd:///ETCD:PORT,...?key=KEY/package.Service/Method      current go-zero; KEY is URL-encoded
  *   discovery://[ETCD:PORT,...]/NAME/package.Service/Method   Kratos
  *
  * The state machine accepts what service_url_parse() accepts, so a change needs a feature level. */
@@ -14,6 +15,7 @@
 #include "assent/types.h"
 
 #define SERVICE_ADDRESS_BYTES_MAX 260
+#define LEVEL_KEY_IN_QUERY        12
 
 enum service_kind { SERVICE_NONE, SERVICE_DNS, SERVICE_DIRECT, SERVICE_GO_ZERO, SERVICE_KRATOS };
 
@@ -23,6 +25,7 @@ struct service_url {
     struct assent_bytes registry; /* addresses, separated by commas; may be empty */
     struct assent_bytes name;     /* with dns and direct: addresses */
     struct assent_bytes method;   /* "/package.Service/Method", the end of the URL */
+    bool key_in_query;            /* `name` is URL-encoded */
 };
 
 /* By the scheme alone, in any letter case. */

@@ -2,6 +2,7 @@
 #include "node/archive/batch.h"
 
 #include "common/codec/command.h"
+#include "common/codec/mask.h"
 #include "node/archive/document.h"
 
 /* Of the encoded records.  Converting so much occupies the event loop for a few milliseconds. */
@@ -56,6 +57,8 @@ static void add_record(void *data, const struct sm_record *record)
     struct text *out = &batch->tables[record->kind];
     const struct codec_node *map = codec_parse(&batch->arena, record->map);
     batch->failed |= map == NULL;
+    if (record->kind != SM_RECORD_AUDIT) /* its hash covers the text as it was stored */
+        mask_tree(&batch->arena, map);
     write_number(out, out->size > 1 ? ",{\"r\":" : "{\"r\":", (int64_t)record->number);
     text_cstr(out, ",\"n\":");
     json_quote(out, record->ns);

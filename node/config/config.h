@@ -66,7 +66,7 @@ struct config {
     uint64_t spans_sample;
     uint64_t events_kept, event_streams, event_heartbeat_ms;
     struct config_list dtm_http, dtm_grpc;
-    char *dtm_namespace;
+    char *dtm_namespace, *dtm_register, *dtm_advertise;
     struct config_list seata;
     char *seata_advertise, *seata_login_file;
     struct config_list seata_nacos;

@@ -227,6 +227,11 @@ const struct option_def config_options[] = {
      "Additional HTTP listen address for DTM clients, which expect port 36789; repeatable."},
     {OPTIONS_DTM, "dtm-grpc", LISTENERS(dtm_grpc), NULL, 0, 0, "host:port",
      "gRPC listen address for DTM clients, which expect port 36790; repeatable."},
+    {OPTIONS_DTM, "dtm-register", TEXT(dtm_register), NULL, 0, 0, "URL",
+     "Register --dtm-grpc in the etcd of --call-etcd: etcd:///KEY for go-zero, discovery:///NAME for "
+     "Kratos."},
+    {OPTIONS_DTM, "dtm-advertise", TEXT(dtm_advertise), NULL, 0, 0, "host:port",
+     "Address that --dtm-register publishes. Default: --host with the port of --dtm-grpc."},
     {OPTIONS_DTM, "dtm-namespace", TEXT(dtm_namespace), NULL, 0, 0, NULL,
      "Namespace of the transactions of DTM clients, which cannot specify one. Default: the default "
      "namespace."},

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/codec/mask.h"
 #include "common/codec/seata_url.h"
 #include "common/codec/service_url.h"
 #include "node/databases/databases.h"
@@ -29,7 +30,9 @@ void place_of(struct assent_bytes url, struct place *place)
     size_t user = keeps ? 0 : user_size(url, at);
     assert(url.size <= sizeof(place->text));
     place->size = place->host_size = 0;
-    for (size_t i = 0; i < url.size && url.base[i] != '?' && url.base[i] != '#'; i++) {
+    struct service_url service;
+    const bool is_service = service_url_parse(url, &service); /* its query is the name of the service */
+    for (size_t i = 0; i < url.size && (is_service || (url.base[i] != '?' && url.base[i] != '#')); i++) {
         char b = (char)url.base[i];
         if (i >= at && i < at + user)
             continue;
@@ -40,9 +43,11 @@ void place_of(struct assent_bytes url, struct place *place)
     }
     if (place->host_size == 0) /* there is no path */
         place->host_size = place->size;
-    struct service_url service;
-    if (service_url_parse(url, &service)) /* one etcd lists many services */
+    if (is_service) /* one etcd lists many services */
         place->host_size = place->size - (uint32_t)service.method.size;
+    char *path = place->text + place->host_size;
+    const struct assent_bytes plain = {(const uint8_t *)path, place->size - place->host_size};
+    place->size = place->host_size + (uint32_t)mask_credentials(plain, path).size;
 }
 
 static bool is_id(const char *segment, size_t size)

@@ -40,6 +40,7 @@ struct certificates;
 struct clients;
 struct databases;
 struct dtm;
+struct dtm_registry;
 struct executor;
 struct forward;
 struct grpc;
@@ -101,6 +102,8 @@ struct node {
     struct rpc *rpc;
     struct seata *seata;
     struct grpc *grpc;
+    struct dtm_registry *dtm_registry; /* NULL: not used */
+    uint32_t other_dtm_coordinators;   /* entries that etcd lists beside those of this cluster */
     struct executor *executor;
     struct networks *networks; /* where calls may go */
     struct seal *seal;         /* keys of sealed texts; NULL: there are none */

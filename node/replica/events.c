@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/mask.h"
+
 /* Memory of events comes in multiples of this, so that one fits into another's place. */
 #define RECORD_ALIGN 64u
 
@@ -111,6 +113,12 @@ static void keep_text(struct event_record *r, size_t *at, struct assent_bytes *t
     *at += text->size;
 }
 
+static void mask_text(struct event_record *r, struct assent_bytes *text)
+{
+    if (text->size > 0)
+        *text = mask_credentials(*text, r->bytes + (text->base - r->bytes));
+}
+
 /* Memory for `size` bytes: when the ring is full, that of its oldest event, if it is neither too small nor
  * far too large. */
 static struct event_record *record_new(struct events *es, size_t size)
@@ -142,6 +150,9 @@ void events_record(void *events, const struct sm_event *event)
     keep_text(r, &at, &r->event.url);
     keep_text(r, &at, &r->event.error);
     keep_text(r, &at, &r->event.traceparent);
+    mask_text(r, &r->event.detail);
+    mask_text(r, &r->event.url);
+    mask_text(r, &r->event.error);
     assert(at == texts && r->size <= EVENTS_BYTES_MAX);
     assert(event_id_compare(event_id_of(event), es->floor) > 0);
     while (es->bytes + r->size > EVENTS_BYTES_MAX)

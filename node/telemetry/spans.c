@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
+#include "common/codec/text.h"
 #include "node/executor/span_ids.h"
 #include "node/replica/context.h"
 #include "node/telemetry/outcomes.h"
@@ -198,7 +200,9 @@ void spans_called(struct spans *sp, const struct executor_called *c)
     put_text(out, "assent.branch", c->branch);
     put_text(out, "url.full", c->place);
     put_number(out, "assent.attempt", c->attempt);
-    put_end(out, failed ? CODE_ERROR : CODE_UNSET, bytes_of(c->error));
+    char error[CALL_ERROR_BYTES_MAX];
+    put_end(out, failed ? CODE_ERROR : CODE_UNSET,
+            mask_credentials(text_cut(bytes_of(c->error), sizeof error), error));
     span_put(sp);
 }
 

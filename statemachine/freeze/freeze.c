@@ -20,6 +20,7 @@
 
 #include <stdio.h>
 
+#include "common/codec/mask.h"
 #include "common/codec/values.h"
 #include "common/planted.h"
 #include "statemachine/audit.h"
@@ -604,10 +605,21 @@ static int remove_released(struct apply *a, struct assent_bytes xid, struct asse
     return rv;
 }
 
+/* Such a freeze would not exclude the row lock that it means (rows.h). */
+static bool names_unmasked_row(const struct apply *a, struct assent_bytes resource)
+{
+    const uint8_t *end = memmem(resource.base, resource.size, "^^^", 3);
+    return a->level >= LEVEL_MASKED && end != NULL &&
+           mask_finds_secret((struct assent_bytes){resource.base, (size_t)(end - resource.base)});
+}
+
 /* Freeze a resource for an ACTIVE transaction.  Asking again for what it has or waits for
  * changes nothing and answers with the present state. */
 int freeze(struct apply *a)
 {
+    if (names_unmasked_row(a, arg_bytes(a->command, FREEZE_RESOURCE)))
+        return refuse(a, ASSENT_INVALID,
+                      "resource: name the row with its password masked, as locks are listed");
     struct assent_bytes xid = arg_bytes(a->command, FREEZE_XID);
     struct assent_bytes resource = arg_bytes(a->command, FREEZE_RESOURCE);
     struct assent_bytes word = arg_bytes(a->command, FREEZE_MODE);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/codec/chain.h"
+#include "common/codec/mask.h"
 #include "common/codec/seata_locks.h"
 #include "statemachine/freeze/freeze.h"
 
@@ -134,6 +135,16 @@ static struct seata_locks read_locks(const struct apply *a, const struct rows *r
     return (struct seata_locks){.rest = rows->locks, .stops_early = a->level < LEVEL_MANY_ROWS};
 }
 
+/* The rows under the names that new locks get. */
+static struct rows mask_rows(const struct apply *a, const struct rows *rows,
+                             uint8_t out[ASSENT_URL_BYTES_MAX])
+{
+    struct rows masked = *rows;
+    if (a->level >= LEVEL_MASKED)
+        masked.resource = mask_credentials(rows->resource, out);
+    return masked;
+}
+
 /* The same as rows_check(), for a transaction that has so many `locks` already. */
 static int check_rows(struct apply *a, struct assent_bytes xid, const struct rows *rows, bool fail_fast,
                       uint32_t locks)
@@ -144,8 +155,17 @@ static int check_rows(struct apply *a, struct assent_bytes xid, const struct row
     struct name name;
     struct row row;
     uint32_t more = 0;
+    uint8_t buffer[ASSENT_URL_BYTES_MAX];
+    const struct rows masked = mask_rows(a, rows, buffer);
+    const bool renamed = !bytes_equal(masked.resource, rows->resource);
     while (seata_locks_next(&walk, &table, &key)) {
-        const struct assent_bytes resource = name_row(&name, rows, table, key);
+        if (renamed) { /* a lock from before LEVEL_MASKED still counts */
+            const struct assent_bytes old = name_row(&name, rows, table, key);
+            load_row(a, xid, old, &row);
+            if (row.state == ROW_TAKEN)
+                return held(a, xid, old, fail_fast);
+        }
+        const struct assent_bytes resource = name_row(&name, &masked, table, key);
         load_row(a, xid, resource, &row);
         if (row.state == ROW_TAKEN)
             return held(a, xid, resource, fail_fast);
@@ -171,8 +191,10 @@ void rows_take(struct apply *a, struct assent_bytes xid, const struct rows *rows
     struct assent_bytes table, key;
     struct name name;
     struct row row;
+    uint8_t buffer[ASSENT_URL_BYTES_MAX];
+    const struct rows masked = mask_rows(a, rows, buffer);
     while (seata_locks_next(&walk, &table, &key)) {
-        const struct assent_bytes resource = name_row(&name, rows, table, key);
+        const struct assent_bytes resource = name_row(&name, &masked, table, key);
         load_row(a, xid, resource, &row);
         assert(row.state != ROW_TAKEN);
         if (row.state == ROW_RELEASED)

@@ -5,7 +5,7 @@
  *
  * The frozen resource is RESOURCE^^^TABLE^^^KEY, as Seata itself names a row, so everybody else can
  * freeze it too, and finds it taken.  A name that is too long, or has control characters, ends in
- * "#" and a hash of all of it.
+ * "#" and a hash of all of it.  From LEVEL_MASKED on, the credentials in RESOURCE are masked (mask.h).
  *
  * A row belongs to the branch that locked it first; further branches of its transaction may lock it
  * again.  It is free when the transaction decides to commit, because then the databases have it for

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/codec/mask.h"
 #include "common/codec/service_url.h"
 #include "common/codec/text.h"
 #include "statemachine/transactions/database.h"
@@ -41,7 +42,10 @@ static bool url_ok(const struct apply *a, struct assent_bytes url)
     bool grpc =
         !http && a->level >= LEVEL_GRPC && (has_prefix(url, "grpc://") || has_prefix(url, "grpcs://"));
     struct service_url service;
-    bool discovered = a->level >= LEVEL_DISCOVERY && service_url_parse(url, &service);
+    bool discovered = a->level >= LEVEL_DISCOVERY && service_url_parse(url, &service) &&
+                      (!service.key_in_query || a->level >= LEVEL_KEY_IN_QUERY);
+    if (a->level >= LEVEL_MASKED && mask_finds_placeholder(url))
+        return false;
     return (http || discovered || (grpc && url_names_method(url))) && url.size <= ASSENT_URL_BYTES_MAX &&
            !text_has_below(url, '!');
 }
@@ -50,6 +54,8 @@ int branch_url_check(struct apply *a, const char *field, struct assent_bytes url
 {
     if (url_ok(a, url))
         return ASSENT_OK;
+    if (a->level >= LEVEL_MASKED && mask_finds_placeholder(url))
+        return refuse(a, ASSENT_INVALID, "%s: its credentials are masked; give the real ones", field);
     if (a->level >= LEVEL_DISCOVERY && service_url_classify(url) != SERVICE_NONE)
         return refuse(a, ASSENT_INVALID,
                       "%s: dns:///HOST:PORT, direct:///HOST:PORT,..., etcd://HOST:PORT,.../KEY or "

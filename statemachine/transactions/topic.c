@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/mask.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/branch.h"
 
@@ -108,6 +109,20 @@ static uint32_t topic_find(const struct topic *t, struct assent_bytes url)
     return i;
 }
 
+/* The only subscriber that is shown with this URL; t->n: none, or several. */
+static uint32_t topic_find_masked(const struct topic *t, struct assent_bytes url)
+{
+    uint8_t shown[ASSENT_URL_BYTES_MAX];
+    uint32_t found = t->n, matches = 0;
+    for (uint32_t i = 0; i < t->n; i++) {
+        if (bytes_equal(mask_credentials(t->urls[i].url, shown), url)) {
+            found = i;
+            matches++;
+        }
+    }
+    return matches == 1 ? found : t->n;
+}
+
 static int topic_not_found(struct apply *a, struct assent_bytes name)
 {
     return refuse(a, ASSENT_NOT_FOUND, "no such topic: %.*s", (int)name.size, (const char *)name.base);
@@ -128,7 +143,10 @@ static void topic_act(struct apply *a, const char *act, struct assent_bytes name
     char text[ASSENT_NAME_BYTES_MAX + ASSENT_URL_BYTES_MAX + 2];
     snprintf(text, sizeof(text), "%.*s%s%.*s", (int)name.size, (const char *)name.base,
              url.size > 0 ? " " : "", (int)url.size, url.size > 0 ? (const char *)url.base : "");
-    audit_act(a, act, (struct assent_bytes){NULL, 0}, bytes_of(text), by);
+    /* here, because a subject that is cut may end inside a password */
+    const struct assent_bytes subject =
+        a->level >= LEVEL_MASKED ? mask_credentials(bytes_of(text), text) : bytes_of(text);
+    audit_act(a, act, (struct assent_bytes){NULL, 0}, subject, by);
 }
 
 /* Subscribe a URL; the first one makes the topic. */
@@ -170,6 +188,8 @@ int topic_unsubscribe(struct apply *a)
     if (!topic_load(a, ns, name, &t))
         return topic_not_found(a, name);
     uint32_t i = topic_find(&t, url);
+    if (i == t.n && a->level >= LEVEL_MASKED)
+        i = topic_find_masked(&t, url);
     if (t.n == 0) {
         rv = refuse(a, ASSENT_NOT_FOUND, "the topic is empty");
     } else if (i == t.n) {

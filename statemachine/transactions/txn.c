@@ -22,6 +22,7 @@
  * and Percolator for deciding in a log. */
 #include <stdio.h>
 
+#include "common/codec/mask.h"
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/archive_queue.h"
@@ -413,6 +414,8 @@ void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reaso
     if (reason.size > 0)
         memmove(t->why, reason.base, reason.size);
     t->reason = (struct assent_bytes){t->why, reason.size};
+    if (a->level >= LEVEL_MASKED)
+        t->reason = mask_credentials(t->reason, t->why);
 }
 
 /* Roll back, for a reason that is kept.  Idempotent as commit is. */

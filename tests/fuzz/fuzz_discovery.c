@@ -1,7 +1,9 @@
 /* Fuzzer of service URLs and of etcd's responses: only addresses become instances. */
 #include <assert.h>
+#include <stdlib.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
 #include "node/executor/discovery/etcd_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -11,6 +13,11 @@ static void check_instance(void *data, struct assent_bytes address, bool tls)
     (void)data;
     (void)tls;
     assert(service_is_address(address));
+}
+
+static void check_key(void *data, struct assent_bytes key)
+{
+    assert(key.size <= *(size_t *)data);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -25,5 +32,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const bool again = etcd_read_instances(input, &url, check_instance, NULL);
     const struct assent_bytes token = etcd_read_token(input);
     assert(well_formed == again && token.size <= size);
+    (void)etcd_read_keys(input, check_key, &size);
+    (void)etcd_read_lease(input);
+    void *masked = malloc(size + 1);
+    assert(masked != NULL && mask_credentials(input, masked).size <= size);
+    free(masked);
     return 0;
 }

@@ -33,6 +33,10 @@ add_test(NAME interface_slow_snapshot
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/slow_snapshot.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_slow_snapshot PROPERTIES TIMEOUT 300 LABELS cluster)
 
+# Masked credentials at every output, and the import from DTM.
+add_test(NAME interface_switching COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/switching.py ${CMAKE_BINARY_DIR})
+set_tests_properties(interface_switching PROPERTIES TIMEOUT 300 LABELS cluster)
+
 # gRPC participants that are named by service, with a real etcd.
 add_test(NAME interface_discovery
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/discovery.py ${CMAKE_BINARY_DIR})

@@ -206,6 +206,9 @@ def check_urls(client, spare):
             for method in "/pay.Pay/Debit", "/Debit", "/pay.Pay/Debit/", "/pay.Pay/Debit?a":
                 check("/api/v1/topics/{topic}", "url", f"{scheme}://{target}{method}")  # nothing is sent to the topic
             check("/api/v1/call-limits", "prefix", f"{scheme}://{target}", concurrency=1, by="ann", reason="a test")
+    for scheme in "etcd", "discov", "discovery":
+        for target in f"/{spare}?key=a%2Fb", f"/{spare},{spare}?key=a", f"{spare}/?key=a", "/?key=a", f"/{spare}?key=a&b":
+            check("/api/v1/topics/{topic}", "url", f"{scheme}://{target}/pay.Pay/Debit")
 
 
 def check_namespaces(bounds, document):

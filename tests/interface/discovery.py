@@ -116,6 +116,12 @@ class Etcd:
                   value=base64.b64encode(value.encode()).decode(), lease=lease)
         return lease
 
+    def read(self, directory):
+        """The values under the directory."""
+        reply = self.call("kv/range", key=base64.b64encode(f"{directory}/".encode()).decode(),
+                          range_end=base64.b64encode(f"{directory}0".encode()).decode())
+        return [base64.b64decode(entry["value"]).decode() for entry in reply.get("kvs", [])]
+
     def log_in(self):
         self.headers = {}
         self.headers = {"Authorization": self.call("auth/authenticate", name="root", password="密:码")["token"]}
@@ -208,6 +214,46 @@ def go_zero(node, etcd):
     return service, a
 
 
+def go_zero_with_the_key_in_the_query(node, etcd):
+    a = Instance()
+    etcd.register("shop/pay rpc/1", a.address)
+    node.reach(f"etcd:///127.0.0.1:{node.unused},{etcd.address}?key=shop%2Fpay+rpc", a)
+    for bad in "etcd:///h:1?key=", "etcd:///?key=k", "etcd://h:1/?key=k", "etcd:///h:1?key=k/x", "etcd:///h:1?key=k&a=b":
+        assert request(node.url + "/api/v1/transaction/saga", {"steps": [{"actionUrl": bad + METHOD}]})[0] == 400, bad
+
+
+def nodes_register(build, etcd):
+    """etcd asks for a login by now."""
+    options = ["--call-etcd", etcd.address, "--call-etcd-login-file", "login", "--dtm-register", "etcd:///dtm"]
+    cluster = Cluster(build, size=2, options=options, listeners=["dtm-grpc"])
+    cluster.write_file("login", "root:密:码")
+    first, second = cluster.nodes
+    addresses = cluster.list_addresses("dtm-grpc")
+    assert "etcd:///KEY" in first.run_refused("--dtm-register", f"etcd://{etcd.address}/dtm")
+    assert "--dtm-advertise" in first.run_refused("--dtm-advertise", "0.0.0.0:1")
+    other = etcd.register("dtm/7", "127.0.0.9:36790")
+    with cluster:
+        until(lambda: all(n.read_metric("dtm_other_coordinators") == 1 for n in cluster.nodes), "both see the other")
+        assert "etcd_other_coordinator" in first.read_log() and "etcd lists another" in cluster.ctl("status").stderr
+        assert etcd.read("dtm") == ["127.0.0.9:36790"]
+        etcd.call("lease/revoke", ID=other)
+        until(lambda: etcd.read("dtm") == addresses, "both nodes register")
+
+        def read_leases():
+            return [etcd.call("lease/timetolive", ID=lease["ID"]) for lease in etcd.call("lease/leases")["leases"]]
+        own = [lease["ID"] for lease in read_leases() if lease.get("grantedTTL") == "10"]
+        etcd.call("lease/revoke", ID=own[0])
+        until(lambda: etcd.read("dtm") == addresses, "a node whose lease is lost registers again")
+        other = etcd.register("dtm/7", "127.0.0.9:36790")
+        until(lambda: first.read_metric("dtm_other_coordinators") == 1, "the node reports the newcomer")
+        second.stop()
+        assert addresses[1] not in etcd.read("dtm")
+        second.start("--dtm-register", "discovery:///dtm", "--dtm-advertise", "dtm.example:1")
+        entry = json.loads(until(lambda: etcd.read("/microservices/dtm"), "the node registers for Kratos")[0])
+        assert (entry["name"], entry["endpoints"]) == ("dtm", ["grpc://dtm.example:1"]), entry
+        assert "etcd_registration_failed" not in first.read_log() + second.read_log()
+
+
 def kratos_with_a_login(node, etcd, anonymous):
     a, other = Instance(), Instance()
 
@@ -255,8 +301,10 @@ def main():
             with Node(sys.argv[1], etcd) as node:  # it stops with calls that still fail and look up
                 names_without_a_registry(node)
                 service, instance = go_zero(node, etcd)
+                go_zero_with_the_key_in_the_query(node, etcd)
                 register = kratos_with_a_login(node, etcd, service)
                 etcd_fails_and_returns(node, etcd, service, instance, register)
+            nodes_register(sys.argv[1], etcd)
         except BaseException:
             log.seek(0)
             print(log.read()[-4000:])

@@ -62,6 +62,8 @@ def transactions(c, url):
     c.postTransactionFinished(xid="x1")
     c.getTransactionXidEvidence(xid="t1")
     c.postTransactionResolve(xid="x1", branch="a")
+    c.postTransactionsImport(source="dtm", outcomes=[{"xid": xid, "mode": "SAGA", "status": "ROLLED_BACK"}
+                                                     for xid in ("imported", "x1")])
     c.postTransactionBegin(xid="t2", branches=[{"branch": "a", **branch}])
     c.postTransactionRollback(xid="t2", reason="no", waitMs=5000)
     c.postTransactionBegin(xid="x1", mode="XA")

@@ -51,6 +51,8 @@ def one_node(build):
     When something fails, the end of its log is shown."""
     participant = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Participant)
     threading.Thread(target=participant.serve_forever, daemon=True).start()
-    with Cluster(build) as cluster, socket.socket() as other:
+    with socket.socket() as other:
         other.bind(("127.0.0.1", 0))  # and nobody listens
-        yield cluster.nodes[0].url, f"http://127.0.0.1:{participant.server_port}/call", f"127.0.0.1:{other.getsockname()[1]}"
+        spare = f"127.0.0.1:{other.getsockname()[1]}"
+        with Cluster(build, options=["--call-etcd", spare]) as cluster:  # without it some service URLs are refused
+            yield cluster.nodes[0].url, f"http://127.0.0.1:{participant.server_port}/call", spare

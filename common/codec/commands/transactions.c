@@ -212,6 +212,20 @@ static const struct field txn_resolve_fields[] = {
     [TXN_RESOLVE_BRANCH] = NAME("branch", 0),
     END,
 };
+static const struct field imported_fields[] = {
+    [IMPORTED_XID] = TEXT("xid", FIELD_NAME | REQ, ASSENT_XID_BYTES_MAX),
+    [IMPORTED_MODE] = WORD("mode", REQ, "SAGA TCC XA MESSAGE WORKFLOW"),
+    [IMPORTED_STATUS] = WORD("status", REQ, "COMMITTED ROLLED_BACK"),
+    [IMPORTED_REASON] = TEXT("reason", 0, TEXT_BYTES_MAX),
+    [IMPORTED_RESULT] = TEXT("result", FIELD_BODY | FIELD_SECRET, ASSENT_PAYLOAD_BYTES_MAX),
+    END,
+};
+static const struct field txn_import_fields[] = {
+    [TXN_IMPORT_SOURCE] = NAME("source", REQ),
+    [TXN_IMPORT_TRANSACTIONS] = OBJECTS("outcomes", REQ, TXN_IMPORT_ROWS_MAX, imported_fields),
+    WHO_AND_WHY(TXN_IMPORT_BY),
+    END,
+};
 static const struct field txn_correct_fields[] = {
     [TXN_CORRECT_XID] = XID("xid", REQ),
     [TXN_CORRECT_BY] = NAME("by", REQ),

@@ -45,6 +45,8 @@
     X(COMMAND_TXN_FINISHED, 84, txn_finished, FOR(CLIENT), 4, EFFECT_FREES) \
     /* after its registration: another payload, or nothing is to be called */ \
     X(COMMAND_BRANCH_CHANGE, 85, branch_change, FOR(CLIENT), 5, EFFECT_DECIDES) \
+    /* the outcomes of transactions that another coordinator has finished */ \
+    X(COMMAND_TXN_IMPORT, 110, txn_import, FOR(OPERATOR), 12, EFFECT_BEGINS) \
     /* what is to become of a prepared branch: the recovery rule */ \
     X(COMMAND_TXN_RESOLVE, 86, txn_resolve, FOR(CLIENT), 8, EFFECT_DECIDES)
 
@@ -179,6 +181,9 @@ enum {
     TXN_ACT_BRANCH,
     TXN_ACT_DECISION /* of settle */
 };
+enum { TXN_IMPORT_SOURCE, TXN_IMPORT_TRANSACTIONS, TXN_IMPORT_BY, TXN_IMPORT_REASON };
+enum { IMPORTED_XID, IMPORTED_MODE, IMPORTED_STATUS, IMPORTED_REASON, IMPORTED_RESULT };
+#define TXN_IMPORT_ROWS_MAX 256
 enum { TXN_RESOLVE_PREPARED_ID, TXN_RESOLVE_XID, TXN_RESOLVE_BRANCH };
 enum {
     TXN_CORRECT_XID,

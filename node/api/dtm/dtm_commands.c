@@ -11,6 +11,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/codec/mask.h"
 #include "common/codec/text.h"
 #include "node/base/json.h"
 
@@ -207,7 +208,9 @@ static void put_custom_data(struct command_fields *f, const struct dtm_txn *t)
     put_int(dtm, "retry_count", t->retry_count);
     put_text(dtm, "custom_data", t->custom_data);
     put_text(dtm, "protocol", t->protocol);
-    put_text(dtm, "query_prepared", t->query_prepared);
+    char shown[ASSENT_URL_BYTES_MAX + 1]; /* calls use the command's own field */
+    shown[mask_credentials(text_cut(cstr_bytes(t->query_prepared), sizeof shown - 1), shown).size] = 0;
+    put_text(dtm, "query_prepared", shown);
     if (t->headers != NULL)
         json_object_set(dtm, "branch_headers", (json_t *)(uintptr_t)t->headers);
     json_t *root = json_pack("{so}", "dtm", dtm);

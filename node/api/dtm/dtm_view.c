@@ -10,6 +10,8 @@
 #include <time.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
+#include "common/codec/text.h"
 #include "node/api/dtm/dtm_private.h"
 
 static struct assent_bytes text_of(const struct codec_node *data, const char *key)
@@ -234,10 +236,13 @@ json_t *dtm_view_txn(const struct codec_node *data)
     put_int(txn, "next_cron_interval", int_of(data, "retryBaseMs") / 1000);
     put_text(txn, "result", text_of(data, "result"));
     put_text(txn, "rollback_reason", text_of(data, "reason"));
-    static const char *const kept[] = {"custom_data", "query_prepared"};
-    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++)
-        if (json_object_get(dtm, kept[i]) != NULL)
-            json_object_set(txn, kept[i], json_object_get(dtm, kept[i]));
+    if (json_object_get(dtm, "custom_data") != NULL)
+        json_object_set(txn, "custom_data", json_object_get(dtm, "custom_data"));
+    const char *query_url = json_string_value(json_object_get(dtm, "query_prepared"));
+    char masked[ASSENT_URL_BYTES_MAX];
+    if (query_url != NULL)
+        put_text(txn, "query_prepared",
+                 mask_credentials(text_cut(bytes_of(query_url), sizeof masked), masked));
     json_decref(dtm);
     return txn;
 }

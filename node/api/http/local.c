@@ -119,6 +119,7 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
                                                                : NULL,
         archive.missing > 0 ? "the archive has lost records" : NULL,
         node->other_coordinators > 0 ? "Nacos lists another coordinator under the same service name" : NULL,
+        node->other_dtm_coordinators > 0 ? "etcd lists another coordinator under the same key" : NULL,
         access_exposed(node->access) != NULL
             ? "no authentication: --insecure on an address that other machines can reach"
             : NULL,

@@ -32,9 +32,10 @@
 #define SERVICE                                                                                              \
     "(" GRPC ":/" SEGMENT "|" DNS ":///" INSTANCE "|" DIRECT ":///" INSTANCES "|" REGISTRY "://(" INSTANCES  \
     ")?(" SEGMENT ")+)"
-#define PARTICIPANT "(" HTTP "://[!-~]+|" SERVICE SEGMENT SEGMENT ")"
-#define URL         "^" PARTICIPANT "$"
-#define URL_OR_NONE "^" PARTICIPANT "?$"
+#define KEY_IN_QUERY "([Ee][Tt][Cc][Dd]|[Dd][Ii][Ss][Cc][Oo][Vv]):///" INSTANCES "[?]key=[!\\\"$%'-.0->@-~]+"
+#define PARTICIPANT  "(" HTTP "://[!-~]+|(" SERVICE "|" KEY_IN_QUERY ")" SEGMENT SEGMENT ")"
+#define URL          "^" PARTICIPANT "$"
+#define URL_OR_NONE  "^" PARTICIPANT "?$"
 
 /* As seata_url_read() takes them: %XX stands for what would end the part or is in no URL. */
 #define PART     "([!\\\"$&-.0->@-~]|%([01][0-9A-F]|2[035F]|[37]F))+"

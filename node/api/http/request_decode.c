@@ -11,6 +11,7 @@
 #include "node/api/http/stream.h"
 #include "node/api/http/wait.h"
 #include "node/api/request/request_access.h"
+#include "node/api/request/request_services.h"
 #include "node/config/serves.h"
 #include "node/replica/context.h"
 
@@ -71,6 +72,8 @@ static int encode(struct request *r, const struct command_session *session)
     status = special ? check_special(a, list)
                      : command_decode(r->tools.arena, bytes, r->route->kind == ROUTE_QUERY, true, &command,
                                       a->why, sizeof a->why);
+    if (status == ASSENT_OK && r->route->kind == ROUTE_COMMAND)
+        status = request_check_services(r->node->config, &command, a->why, sizeof a->why);
     if (status != ASSENT_OK)
         return status;
     r->special = special ? r->route->type : 0;

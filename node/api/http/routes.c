@@ -182,6 +182,9 @@ SHAPE(acts, "ActPage", LIST("acts", act), NEXT, ARCHIVE_MISSING);
 
 SHAPE(topic_changed, "TopicChanged", TEXT("topic"), UINT("version"), UINT("urlCount"));
 SHAPE(topic_removed, "TopicRemoved", TEXT("topic"));
+SHAPE(import_conflict, "ImportConflict", TEXT("xid"), WORD("status", WORDS_STATUS));
+SHAPE(imported, "Imported", UINT("imported"), UINT("existing"), LIST("conflicts", import_conflict));
+
 SHAPE(subscriber, "Subscriber", TEXT("url"), TEXT("remark"), TIME("subscribedUs"));
 SHAPE(topic, "Topic", TEXT("topic"), UINT("version"), UINT("urlCount"), LIST("urls", subscriber));
 SHAPE(topics, "TopicPage", LIST("topics", topic), NEXT);
@@ -365,6 +368,8 @@ const struct route routes[] = {
     {"POST", "/transaction/rollback", ROUTE_COMMAND, COMMAND_TXN_ROLLBACK, &standing, "Decide to roll back."},
     {"POST", "/transaction/resolve", ROUTE_COMMAND, COMMAND_TXN_RESOLVE, &resolved,
      "Get the recovery decision for a prepared branch; an unknown xid cannot commit afterwards."},
+    {"POST", "/transactions/import", ROUTE_COMMAND, COMMAND_TXN_IMPORT, &imported,
+     "Record the outcomes of transactions that another coordinator has finished."},
     {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_SAGA_SUBMIT, &begun,
      "Submit a saga with all its steps."},
     {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_BUSINESS_EXECUTE, &begun,

@@ -21,6 +21,8 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
+#include "common/codec/text.h"
 #include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
@@ -109,6 +111,9 @@ static void face_ended(struct request *r, int code, const struct codec_node *dat
 
 static void answer_error(struct request *r, int code, struct assent_bytes detail)
 {
+    uint8_t masked[CALL_ERROR_BYTES_MAX];
+    if (mask_finds_secret(detail))
+        detail = mask_credentials(text_cut(detail, sizeof masked), masked);
     if (code == ASSENT_FORBIDDEN)
         access_forbidden(r->node->access, &r->principal, detail);
     if (r->face != NULL) {

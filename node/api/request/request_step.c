@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
 #include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
@@ -42,6 +43,7 @@ int request_step(struct request *r, enum route_kind kind, struct assent_bytes by
 
 void request_open_result(const struct request *r, struct codec_arena *arena, const struct codec_node *data)
 {
+    mask_tree(arena, data);
     if (r->kind == ROUTE_LEADER)
         return;
     const struct request_reader reader = request_make_reader(

@@ -147,6 +147,7 @@ static void gone(struct tcp_door *door)
     }
     codec_arena_close(&rpc->frame_arena);
     codec_arena_close(&rpc->command_arena);
+    codec_writer_close(&rpc->masked);
     free(rpc);
 }
 
@@ -180,6 +181,7 @@ int rpc_open(struct rpc **out, struct node *node, char *err, size_t err_size)
     rpc->door.refuses_plain = strcmp(tls, "required") == 0 ? "this node wants TLS (--rpc-tls)" : NULL;
     codec_arena_init(&rpc->frame_arena);
     codec_arena_init(&rpc->command_arena);
+    codec_writer_init(&rpc->masked);
     int status = tcp_door_open(&rpc->door, &node->config->rpc, err, err_size);
     if (status != ASSENT_OK)
         tcp_door_close(&rpc->door);

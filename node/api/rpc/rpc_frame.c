@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/mask.h"
 #include "common/tls/tls_channel.h"
+#include "node/api/request/request_services.h"
 #include "node/api/rpc/rpc_private.h"
 #include "node/archive/reader.h"
 #include "node/config/serves.h"
@@ -101,6 +103,10 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
     size_t mark = frame_open(w, FRAME_RESULT, id, 3);
     codec_uint(w, index);
     codec_uint(w, term);
+    struct codec_writer *masked = &c->rpc->masked;
+    codec_writer_reset(masked);
+    if (mask_result(result, masked))
+        result = codec_written(masked);
     if (!seal_open_value(reader->keys, bytes_of(reader->ns), result, w))
         codec_raw(w, result);
     frame_close(w, mark);
@@ -200,6 +206,8 @@ static int read_command(struct rpc_connection *c, struct assent_bytes *bytes, st
     int status = request_authorize(c->rpc->node, &c->principal, *bytes, false, why, why_size);
     if (status == ASSENT_OK)
         status = command_decode(arena, *bytes, false, true, out, why, why_size);
+    if (status == ASSENT_OK)
+        status = request_check_services(c->rpc->node->config, out, why, why_size);
     if (status == ASSENT_OK && c->principal.known)
         *signed_copy = command_sign(out, c->principal.name, bytes);
     return *signed_copy != NULL ? command_decode(arena, *bytes, false, true, out, why, why_size) : status;

@@ -58,6 +58,7 @@ struct rpc {
     struct node *node;
     struct rpc_call *spare;
     struct codec_arena frame_arena, command_arena;
+    struct codec_writer masked; /* a result without its credentials */
     struct rpc_metrics metrics; /* without what the door counts */
 };
 

@@ -676,6 +676,7 @@ export const zh = {
     "warning.archive.failing": "归档无法写入：状态存储持续增长",
     "warning.archive.lag": "归档延迟超过一分钟",
     "warning.archive.gap": "归档丢失了记录",
+    "warning.etcd": "etcd 中同一键下还有另一个协调器",
     "warning.nacos": "Nacos 中同一服务名下还有另一个协调器",
     "warning.insecure": "未启用身份验证：在其他机器可访问的地址上使用了 --insecure",
 

@@ -259,6 +259,7 @@ static struct service *add_service(struct discovery *d, struct assent_bytes targ
     memcpy(s->target, target.base, target.size);
     s->url =
         (struct service_url){.kind = url->kind,
+                             .key_in_query = url->key_in_query,
                              .registry = {s->target + (url->registry.base - target.base), url->registry.size},
                              .name = {s->target + (url->name.base - target.base), url->name.size}};
     s->lookup = (struct etcd_lookup){.etcd = &d->etcd, .service = &s->url, .cb = on_looked_up, .data = s};

@@ -2,7 +2,9 @@
  * failure the next endpoint is asked, each once.  A refused token is replaced once. */
 #include "node/executor/discovery/etcd.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "assent/error.h"
@@ -65,6 +67,21 @@ static const char *write_login(struct etcd_lookup *l, struct text *body)
     return colon != NULL ? NULL : l->error;
 }
 
+/* Undoes Go's url.QueryEscape(). */
+static void put_unescaped(struct text *out, struct assent_bytes name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        if (name.base[i] == '%' && i + 2 < name.size && isxdigit(name.base[i + 1]) &&
+            isxdigit(name.base[i + 2])) {
+            const char digits[] = {(char)name.base[i + 1], (char)name.base[i + 2], 0};
+            text_char(out, (char)strtoul(digits, NULL, 16));
+            i += 2;
+        } else {
+            text_char(out, name.base[i] == '+' ? ' ' : (char)name.base[i]);
+        }
+    }
+}
+
 static const char *write_range(const struct etcd_lookup *l, struct text *body)
 {
     const char *prefix = l->etcd->config.prefix != NULL ? l->etcd->config.prefix : DISCOVERY_PREFIX;
@@ -74,9 +91,20 @@ static const char *write_range(const struct etcd_lookup *l, struct text *body)
         text_cstr(&directory, prefix);
         text_char(&directory, '/');
     }
-    text_put(&directory, (const char *)l->service->name.base, l->service->name.size);
+    if (l->service->key_in_query)
+        put_unescaped(&directory, l->service->name);
+    else
+        text_put(&directory, (const char *)l->service->name.base, l->service->name.size);
     etcd_write_range(body, (struct assent_bytes){(const uint8_t *)directory.base, directory.size});
     return directory.overflow ? "call-etcd-prefix is too long" : NULL;
+}
+
+static const char *write_request(const struct etcd_lookup *l, struct text *body)
+{
+    if (l->method == NULL)
+        return write_range(l, body);
+    text_put(body, (const char *)l->message.base, l->message.size);
+    return NULL;
 }
 
 static void on_response(struct caller_call *http, int status, const char *error);
@@ -93,13 +121,14 @@ static const char *send_request(struct etcd_lookup *l)
     char bytes[2 * DIRECTORY_BYTES + 64], url[SERVICE_ADDRESS_BYTES_MAX + 64];
     struct text body = TEXT_IN(bytes);
     body.size = GRPC_FRAME_BYTES;
-    const char *why = l->logging_in ? write_login(l, &body) : write_range(l, &body);
+    const char *why = l->logging_in ? write_login(l, &body) : write_request(l, &body);
     if (why != NULL)
         return why;
     grpc_frame_write((uint8_t *)bytes, (uint32_t)(body.size - GRPC_FRAME_BYTES));
     const struct assent_bytes endpoint = endpoints.item[l->endpoint % endpoints.n];
+    const char *method = l->method != NULL ? l->method : ETCD_RANGE;
     snprintf(url, sizeof url, "%s%.*s%s", endpoints.configured ? "" : "http://", (int)endpoint.size,
-             (const char *)endpoint.base, l->logging_in ? ETCD_AUTHENTICATE : ETCD_RANGE);
+             (const char *)endpoint.base, l->logging_in ? ETCD_AUTHENTICATE : method);
     const struct caller_header headers[] = {{bytes_of("Content-Type"), bytes_of("application/grpc")},
                                             {bytes_of("TE"), bytes_of("trailers")},
                                             {bytes_of("token"), {etcd->token, etcd->token_size}}};

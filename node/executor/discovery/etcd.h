@@ -31,6 +31,9 @@ struct etcd_lookup {
     const struct service_url *service;
     etcd_lookup_cb cb;
     void *data;
+    /* Optional: another request than the lookup, to the same endpoints.  Borrowed until the callback. */
+    const char *method;
+    struct assent_bytes message;
     bool running;
     /* private */
     struct caller_call http;

@@ -11,7 +11,8 @@ enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 /* Field numbers. */
 enum { RANGE_KEY = 1, RANGE_END = 2, RANGE_LIMIT = 3 };
 enum { LOGIN_NAME = 1, LOGIN_PASSWORD = 2 };
-enum { RESPONSE_TOKEN = 2, RESPONSE_ENTRY = 2, ENTRY_VALUE = 5 };
+enum { PUT_KEY = 1, PUT_VALUE = 2, PUT_LEASE = 3, LEASE_NUMBER = 1 };
+enum { RESPONSE_TOKEN = 2, RESPONSE_ENTRY = 2, RESPONSE_LEASE = 2, ENTRY_KEY = 1, ENTRY_VALUE = 5 };
 
 /* ---- requests ---- */
 
@@ -41,6 +42,18 @@ void etcd_write_login(struct text *out, struct assent_bytes user, struct assent_
 {
     write_bytes(out, LOGIN_NAME, user, "");
     write_bytes(out, LOGIN_PASSWORD, password, "");
+}
+
+void etcd_write_put(struct text *out, struct assent_bytes key, struct assent_bytes value, uint64_t lease)
+{
+    write_bytes(out, PUT_KEY, key, "");
+    write_bytes(out, PUT_VALUE, value, "");
+    write_head(out, PUT_LEASE, WIRE_VARINT, lease);
+}
+
+void etcd_write_lease(struct text *out, uint64_t number)
+{
+    write_head(out, LEASE_NUMBER, WIRE_VARINT, number);
 }
 
 /* ---- responses ---- */
@@ -75,23 +88,29 @@ static uint64_t take_varint(struct reader *r)
     return 0;
 }
 
-/* The next length-delimited field of that number.  False: there is none. */
-static bool take_field(struct reader *r, unsigned field, struct assent_bytes *value)
+/* The next field with that tag: a varint in `number`, or bytes in `value`.  False: there is none. */
+static bool take_tag(struct reader *r, uint64_t wanted, uint64_t *number, struct assent_bytes *value)
 {
     while (r->rest.size > 0 && !r->malformed) {
         const uint64_t tag = take_varint(r), wire_type = tag & 7;
         if (wire_type == WIRE_VARINT)
-            (void)take_varint(r);
+            *number = take_varint(r);
         else if (wire_type == WIRE_FIXED64 || wire_type == WIRE_FIXED32)
             (void)take_bytes(r, wire_type == WIRE_FIXED64 ? 8 : 4);
         else if (wire_type == WIRE_BYTES)
             *value = take_bytes(r, take_varint(r));
         else
             r->malformed = true;
-        if (tag == (field << 3 | WIRE_BYTES))
+        if (tag == wanted)
             return !r->malformed;
     }
     return false;
+}
+
+static bool take_field(struct reader *r, unsigned field, struct assent_bytes *value)
+{
+    uint64_t number;
+    return take_tag(r, field << 3 | WIRE_BYTES, &number, value);
 }
 
 static struct assent_bytes find_field(struct assent_bytes message, unsigned field)
@@ -104,6 +123,23 @@ static struct assent_bytes find_field(struct assent_bytes message, unsigned fiel
 struct assent_bytes etcd_read_token(struct assent_bytes response)
 {
     return find_field(response, RESPONSE_TOKEN);
+}
+
+uint64_t etcd_read_lease(struct assent_bytes response)
+{
+    struct reader r = {.rest = response};
+    struct assent_bytes skipped;
+    uint64_t id = 0;
+    return take_tag(&r, RESPONSE_LEASE << 3 | WIRE_VARINT, &id, &skipped) ? id : 0;
+}
+
+bool etcd_read_keys(struct assent_bytes response, void (*cb)(void *data, struct assent_bytes key), void *data)
+{
+    struct reader r = {.rest = response};
+    struct assent_bytes entry;
+    while (take_field(&r, RESPONSE_ENTRY, &entry))
+        cb(data, find_field(entry, ENTRY_KEY));
+    return !r.malformed;
 }
 
 /* grpc://HOST:PORT or grpcs://HOST:PORT; older versions of Kratos write grpc://HOST:PORT?isSecure=true. */

@@ -84,6 +84,8 @@ static const struct {
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'over':true}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','prepared':true}"},
+    {COMMAND_TXN_IMPORT, "{'source':'s','outcomes':[{'xid':'x','mode':'WORKFLOW','status':'COMMITTED',"
+                         "'reason':'r','result':'v'}],'by':'ann','reason':'r'}"},
     {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b'}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x'}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x','branch':'b','outcome':'HEURISTIC','error':'e'}"},

@@ -320,6 +320,7 @@ static void service_urls_need_their_level_and_a_method(void **state)
         {"discovery:///pay/a.B/", false},
         {"discovery:///pay?x/a.B/C", false},
         {"discovery://", false},
+        {"etcd:///h:1?key=pay/a.B/C", false}, /* needs LEVEL_KEY_IN_QUERY */
     };
     struct world *w = *state;
     for (int level = LEVEL_DISCOVERY - 1; level <= LEVEL_DISCOVERY; level++) {
