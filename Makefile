@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -132,6 +132,10 @@ bench: build ## measure the figures of docs/reference/performance.md (minutes, o
 
 bench-peers: build ## run the same load on assent, etcd (if installed) and a DTM server that you started (DTM=127.0.0.1:36789,PID,...)
 	@$(RELEASE)/tests/bench/assent-bench peers $(addprefix --dtm ,$(DTM))
+
+bench-failover: build ## time the next write after SIGKILL and SIGSTOP of the leader, through each client and for etcd
+	@$(call progress,release) failover-probe
+	@tests/bench/failover/run.py $(RELEASE)
 
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)
