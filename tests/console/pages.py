@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from databases import Postgres
+from processes import free_ports
 from proxy import run_proxy
 from world import World
 
@@ -386,6 +387,8 @@ def archived_transactions_are_shown_and_an_outage_is_stated(w: World) -> None:
         w.open("#/transactions")
         w.text(".tx", "Archived · SAGA")
         w.save_screenshot("archived-list")
+        for prefix, found in ("old-", ["old-order"]), ("%E8%AE%A2", ["old-order"]), ("new", ["new-order"]), ("%25", []):
+            assert [tx["xid"] for tx in w.api("GET", f"/transactions?prefix={prefix}")["transactions"]] == found
 
         pg.stop()
         w.api("POST", "/transaction/commit", {"xid": "new-order"})
@@ -411,7 +414,70 @@ def archived_transactions_are_shown_and_an_outage_is_stated(w: World) -> None:
         w.no_complaint()
 
 
+def an_incident_is_found_and_explained(w: World) -> None:
+    def step(branch: str, action: str = "action", undo: str = "compensate") -> dict[str, Any]:
+        return {"branch": branch, "actionUrl": f"{w.bank_a}/{action}", "compensateUrl": f"{w.bank_a}/{undo}",
+                "payload": {"account": "alice", "amount": 1}}
+
+    with Postgres() as pg, w.use_single_node() as node:
+        w.api("POST", "/transaction/saga?waitMs=9000", {"xid": "old", "steps": [step("a"), step("b"), step("c")]})
+        w.until("its end", lambda: w.api("GET", "/transaction/old")["status"] == "COMMITTED")
+        node.stop()  # which loses its events
+        w.cluster.start()
+        begin(w, "outer")
+        begin(w, "inner", parent="outer", branches=[{"branch": EVIL, "confirmUrl": f"{w.bank_b}/c", "cancelUrl": ""}])
+        begin(w, "innermost", parent="inner")
+        submit_failing_saga(w, "order-1", SHOP)
+        submit_failing_saga(w, "order-2")
+        w.api("POST", "/transaction/saga", {"xid": "stuck", "steps": [
+            step("pay", undo="moved"), {**step("ship"), "payload": {"account": "alice", "amount": -10**9}}]})
+        w.api("PUT", "/resource/up", pg.resource)
+        w.api("PUT", "/resource/down", {**pg.resource, "address": f"127.0.0.1:{free_ports(1)[0]}"})
+
+        w.open("#/transaction/old")
+        w.text(".graph", "Committed")
+        bars = w.browser.execute_script("return [...document.querySelectorAll('.gantt-row i.first')].map("
+                                        "e => ['--at', '--to'].map(n => parseFloat(e.style.getPropertyValue(n))))")
+        assert [bar[0] for bar in bars] == [0, bars[0][1], bars[1][1]] and 0 < bars[0][1] < bars[2][1], bars
+        w.save_screenshot("older-saga")
+        w.browser.execute_script("location.hash = '#/transaction/stuck'")
+        assert "HTTP 404" in w.text(".note.bad", "undoing pay has failed").text
+        w.save_screenshot("stuck-rollback")
+        w.browser.execute_script("location.hash = '#/transaction/inner'")
+        for kind, text in ("parent", "outer"), ("child", "innermost"), ("participant", EVIL):
+            w.text(f".vertex.{kind}", text)
+        w.save_screenshot("graph")
+        w.click(".nav a", "Overview")
+        w.text(".need", "HTTP 404")
+        w.text(".need", "order-2")
+        w.until("the saga in the chart", lambda: w.browser.execute_script(
+            "return Object.values(Chart.instances)[0].data.datasets[0].data.some(n => n > 0)"))
+        w.save_screenshot("overview")
+        w.click("a", "Show the list")
+        w.text(".tabs [aria-current]", "Needs attention")
+        w.text(".end", "2 in total")
+        assert w.read_texts(".tx b") == ["stuck", "order-2"] and "HTTP 404" in w.read_texts(".tx-why")[0]
+        w.save_screenshot("attention")
+        w.click(".nav a", "Databases")
+        w.text("[data-key=up] .db-health .good", "")
+        w.text("[data-key=down] .db-health .badge.bad", "")
+        w.save_screenshot("database-health")
+        w.type("input[name=find]", "order-" + ENTER)
+        w.text(".tx", SHOP)
+        assert w.read_texts(".tx b") == ["order-2", "order-1"] and not w.find("button.many")
+        w.save_screenshot("search")
+        w.click(".tx", "order-1")
+        w.text("h1", "order-1")
+        w.select("language", "zh")
+        w.text(".vertex.self", "本事务")
+        w.save_screenshot("zh-graph")
+        w.select("language", "en")
+        w.text(".nav a", "Overview")
+        w.no_complaint()
+
+
 TESTS = [
+    an_incident_is_found_and_explained,
     it_works_below_a_prefix_and_a_502_is_not_healthy, a_node_that_hangs_is_not_healthy,
     trouble_in_another_namespace_is_announced_and_reached, a_tenant_lands_in_its_namespace_and_sees_no_other,
     locks_show_their_holders_and_waiters, lists_are_filtered_by_time_and_exported_as_text, a_workflow_shows_its_steps,

@@ -44,6 +44,18 @@ const DONE = new Set(["CONFIRMED", "CANCELLED", "COMPENSATED", "TRIED", "EXECUTE
 export const isOpen = (b) => !DONE.has(b.status);
 
 /**
+ * Has the call that the transaction waits for failed?  In a rollback, the errors of actions are history.
+ * @param {any} tx
+ * @param {any} b
+ */
+export const isFailing = (tx, b) =>
+    !isEnded(tx.status) &&
+    isOpen(b) &&
+    b.lastError !== "" &&
+    b.attempts > 0 &&
+    (tx.stands !== "ROLLING_BACK" || /^(CANCELLING|COMPENSATING)$/.test(b.status));
+
+/**
  * The URL that is called now, or next.
  * @param {any} tx
  * @param {any} b

@@ -182,7 +182,7 @@ function drawNav() {
 }
 
 /**
- * Order numbers and xids lead to the transaction.
+ * Order numbers and xids lead to the transaction; any other text is a prefix to find in all namespaces.
  * @param {string} what
  */
 async function find(what) {
@@ -190,7 +190,8 @@ async function find(what) {
     const found = page.transactions;
     if (found.length === 1 && !page.archiveError) return linkTo(found[0].xid);
     if (found.length > 0) return `#/transactions?businessKey=${encodeURIComponent(what)}`;
-    return linkTo(what);
+    const known = await getAvailable(`/transaction/status/${encodeURIComponent(what)}`).catch(() => null);
+    return known ? linkTo(what) : `#/transactions?${new URLSearchParams({ scope: "all", prefix: what })}`;
 }
 
 function top() {

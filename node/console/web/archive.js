@@ -1,5 +1,5 @@
 /* History that has moved to the archive: reading during an outage, its marks, and the archive's own state. */
-import { Refusal, get } from "./api.js";
+import { Refusal, get, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { mayAll } from "./me.js";
 import { card, facts, serially, staleNote } from "./parts.js";
@@ -18,11 +18,11 @@ let outage = null;
  * @param {Record<string, any>} [values]
  * @returns {Promise<any>}
  */
-export async function getAvailable(path, values = {}) {
+export async function getAvailable(path, values = {}, namespace = session.namespace) {
     let error = outage !== null && Date.now() < outage.untilMs ? outage.error : null;
     if (error === null) {
         try {
-            return await get(path, values);
+            return await get(path, values, namespace);
         } catch (failure) {
             if (!(failure instanceof Refusal) || failure.code !== "ARCHIVE_UNAVAILABLE") throw failure;
             error = failure;
@@ -30,7 +30,7 @@ export async function getAvailable(path, values = {}) {
         }
     }
     try {
-        return { ...(await get(path, { ...values, archive: "false" })), archiveError: error };
+        return { ...(await get(path, { ...values, archive: "false" }, namespace)), archiveError: error };
     } catch (failure) {
         if (!(failure instanceof Refusal) || failure.status !== 404) throw failure;
         outage = null; /* so that a retry asks the archive */

@@ -1,32 +1,30 @@
-/* What ends in a second, as a chart.  Chart.js is there if the node was built with it. */
+/* The transactions of the last hours, as a chart.  Chart.js is there if the node was built with it. */
+import { getAvailable } from "./archive.js";
 import { fill, h } from "./dom.js";
+import { every, serially } from "./parts.js";
 import { t } from "./text.js";
 
-const KEPT = 100;
+const INTERVAL_MS = 600e3;
+const INTERVALS = 24;
+const SAMPLE_ROWS = 200;
 
-/** The samples of this visit; they go on while other pages are open. */
-export const rates = {
-    /** @type {{at: number, committed: number, back: number}[]} */
-    list: [],
-    /** @type {{at: number, committed: number, back: number} | null} */
-    last: null,
-    /** @param {{committed: number, rolledBack: number}} s the answer of GET /statistics */
-    take(s) {
-        const now = { at: Date.now(), committed: s.committed, back: s.rolledBack };
-        const last = rates.last;
-        if (last !== null && now.at - last.at < 900) return;
-        if (last !== null && now.at - last.at < 20000) {
-            const seconds = (now.at - last.at) / 1000;
-            rates.list.push({
-                at: now.at,
-                committed: Math.max(0, now.committed - last.committed) / seconds,
-                back: Math.max(0, now.back - last.back) / seconds,
-            });
-            rates.list.splice(0, rates.list.length - KEPT);
-        }
-        rates.last = now;
-    },
-};
+/**
+ * Transactions per minute that began in an interval, by outcome.  A busy interval is estimated from its last
+ * SAMPLE_ROWS.  Null: they cannot be read.
+ * @param {number} fromMs
+ */
+async function readRate(fromMs) {
+    const toMs = fromMs + INTERVAL_MS;
+    const period = { fromUs: fromMs * 1000, toUs: toMs * 1000, limit: SAMPLE_ROWS };
+    const page = await getAvailable("/transactions", period).catch(() => null);
+    if (page === null || page.archiveError) return null;
+    /** @type {any[]} */
+    const rows = page.transactions;
+    const startMs = page.next !== null && rows.length > 0 ? rows[rows.length - 1].createdUs / 1000 : fromMs;
+    const minutes = Math.max(Math.min(toMs, Date.now()) - startMs, startMs === fromMs ? 60e3 : 1) / 60e3;
+    const rate = (/** @type {string} */ status) => rows.filter((tx) => tx.status === status).length / minutes;
+    return { committed: rate("COMMITTED"), back: rate("ROLLED_BACK") };
+}
 
 /** @type {Promise<any> | null} */
 let library = null;
@@ -81,7 +79,7 @@ export function drawRates() {
             backgroundColor: colour(tone),
             borderWidth: 2,
             pointRadius: 0,
-            tension: 0.25,
+            tension: 0,
         });
         chart = new Chart(canvas, {
             type: "line",
@@ -99,7 +97,7 @@ export function drawRates() {
                     x: { ticks: { color: soft, maxTicksLimit: 5, maxRotation: 0 }, grid: { display: false } },
                     y: {
                         beginAtZero: true,
-                        suggestedMax: 5,
+                        suggestedMax: 1,
                         ticks: { color: soft, maxTicksLimit: 5 },
                         grid: { color: colour("line-colour") },
                     },
@@ -108,21 +106,38 @@ export function drawRates() {
         });
         draw();
     }
+    /** @type {Map<number, {committed: number, back: number} | null>} by the start of the interval */
+    const rates = new Map();
+    function listIntervals() {
+        const last = Math.floor(Date.now() / INTERVAL_MS);
+        return Array.from({ length: INTERVALS }, (_, i) => (last - INTERVALS + 1 + i) * INTERVAL_MS);
+    }
+    /* One request at a time, so that those of the page go first.  The newest two intervals still change. */
+    const refresh = serially(async () => {
+        for (const [age, at] of listIntervals().reverse().entries()) {
+            if (closed) return;
+            if (age < 2 || !rates.get(at)) rates.set(at, await readRate(at));
+        }
+        if (!closed) draw();
+    });
     function draw() {
         if (chart === null) return;
-        chart.data.labels = rates.list.map((r) => new Date(r.at).toLocaleTimeString([], { hour12: false }));
-        chart.data.datasets[0].data = rates.list.map((r) => r.committed);
-        chart.data.datasets[1].data = rates.list.map((r) => r.back);
+        const starts = listIntervals();
+        chart.data.labels = starts.map((at) => new Date(at).toTimeString().slice(0, 5));
+        chart.data.datasets[0].data = starts.map((at) => rates.get(at)?.committed ?? null);
+        chart.data.datasets[1].data = starts.map((at) => rates.get(at)?.back ?? null);
         chart.update("none");
     }
+    const stop = every(15000, refresh);
+    setTimeout(refresh, 50);
     window.addEventListener("themed", themed);
     system.addEventListener("change", themed);
     setTimeout(begin, 50); /* the numbers come first */
     return {
         node: box,
-        draw,
         close: () => {
             closed = true;
+            stop();
             chart?.destroy();
             window.removeEventListener("themed", themed);
             system.removeEventListener("change", themed);

@@ -8,11 +8,14 @@ import {
     card,
     choice,
     empty,
+    every,
     facts,
     field,
     guardReplacement,
     linkTo,
     loading,
+    sentence,
+    serially,
     shows,
     table,
     trouble,
@@ -154,8 +157,46 @@ const prepared = (p) =>
               ]),
           );
 
-/** @param {any} r @param {() => void} again */
-function one(r, again) {
+/**
+ * What the leader finds in a database now.
+ * @param {any} r
+ */
+async function readHealth(r) {
+    try {
+        return await get(`/resource/${encodeURIComponent(r.resource)}/prepared`);
+    } catch (error) {
+        return { error };
+    }
+}
+
+/** @param {any} health of readHealth(); undefined: it has not been read yet */
+function drawHealth(health) {
+    if (health === undefined) return h("div", { class: "db-health" }, badge("UNKNOWN"));
+    if (health.error)
+        return h(
+            "div",
+            { class: "db-health stack" },
+            h("div", null, badge(health.error.code === "CONFLICT" ? "DOWN" : "UNKNOWN")),
+            h("div", { class: "text bad" }, sentence(health.error)),
+        );
+    /** @type {any[]} */
+    const ours = health.prepared.filter((/** @type {any} */ b) => b.next);
+    const oldestMs = Math.max(0, ...ours.map((b) => b.ageMs ?? 0)),
+        undecided = ours.filter((b) => b.next === "OPERATOR").length;
+    return h(
+        "div",
+        { class: "db-health stack" },
+        h("div", null, badge("UP")),
+        facts([
+            [t("db.prepared"), (health.more ? "≥ " : "") + number(ours.length)],
+            [t("db.oldest"), oldestMs > 0 && span(oldestMs)],
+            [t("db.next.OPERATOR"), undecided > 0 && h("b", { class: "warn" }, number(undecided))],
+        ]),
+    );
+}
+
+/** @param {any} r @param {any} health @param {() => void} again */
+function one(r, health, again) {
     const path = `/resource/${encodeURIComponent(r.resource)}`;
     const answer = h("div", { class: "stack", "data-keep": "" });
     /** @param {() => Promise<any>} load @param {(data: any) => import("./dom.js").Child} show */
@@ -209,6 +250,7 @@ function one(r, again) {
             h(
                 "div",
                 { class: "body stack" },
+                drawHealth(health),
                 facts([
                     [t("member.address"), h("span", { class: "mono small" }, r.address)],
                     [t("db.database"), r.database],
@@ -265,9 +307,29 @@ function one(r, again) {
 /** @type {import("./app.js").Opens} */
 export function databases() {
     const body = h("div", { class: "stack" });
+    /** @type {Map<string, any>} */
+    const healths = new Map();
+    /** @type {any[]} */
+    let listed = [];
+    let closed = false;
+    /* One at a time: a database that hangs must not take all the connections of the browser. */
+    const check = serially(async () => {
+        for (const r of listed) {
+            if (closed) return;
+            healths.set(r.resource, await readHealth(r));
+            load();
+        }
+    });
+    /** @type {() => Promise<void>} */
     const load = shows(
         body,
-        () => get("/resources", { limit: 256 }),
+        async () => {
+            const d = await get("/resources", { limit: 256 }),
+                before = listed.length;
+            listed = d.resources.filter((/** @type {any} */ r) => r.kind !== "application");
+            if (listed.length > before) check();
+            return d;
+        },
         (d) =>
             d.resources.length === 0
                 ? h(
@@ -282,10 +344,15 @@ export function databases() {
                 : h(
                       "div",
                       { class: "grid" },
-                      d.resources.map((/** @type {any} */ r) => one(r, load)),
+                      d.resources.map((/** @type {any} */ r) => one(r, healths.get(r.resource), load)),
                   ),
     );
+    const stop = every(10000, check);
     return {
+        close: () => {
+            closed = true;
+            stop();
+        },
         node: h(
             "div",
             { class: "stack" },

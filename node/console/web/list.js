@@ -34,7 +34,7 @@ export class LongList {
             const row = this.how.row(this.items[i]);
             row.classList.add("long-row");
             /** @type {HTMLElement} */ (row).style.transform = `translateY(${i * height}px)`;
-            /** @type {HTMLElement} */ (row).dataset.key = this.items[i].xid;
+            /** @type {HTMLElement} */ (row).dataset.key = `${this.items[i].namespace}\n${this.items[i].xid}`;
             rows.push(row);
         }
         fill(this.node, rows);

@@ -1,6 +1,6 @@
 /* Is all well?  What needs a person comes first, then the cluster, then how much it does. */
 import { get, session } from "./api.js";
-import { drawRates, rates } from "./charts.js";
+import { drawRates } from "./charts.js";
 import { fill, h } from "./dom.js";
 import { drawing } from "./drawing.js";
 import { health, subscribe } from "./health.js";
@@ -27,9 +27,11 @@ import {
     serially,
     since,
 } from "./parts.js";
+import { Search, explainTrouble } from "./search.js";
 import { bytes, number, span, t, translateWarning } from "./text.js";
 
 const NAMESPACES_SHOWN = 5;
+const TRANSACTIONS_SHOWN = 10;
 
 /** @param {any} tx */
 const line = (tx) =>
@@ -46,7 +48,7 @@ const line = (tx) =>
                 h("b", { class: "cut grow" }, middle(tx.businessKey || tx.xid)),
                 h("span", { class: "soft small" }, since(tx.createdUs)),
             ),
-            h("span", { class: "small soft cut" }, tx.status === "SUSPENDED" ? tx.reason : tx.lastError),
+            h("span", { class: "small soft cut" }, explainTrouble(tx)),
         ),
     );
 
@@ -88,9 +90,7 @@ const drawOwnNeeds = (d) => [
         ),
     d.called.orphans > 0 &&
         drawNeed("#/databases", badge("SUSPENDED"), t("need.orphans", { n: d.called.orphans })),
-    d.irregular.transactions.map(line),
-    d.suspended.transactions.map(line),
-    d.failing.transactions.filter((/** @type {any} */ tx) => tx.status !== "SUSPENDED").map(line),
+    d.attention.transactions.slice(0, TRANSACTIONS_SHOWN).map(line),
 ];
 
 function drawOtherNamespaces() {
@@ -133,23 +133,16 @@ function needs(d, error) {
     ]
         .flat(2)
         .filter(Boolean);
-    const all = (/** @type {any} */ page, /** @type {string} */ q, /** @type {string} */ text) =>
-        page?.next && h("a", { href: `#/transactions?${q}` }, t(text));
     return card(
         t("need"),
         notes.length > 0
             ? h("ul", null, notes)
             : d === null || summaries.list === null || health.cluster === null
               ? loading()
-              : summaries.more || summaries.list.some((s) => !s.complete)
+              : d.attention.more || summaries.more || summaries.list.some((s) => !s.complete)
                 ? empty(t("need.partial"), t("need.partial.more"))
                 : empty(t("need.nothing"), t(mayAll("viewer") ? "need.nothing.more" : "need.nothing.own")),
-        h(
-            "span",
-            { class: "row small" },
-            all(d?.suspended, "status=SUSPENDED", "need.all.suspended"),
-            all(d?.failing, "failing=true", "need.all.failing"),
-        ),
+        h("a", { class: "small", href: "#/transactions?attention=true" }, t("need.all")),
     );
 }
 
@@ -176,20 +169,13 @@ function drawFigures({ summary, statistics: s }) {
 }
 
 async function readOverview() {
-    const [summary, statistics, suspended, failing, irregular, called] = await Promise.all([
+    const [summary, statistics, attention, called] = await Promise.all([
         get("/namespace", { stale: true }),
         get("/statistics", { stale: true }),
-        get("/transactions", { status: "SUSPENDED", limit: 5 }),
-        get("/transactions", { failing: true, limit: 5 }),
-        get("/transactions", {
-            outcome: "HEURISTIC,UNVERIFIED",
-            status: "COMMITTED,ROLLED_BACK",
-            limit: 5,
-            archive: "false" /* nothing can be done about the others */,
-        }),
+        new Search({ attention: "true", archive: "false" }, TRANSACTIONS_SHOWN).read(),
         mayAll("viewer") ? get("/participants") : { participants: [], orphans: 0 },
     ]);
-    return { summary, statistics, suspended, failing, irregular, called };
+    return { summary, statistics, attention, called };
 }
 
 /** @type {import("./app.js").Opens} */
@@ -206,7 +192,6 @@ export function overview() {
         try {
             d = await readOverview();
             error = null;
-            rates.take(d.statistics);
         } catch (failure) {
             error = failure;
         }
@@ -237,7 +222,6 @@ export function overview() {
                 ),
             ),
         ]);
-        chart.draw();
     }
     draw();
     load();

@@ -41,20 +41,22 @@ function barsOf(tx, events, now) {
         bars.set(e.branch, list);
         before = e.timeMs;
     }
+    /* Without events, only the end of each branch's last operation is known. */
+    const ended = (tx.branches ?? [])
+        .filter((/** @type {any} */ b) => b.finishedUs > 0 && !bars.has(b.branch))
+        .sort((/** @type {any} */ a, /** @type {any} */ b) => a.finishedUs - b.finishedUs);
+    for (const b of ended) {
+        const to = b.finishedUs / 1000,
+            second = to > decided || /^(CONFIRMED|CANCELLED|COMPENSATED)$/.test(b.status);
+        const from = Math.min(to, Math.max(b.registeredUs / 1000, second ? decided : 0, inOrder ? before : 0));
+        bars.set(b.branch, [{ from, to, open: false, phase: second ? "second" : "first", status: b.status }]);
+        before = Math.max(before, to);
+    }
     for (const b of tx.branches ?? []) {
         const list = bars.get(b.branch) ?? [];
-        if (list.length === 0 && b.finishedUs > 0)
-            /* its events are not kept any more */
-            list.push({
-                from: Math.max(b.registeredUs / 1000, decided === Infinity ? 0 : decided),
-                to: b.finishedUs / 1000,
-                open: false,
-                phase: "second",
-                status: b.status,
-            });
         if (b.finishedUs === 0 && b.attempts > 0 && tx.finishedUs === 0)
             list.push({
-                from: inOrder ? before : Math.max(b.registeredUs / 1000, decided === Infinity ? 0 : decided),
+                from: Math.max(b.registeredUs / 1000, decided === Infinity ? 0 : decided, inOrder ? before : 0),
                 to: now,
                 open: true,
                 phase: decided === Infinity ? "first" : "second",
@@ -107,15 +109,16 @@ function ticks(ms) {
 /**
  * @param {any} tx
  * @param {import("./live.js").Happening[]} events
+ * @param {boolean} lost the first events are no longer kept
  */
-export function gantt(tx, events) {
+export function gantt(tx, events, lost) {
     const begin = tx.createdUs / 1000,
         now = Date.now();
     const end = tx.finishedUs > 0 ? tx.finishedUs / 1000 : now;
     const whole = Math.max(end - begin, 1);
     /** @param {number} ms */
     const place = (ms) => `${Math.min(100, Math.max(0, ((ms - begin) / whole) * 100)).toFixed(3)}%`;
-    const bars = barsOf(tx, events, now);
+    const bars = barsOf(tx, lost ? [] : events, now);
     const names = [
         ...new Set([...(tx.branches ?? []).map((/** @type {any} */ b) => b.branch), ...bars.keys()]),
     ].slice(0, 100);
@@ -218,6 +221,7 @@ export function story(tx, events) {
                 h("b", null, t(`event.${a.event}`)),
                 a.branch && ` ${a.branch}`,
                 a.event === "settle" && ` (${t(`act.${a.subject}`)})`,
+                a.event === "correct" && a.subject && ` (${a.subject})`,
                 a.after && [" ", badge(a.after)],
             ],
             bad: false,

@@ -1,8 +1,9 @@
 /* One transaction: why it stands where it stands, and what can be done about it. */
 import { Refusal, get } from "./api.js";
-import { buttons, correct, isEnded, isOpen, skip, urlOf } from "./act.js";
+import { buttons, correct, isEnded, isFailing, isOpen, skip, urlOf } from "./act.js";
 import { drawArchiveNote, drawArchivedMark, getAvailable } from "./archive.js";
 import { fill, h } from "./dom.js";
+import { drawGraph } from "./graph.js";
 import { ALL, Live } from "./live.js";
 import { drawOwnLocks } from "./locks.js";
 import {
@@ -51,7 +52,15 @@ function stands(tx) {
             h("b", null, t("why.SUSPENDED")),
             tx.reason && reason(tx.reason),
         );
-    const failing = (tx.branches ?? []).filter((/** @type {any} */ b) => isOpen(b) && b.lastError);
+    const failing = (tx.branches ?? []).filter((/** @type {any} */ b) => isFailing(tx, b));
+    if (tx.status === "ROLLING_BACK" && failing.length > 0)
+        return h(
+            "div",
+            { class: "note bad" },
+            h("b", null, t("why.undo", { branch: failing[0].branch, n: failing[0].attempts })),
+            headline(failing[0].lastError),
+            tx.reason && h("div", { class: "small" }, t("why.undo.reason"), " ", headline(tx.reason)),
+        );
     if (!isEnded(tx.status) && failing.length > 0)
         return h(
             "div",
@@ -59,7 +68,7 @@ function stands(tx) {
             h("b", null, t("why.failing", { branch: failing[0].branch, n: failing[0].attempts })),
             headline(failing[0].lastError),
         );
-    if (!isEnded(tx.status) && tx.failures > 0 && tx.lastError)
+    if (tx.status === "ACTIVE" && tx.failures > 0 && tx.lastError)
         /* a workflow's callback or a message's status query */
         return h("div", { class: "note bad" }, h("b", null, t("why.callback")), headline(tx.lastError));
     if (tx.steps && (tx.status === "ACTIVE" || tx.status === "COMMITTED"))
@@ -104,7 +113,7 @@ function headline(text) {
 
 /** @param {any} tx @param {any} b @param {() => void} again */
 function branch(tx, b, again) {
-    const failed = isOpen(b) && b.lastError !== "" && !isEnded(tx.status);
+    const failed = isFailing(tx, b);
     const url = urlOf(tx, b);
     return h(
         "li",
@@ -241,6 +250,8 @@ export function transaction(_, xid) {
     /** @type {any} */
     let tree = null;
     /** @type {any} */
+    let parent = null;
+    /** @type {any} */
     let locks = null;
     /** @type {(() => HTMLElement) | undefined} */
     let evidenceCard;
@@ -254,6 +265,11 @@ export function transaction(_, xid) {
                 fresh.parent || fresh.nestedCount > 0
                     ? await getAvailable(`/transaction/${encodeURIComponent(xid)}/tree`)
                     : null;
+            parent = fresh.parent
+                ? await getAvailable(`/transaction/status/${encodeURIComponent(fresh.parent)}`).catch(
+                      () => null,
+                  )
+                : null;
             locks = isEnded(fresh.status)
                 ? null
                 : await get(`/transaction/${encodeURIComponent(xid)}/freezes`, { limit: 20 });
@@ -321,15 +337,16 @@ export function transaction(_, xid) {
                     { class: "stack" },
                     card(
                         t("time"),
-                        h("div", { class: "body" }, gantt(tx, events)),
+                        h("div", { class: "body" }, gantt(tx, events, lost)),
                         lost && tx.branchCount > 0 && h("span", { class: "soft small" }, t("time.lost")),
                     ),
+                    drawGraph(tx, tree, parent),
                     !tx.detailsOmitted && (tx.steps ? drawSteps(tx) : drawBranches(tx, load)),
                 ),
                 h(
                     "div",
                     { class: "stack" },
-                    tree !== null && family(tree, xid),
+                    tree?.nodes.length > 1 && family(tree, xid),
                     tx.steps && !tx.detailsOmitted && drawWorkflow(tx),
                     locks?.freezes.length > 0 && drawOwnLocks(locks),
                     card(

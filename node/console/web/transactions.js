@@ -1,11 +1,12 @@
 /* All transactions, the newest first, live.  The filter is the address of the page. */
-import { get, getPages } from "./api.js";
+import { query, session } from "./api.js";
 import { many } from "./act.js";
-import { drawArchiveNote, getAvailable } from "./archive.js";
+import { drawArchiveNote } from "./archive.js";
 import { fill, h } from "./dom.js";
 import { drawExportButton } from "./export.js";
 import { Live } from "./live.js";
 import { LongList } from "./list.js";
+import { nameNamespace } from "./namespaces.js";
 import { OUTCOMES } from "./outcome.js";
 import {
     badge,
@@ -21,6 +22,7 @@ import {
     trouble,
 } from "./parts.js";
 import { drawPeriod, readPeriod } from "./period.js";
+import { Search, explainTrouble, identify } from "./search.js";
 import { number, span, t } from "./text.js";
 
 const PAGE = 200;
@@ -39,6 +41,9 @@ const STATUSES = [
 ];
 const MODES = ["TCC", "XA", "AT", "SAGA", "MESSAGE", "WORKFLOW"];
 const NAMES = [
+    "attention",
+    "scope",
+    "prefix",
     "status",
     "outcome",
     "mode",
@@ -74,19 +79,20 @@ const EXPORTED = [
  */
 const VIEWS = [
     ["all", {}],
-    ["person", { status: "SUSPENDED" }],
+    ["person", { attention: "true" }],
     ["outcome", { outcome: OUTCOMES.join(",") }],
     ["failing", { failing: "true" }],
     ["long", { olderThanMs: "60000" }],
 ];
 
-/** @param {any} tx */
-function row(tx) {
+/** @param {any} tx @param {boolean} everywhere the list spans namespaces */
+function row(tx, everywhere) {
     const ended = tx.finishedUs > 0;
-    const trouble = tx.status !== "COMMITTED" ? tx.reason || tx.lastError : tx.outcome ? tx.lastError : "";
+    const trouble = explainTrouble(tx);
+    const into = everywhere ? `?${new URLSearchParams({ namespace: tx.namespace })}` : "";
     return h(
         "a",
-        { href: linkTo(tx.xid), class: "tx" },
+        { href: linkTo(tx.xid) + into, class: "tx" },
         h("span", { class: "tx-state" }, badge(tx.outcome || tx.status)),
         h(
             "span",
@@ -95,7 +101,13 @@ function row(tx) {
             h(
                 "span",
                 { class: "cut soft small" },
-                [tx.archived && t("archive.mark"), tx.mode, tx.businessType, tx.businessKey && tx.xid]
+                [
+                    everywhere && nameNamespace(tx.namespace),
+                    tx.archived && t("archive.mark"),
+                    tx.mode,
+                    tx.businessType,
+                    tx.businessKey && tx.xid,
+                ]
                     .filter(Boolean)
                     .join(" · "),
             ),
@@ -114,6 +126,15 @@ function row(tx) {
     );
 }
 
+/**
+ * The rows of one namespace are exported as the API gives them.
+ * @param {Record<string, string>} filter
+ */
+async function* readExported(filter) {
+    for await (const rows of new Search(filter, 1000).readAll())
+        yield filter.scope ? rows : rows.map(({ namespace: _, ...tx }) => tx);
+}
+
 /** @type {import("./app.js").Opens} */
 export function transactions(first) {
     const bar = h("div", { class: "stack" }),
@@ -125,8 +146,8 @@ export function transactions(first) {
         loads = false,
         turn = 0,
         failed = false;
-    /** @type {string | null} */
-    let next = "";
+    let search = new Search({}, PAGE),
+        complete = false;
     /** @type {Map<string, any>} */
     const known = new Map();
     /** @type {any[]} came while the reader was further down */
@@ -136,25 +157,29 @@ export function transactions(first) {
         Object.fromEntries(
             NAMES.filter((n) => params.get(n)).map((n) => [n, /** @type {string} */ (params.get(n))]),
         );
-    const list = new LongList({ height: () => (window.innerWidth < 640 ? 84 : 60), row, more: () => more() });
+    const list = new LongList({
+        height: () => (window.innerWidth < 640 ? 84 : 60),
+        row: (tx) => row(tx, Boolean(params.get("scope"))),
+        more: () => more(),
+    });
 
     async function more() {
-        if (loads || next === null || failed) return;
+        if (loads || complete || failed) return;
         loads = true;
         const mine = turn;
         try {
-            const page = await getAvailable("/transactions", { ...filter(), limit: PAGE, after: next });
+            const page = await search.read();
             if (mine !== turn) return;
-            next = page.next;
+            complete = !page.more;
             const incomplete = drawArchiveNote(page, begin);
             if (incomplete) fill(note, [incomplete]); /* it stays, although later pages may be whole */
             for (const tx of page.transactions)
-                if (!known.has(tx.xid)) {
-                    known.set(tx.xid, tx);
+                if (!known.has(identify(tx))) {
+                    known.set(identify(tx), tx);
                     list.items.push(tx);
                 }
             fill(foot, [
-                next !== null
+                !complete
                     ? loading()
                     : list.items.length === 0
                       ? empty(
@@ -184,16 +209,14 @@ export function transactions(first) {
      * asked for when somebody reads further down. */
     const news = gently(1000, async () => {
         const mine = turn;
-        const page = await get("/transactions", { ...filter(), limit: 100, archive: "false" }).catch(
-            () => null,
-        );
+        const page = await new Search({ ...filter(), archive: "false" }, 100).read().catch(() => null);
         if (page === null || mine !== turn) return;
         const added = [];
         for (const tx of page.transactions) {
-            const old = known.get(tx.xid);
+            const old = known.get(identify(tx));
             if (old !== undefined) Object.assign(old, tx);
             else if (params.get("order") !== "oldest") {
-                known.set(tx.xid, tx);
+                known.set(identify(tx), tx);
                 added.push(tx);
             }
         }
@@ -205,7 +228,7 @@ export function transactions(first) {
     function take() {
         list.items.unshift(...waiting);
         waiting = [];
-        if (list.items.length > 0 && next === null)
+        if (list.items.length > 0 && complete)
             fill(foot, [h("p", { class: "soft small end" }, t("tx.end", { n: number(list.items.length) }))]);
     }
     const drawFresh = () =>
@@ -233,13 +256,15 @@ export function transactions(first) {
     let live = null;
     const listen = () =>
         new Live({ kind: "transaction,call,act" }, (e) => {
-            const tx = known.get(e.xid ?? "");
+            const tx = known.get(identify({ namespace: session.namespace, xid: e.xid }));
             if (tx !== undefined && e.event === "transaction") tx.status = e.status;
             told++;
             list.move();
             news();
         });
     live = listen();
+    /* Events are those of the selected namespace only. */
+    const polls = every(10000, () => params.get("scope") && news());
     const watch = every(2000, () => {
         if (live === null) news();
         if (told > 2 * EVENTS_PER_S_MAX) {
@@ -253,12 +278,19 @@ export function transactions(first) {
     /** @param {Record<string, string>} to */
     const go = (to) => goTo("transactions", to);
     /** @param {string} name */
-    const set = (name) => (/** @type {any} */ e) => go({ ...filter(), [name]: e.target.value.trim() });
+    const set = (name) => (/** @type {any} */ e) =>
+        go({
+            ...filter(),
+            ...(name === "status" || name === "outcome" ? { attention: "" } : {}),
+            [name]: e.target.value.trim(),
+        });
 
     function drawBar() {
         const now = filter(),
             any = Object.keys(now).some((n) => n !== "order");
-        const shown = JSON.stringify({ ...now, order: undefined });
+        const shown = JSON.stringify({ ...now, order: undefined, scope: undefined });
+        /* A bulk action takes one filter of one namespace, and no prefix. */
+        const bulk = any && !now.attention && !now.scope && !now.prefix;
         fill(bar, [
             h(
                 "div",
@@ -267,9 +299,7 @@ export function transactions(first) {
                     h(
                         "a",
                         {
-                            href:
-                                "#/transactions" +
-                                (Object.keys(view).length ? "?" + new URLSearchParams(view) : ""),
+                            href: `#/transactions${query({ ...view, scope: now.scope })}`,
                             "aria-current": shown === JSON.stringify(view) && "true",
                         },
                         t(`view.${name}`),
@@ -279,6 +309,22 @@ export function transactions(first) {
             h(
                 "div",
                 { class: "filters" },
+                choice(
+                    "scope",
+                    [
+                        ["", t("filter.scope.own")],
+                        ["all", t("filter.scope.all")],
+                    ],
+                    now.scope ?? "",
+                    { onchange: set("scope"), "aria-label": t("ns.name") },
+                ),
+                h("input", {
+                    name: "prefix",
+                    value: now.prefix ?? "",
+                    placeholder: t("filter.prefix"),
+                    "aria-label": t("filter.prefix"),
+                    onchange: set("prefix"),
+                }),
                 choice(
                     "status",
                     [
@@ -336,7 +382,7 @@ export function transactions(first) {
                         `${t("filter.businessKey")}: ${now.businessKey} ×`,
                     ),
                 any && h("button", { class: "plain", onclick: () => go({}) }, t("filter.clear")),
-                any && h("button", { class: "many", onclick: () => many(now, news) }, t("many")),
+                bulk && h("button", { class: "many", onclick: () => many(now, news) }, t("many")),
             ),
         ]);
     }
@@ -344,7 +390,8 @@ export function transactions(first) {
     function begin() {
         turn++;
         loads = failed = false;
-        next = "";
+        search = new Search(filter(), PAGE);
+        complete = false;
         known.clear();
         waiting = [];
         list.items = [];
@@ -362,8 +409,8 @@ export function transactions(first) {
             "div",
             { class: "title" },
             h("h1", { class: "grow" }, t("nav.transactions")),
-            drawExportButton("transactions", EXPORTED, () =>
-                getPages("/transactions", { ...filter(), limit: 1000 }, "transactions"),
+            drawExportButton("transactions", [...EXPORTED, "namespace"], () =>
+                readExported(filter()),
             ),
         ),
         bar,
@@ -371,6 +418,7 @@ export function transactions(first) {
         fresh,
         h("div", { class: "card" }, list.node, foot),
     );
+    search = new Search(filter(), PAGE);
     requestAnimationFrame(begin);
     return {
         node,
@@ -384,6 +432,7 @@ export function transactions(first) {
             live?.close();
             closed = true;
             watch();
+            polls();
             list.close();
         },
     };

@@ -1,0 +1,104 @@
+/* One ordered list of transactions from several listings: those of many namespaces, or of many filters. */
+import { session } from "./api.js";
+import { getAvailable } from "./archive.js";
+import { needsAttention, refreshSummaries, summaries } from "./namespaces.js";
+
+/** What `attention=true` stands for.  Nothing can be done about outcomes that only the archive has. */
+const ATTENTION = [
+    { status: "SUSPENDED" },
+    { failing: "true" },
+    { outcome: "HEURISTIC,IN_DOUBT,UNVERIFIED", archive: "false" },
+];
+
+/** @param {any} tx */
+export const identify = (tx) => `${tx.namespace}\n${tx.xid}`;
+
+/**
+ * The error that holds a transaction up, or else why it has its status.
+ * @param {any} tx
+ */
+export function explainTrouble(tx) {
+    if (tx.status === "COMMITTED") return tx.outcome ? tx.lastError : "";
+    const calling = ["RUNNING", "COMMITTING", "ROLLING_BACK"].includes(tx.status);
+    return calling ? tx.lastError || tx.reason : tx.reason || tx.lastError;
+}
+
+/** @param {boolean} troubled only those that may need attention */
+async function listNamespaces(troubled) {
+    await refreshSummaries();
+    if (summaries.error) throw summaries.error;
+    if (summaries.list === null) return null;
+    return summaries.list.filter((s) => !troubled || !s.complete || needsAttention(s)).map((s) => s.namespace);
+}
+
+export class Search {
+    /**
+     * @param {Record<string, string>} filter of GET /transactions, and also `attention` and `scope`
+     * @param {number} limit rows to read at a time
+     */
+    constructor(filter, limit) {
+        this.filter = filter;
+        this.limit = limit;
+        /** @type {{namespace: string, values: object, rows: any[], next: string | null}[] | null} */
+        this.sources = null;
+        /** @type {Set<string>} */
+        this.seen = new Set();
+    }
+
+    async open() {
+        const { attention, scope, ...values } = this.filter;
+        let names = scope ? await listNamespaces(Boolean(attention)) : [session.namespace];
+        while (names === null) {
+            await new Promise((done) => setTimeout(done, 100)); /* the first poll is in progress */
+            names = await listNamespaces(Boolean(attention));
+        }
+        return names.flatMap((namespace) =>
+            (attention ? ATTENTION : [{}]).map((view) => ({
+                namespace,
+                values: { ...values, ...view },
+                /** @type {any[]} */
+                rows: [],
+                /** @type {string | null} */
+                next: "",
+            })),
+        );
+    }
+
+    /** The next rows, each with its `namespace`.  There may be none although `more` is true. */
+    async read() {
+        const sources = (this.sources ??= await this.open());
+        const limit = Math.max(Math.min(this.limit, 20), Math.ceil(this.limit / (sources.length || 1)));
+        const listStarved = () => sources.filter((s) => s.rows.length === 0 && s.next !== null);
+        /** @type {any} */
+        const page = { transactions: [] };
+        const refills = listStarved().map(async (s) => {
+            const got = await getAvailable("/transactions", { ...s.values, limit, after: s.next }, s.namespace);
+            s.rows = got.transactions.map((/** @type {any} */ tx) => ({ ...tx, namespace: s.namespace }));
+            s.next = got.next;
+            page.archiveError ??= got.archiveError;
+            page.archiveMissing ??= got.archiveMissing;
+        });
+        await Promise.allSettled(refills); /* so that a retry overlaps none of them */
+        await Promise.all(refills);
+        const sign = this.filter.order === "oldest" ? -1 : 1;
+        while (listStarved().length === 0 && sources.some((s) => s.rows.length > 0)) {
+            const tx = sources
+                .filter((s) => s.rows.length > 0)
+                .reduce((a, b) => (sign * (b.rows[0].createdUs - a.rows[0].createdUs) > 0 ? b : a))
+                .rows.shift();
+            if (!this.seen.has(identify(tx))) page.transactions.push(tx);
+            this.seen.add(identify(tx));
+        }
+        page.more = listStarved().length > 0;
+        return page;
+    }
+
+    /** All rows, page by page. */
+    async *readAll() {
+        for (let more = true; more;) {
+            const page = await this.read();
+            more = page.more;
+            yield page.transactions;
+        }
+    }
+}
