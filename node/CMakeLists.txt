@@ -248,6 +248,7 @@ add_library(assent_node STATIC
     security/access/signed_keys.c
     security/access/subject.c
     telemetry/alert.c
+    telemetry/breakdown.c
     telemetry/outcomes.c
     telemetry/spans.c)
 

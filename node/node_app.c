@@ -16,6 +16,7 @@
 #include "node/leader/manager_call.h"
 #include "node/replica/node_time.h"
 #include "node/replica/state_look.h"
+#include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
@@ -306,6 +307,15 @@ static void call_ended(void *data, const struct executor_called *call)
     spans_called(node->spans, call);
 }
 
+static void count_call(void *data, struct assent_bytes xid, struct assent_bytes business_type,
+                       struct assent_bytes host, enum sm_outcome outcome, int64_t took_us)
+{
+    struct node *node = data;
+    struct breakdown_labels labels = {.business_type = business_type, .detail = host};
+    (void)scoped_name(xid, &labels.ns);
+    outcomes_count_call(node->outcomes, labels, outcome, took_us);
+}
+
 static void *manager_start(void *data, const struct sm_work *work, uint32_t timeout_ms,
                            executor_manager_cb cb, void *call)
 {
@@ -359,6 +369,7 @@ struct executor_config node_app_executor(struct node *node)
         .failed = report_failed,
         .heuristic = heuristic_found,
         .called = c->spans_url != NULL ? call_ended : NULL,
+        .count_call = count_call,
         .span_sample = (uint32_t)c->spans_sample,
         .now_us = elapsed_us,
         .wall_us = wall_us};

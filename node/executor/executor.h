@@ -131,6 +131,9 @@ struct executor_config {
     /* Optional: a call has ended whose span somebody wants to see (span_ids.h).  With it participants are
      * told of the call's span as the parent of theirs, else of what came with the begin. */
     void (*called)(void *data, const struct executor_called *call);
+    /* Optional: any call has ended.  `xid` is as stored; the texts are borrowed. */
+    void (*count_call)(void *data, struct assent_bytes xid, struct assent_bytes business_type,
+                       struct assent_bytes host, enum sm_outcome outcome, int64_t took_us);
     uint32_t span_sample; /* percent of the transactions that came without a traceparent */
     /* Required with `simulate`: a fault was injected. */
     void (*simulated)(void *data, const struct executor_fault *fault);

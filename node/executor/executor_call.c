@@ -106,6 +106,10 @@ static void call_finished(struct call *c, enum sm_outcome outcome, const char *e
     ex->metrics.calls++;
     participants_count(&ex->participants, (const char *)host.base, host.size, took_us,
                        outcome == SM_OUTCOME_ERROR, uv_now(ex->config.loop));
+    if (ex->config.count_call != NULL)
+        ex->config.count_call(ex->config.data, call_xid(c),
+                              (struct assent_bytes){c->business_type, c->business_type_size}, host, outcome,
+                              (int64_t)took_us);
     c->outcome = outcome;
     keep_error(c, error);
     tell_called(c, (int64_t)took_us);
@@ -470,6 +474,9 @@ void call_start(struct call *c, struct flow *f, const struct sm_work *work)
     struct executor *ex = c->ex;
     c->attempt = work->attempt;
     c->certainty = SM_CERTAIN;
+    c->business_type_size = (uint8_t)text_cut(work->business_type, sizeof c->business_type).size;
+    if (c->business_type_size > 0)
+        memcpy(c->business_type, work->business_type.base, c->business_type_size);
     c->style = work->style;
     c->urgent = work->urgent;
     c->state = CALL_CALLING;

@@ -79,7 +79,9 @@ struct call {
     enum sm_turn turn;                 /* of its answer */
     uint32_t key_size;                 /* of the place in the work index: due, xid, branch */
     uint32_t xid_at, xid_size, branch_at, branch_size;
-    uint32_t place_size; /* where it goes: struct place, behind the key */
+    uint32_t place_size;        /* where it goes: struct place, behind the key */
+    uint8_t business_type_size; /* while CALLING */
+    uint8_t business_type[ASSENT_NAME_BYTES_MAX];
     uint8_t key[];
 };
 

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "common/codec/bytes.h"
+#include "common/codec/command.h"
 #include "node/replica/context.h"
 
 /* Did a limit turn it back?  What a participant refused is business as usual. */
@@ -34,8 +36,19 @@ static void on_event(void *data, const struct sm_event *e)
     if (e == NULL || os->node->role != RAFTLOG_LEADER || !os->node->ready)
         return;
     const enum outcome outcome = outcome_of(e);
-    if (outcome != OUTCOME_NR)
-        os->count[outcome]++;
+    if (outcome == OUTCOME_NR)
+        return;
+    struct breakdown_labels labels = {.business_type = e->business_type, .detail = bytes_of(e->mode)};
+    (void)scoped_name(e->xid, &labels.ns);
+    os->count[outcome]++;
+    breakdown_count(&os->transactions, labels, outcome, e->elapsed_us - e->created_us,
+                    uv_now(os->node->loop));
+}
+
+void outcomes_count_call(struct outcomes *os, struct breakdown_labels labels, enum sm_outcome outcome,
+                         int64_t took_us)
+{
+    breakdown_count(&os->calls, labels, outcome - SM_OUTCOME_SUCCESS, took_us, uv_now(os->node->loop));
 }
 
 void outcomes_open(struct outcomes *os, struct node *node)
@@ -48,19 +61,34 @@ void outcomes_close(struct outcomes *os)
 {
     if (os->node != NULL)
         events_unlisten(&os->node->events, &os->listener);
+    breakdown_clear(&os->transactions);
+    breakdown_clear(&os->calls);
 }
 
 void outcomes_put(const struct outcomes *os, struct text *out)
 {
-    static const char *const names[OUTCOME_NR] = {
-        [OUTCOME_COMMITTED] = "committed",
-        [OUTCOME_ROLLED_BACK] = "rolled_back",
-        [OUTCOME_GAVE_UP] = "gave_up",
-        [OUTCOME_STOPPED] = "stopped",
-    };
+    static const struct breakdown_names transactions = {
+        .counter = "assent_business_transactions_total",
+        .counter_help = "Transactions that ended, by txn_namespace, business_type, mode and outcome.",
+        .histogram = "assent_business_transaction_seconds",
+        .histogram_help = "Time from begin to end, by txn_namespace, business_type and mode.",
+        .detail = "mode",
+        .outcomes = {[OUTCOME_COMMITTED] = "committed",
+                     [OUTCOME_ROLLED_BACK] = "rolled_back",
+                     [OUTCOME_GAVE_UP] = "gave_up",
+                     [OUTCOME_STOPPED] = "stopped"}};
+    static const struct breakdown_names calls = {
+        .counter = "assent_participant_calls_total",
+        .counter_help = "Completed calls, by txn_namespace, business_type, participant and outcome.",
+        .histogram = "assent_participant_call_seconds",
+        .histogram_help = "Duration of calls, by txn_namespace, business_type and participant.",
+        .detail = "participant",
+        .outcomes = {"success", "failure", "ongoing", "error"}}; /* in the order of enum sm_outcome */
+    breakdown_write(&os->transactions, &transactions, out);
+    breakdown_write(&os->calls, &calls, out);
     text_cstr(out, "# HELP assent_transactions_ended_total Transactions that ended while this node led.\n"
                    "# TYPE assent_transactions_ended_total counter\n");
     for (int i = 0; i < OUTCOME_NR; i++)
-        text_printf(out, "assent_transactions_ended_total{outcome=\"%s\"} %llu\n", names[i],
+        text_printf(out, "assent_transactions_ended_total{outcome=\"%s\"} %llu\n", transactions.outcomes[i],
                     (unsigned long long)os->count[i]);
 }

@@ -7,6 +7,7 @@
 
 #include "node/base/json.h"
 #include "node/replica/events.h"
+#include "node/telemetry/breakdown.h"
 
 struct node;
 
@@ -22,6 +23,7 @@ enum outcome outcome_of(const struct sm_event *event);
 struct outcomes {
     uint64_t count[OUTCOME_NR];
     /* private */
+    struct breakdown transactions, calls;
     struct node *node;
     struct event_listener listener;
 };
@@ -30,6 +32,9 @@ struct outcomes {
 void outcomes_open(struct outcomes *os, struct node *node);
 /* Also when it was never opened. */
 void outcomes_close(struct outcomes *os);
+/* Count a call to a participant.  `labels.detail` is its host. */
+void outcomes_count_call(struct outcomes *os, struct breakdown_labels labels, enum sm_outcome outcome,
+                         int64_t took_us);
 /* Its lines of /metrics. */
 void outcomes_put(const struct outcomes *os, struct text *out);
 
