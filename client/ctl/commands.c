@@ -61,9 +61,10 @@ static const struct row rows[] = {
     {"txn", "list", "GET", BASE "/transactions", "", "list transactions, newest first",
      .columns =
          "xid status mode businessType businessKey branchCount pendingCount failures createdUs lastError",
-     .fields = "status outcome mode businessType businessKey errorText failing fromUs toUs "
+     .fields = "status outcome mode businessType businessKey prefix errorText failing fromUs toUs "
                "olderThanMs resource order archive " PAGE,
-     .more = "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
+     .more = "prefix matches the start of the xid or of the business key. "
+             "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
      .query = QUERY_TXN_LIST, .spans = true},
     {"txn", "show", "GET", BASE "/transaction/{xid}", "xid", "show a transaction's branches and timeline",
      .fields = "archive", .query = QUERY_TXN},
@@ -104,7 +105,7 @@ static const struct row rows[] = {
      .command = COMMAND_TXN_FINISHED},
     {"audit", "", "GET", BASE "/audit", "xid?", "show the audit log, newest first",
      .columns = "timeUs act by xid branch subject before after reason", .fields = "archive " PAGE,
-     .query = QUERY_AUDIT},
+     .more = "'audit list' is the same command.", .query = QUERY_AUDIT},
     {"settings", "show", "GET", BASE "/settings", "", "show the cluster settings", .query = QUERY_SETTINGS},
     {"settings", "set", "POST", BASE "/settings", "", "change the cluster settings",
      .fields = "retentionMs auditRetentionMs presumeAbort", .command = COMMAND_SETTINGS_PUT},

@@ -130,6 +130,9 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
     if (strcmp(argv[0], "audit") == 0 && argc > 1 && strcmp(argv[1], "verify") == 0)
         return audit_verify_main(ctl, argc - 2, argv + 2);
     enum exit_code code;
+    if (strcmp(argv[0], "audit") == 0 && argc > 1 && strcmp(argv[1], "list") == 0 &&
+        commands_run(ctl, argv[0], argc - 2, argv + 2, &code))
+        return code;
     if (commands_run(ctl, argv[0], argc - 1, argv + 1, &code))
         return code;
     return help_unknown(argv[0], argc > 1 ? argv[1] : NULL);

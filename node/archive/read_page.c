@@ -183,6 +183,8 @@ static int write_page(struct archive_read *read, const struct listing *l, struct
     "and ($8::bigint = 0 or created_at >= timestamptz 'epoch' + $8 * interval '1 microsecond') "             \
     "and ($9::bigint < 0 or created_at < timestamptz 'epoch' + $9 * interval '1 microsecond') "              \
     "and ($10::text is null or business_key = $10) "                                                         \
+    "and ($18::text is null or (xid >= $18 and xid < $18 || chr(1114111)) "                                  \
+    "or (business_key >= $18 and business_key < $18 || chr(1114111))) "                                      \
     "and ($11::text is null or $10 is not null or $13::text is not null or status = $11) "                   \
     "and ($13 is null or $10 is not null or outcome is not null) "                                           \
     "order by place " order ", xid " order " limit 10000) scanned) tested "                                  \
@@ -222,6 +224,7 @@ static const char *prepare_txn_list(struct archive_read *read)
     read_add_text(read, arg_bytes(q, QUERY_TXN_LIST_BUSINESS_TYPE));
     read_add_text(read, arg_bytes(q, QUERY_TXN_LIST_ERROR_TEXT));
     read_add_number(read, read_limit(read, QUERY_TXN_LIST_LIMIT) + 1);
+    read_add_text(read, arg_bytes(q, QUERY_TXN_LIST_PREFIX));
     return newest ? TXN_LIST_SQL("desc", "<") : TXN_LIST_SQL("asc", ">");
 }
 

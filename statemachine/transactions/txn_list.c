@@ -166,8 +166,15 @@ static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, cons
     return false;
 }
 
-static bool matches(const struct txn_filter *f, const struct txn *t)
+static bool has_prefix(struct assent_bytes text, struct assent_bytes prefix)
 {
+    return text.size >= prefix.size && memcmp(text.base, prefix.base, prefix.size) == 0;
+}
+
+static bool matches(const struct txn_filter *f, struct assent_bytes name, const struct txn *t)
+{
+    if (f->prefix.size > 0 && !has_prefix(name, f->prefix) && !has_prefix(t->business_key, f->prefix))
+        return false;
     int64_t begun_us = wall_of(f->wall, t->created_us);
     if (begun_us < f->from_us || begun_us >= f->to_us)
         return false;
@@ -196,7 +203,8 @@ bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn 
             break;
         bool there = txn_load(store, key_bytes(&xid), &t);
         assert(there);
-        if (matches(f, &t) && (f->next_after_us == 0 || next_later(store, f, key_bytes(&xid), &t, &bytes)) &&
+        if (matches(f, key_bytes(&place.name), &t) &&
+            (f->next_after_us == 0 || next_later(store, f, key_bytes(&xid), &t, &bytes)) &&
             (f->resource.size == 0 || has_branch_at(store, key_bytes(&xid), &t, f->resource, &bytes))) {
             found(data, key_bytes(&xid), &t);
             n++;
@@ -258,6 +266,7 @@ int query_txn_list(struct apply *a)
     if (rv != ASSENT_OK)
         return rv;
     f.resource = arg_bytes(a->command, QUERY_TXN_LIST_RESOURCE);
+    f.prefix = arg_bytes(a->command, QUERY_TXN_LIST_PREFIX);
     struct sm_resource resource;
     if (f.resource.size > 0 && !resource_load(a->txn, f.resource, &resource))
         return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)f.resource.size,

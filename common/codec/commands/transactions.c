@@ -398,7 +398,7 @@ static const struct field query_txn_tree_fields[] = {
     [QUERY_TXN_XID] = XID("xid", REQ), [QUERY_TXN_ARCHIVE] = BOOL("archive", 0), END};
 static const struct field query_txn_list_fields[] = {
     FILTER_FIELDS(0, 128), [QUERY_TXN_LIST_RESOURCE] = DATABASE(0),
-    [QUERY_TXN_LIST_ARCHIVE] = BOOL("archive", 0), END};
+    [QUERY_TXN_LIST_ARCHIVE] = BOOL("archive", 0), [QUERY_TXN_LIST_PREFIX] = NAME("prefix", 0), END};
 static const struct field query_txn_counts_fields[] = {[QUERY_TXN_COUNTS_ALL] = BOOL("all", 0), END};
 static const struct field query_namespaces_fields[] = {
     [QUERY_NAMESPACES_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),

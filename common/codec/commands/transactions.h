@@ -333,7 +333,8 @@ enum {
     QUERY_TXN_LIST_OUTCOME,       /* in doubt, heuristic or unverified */
     QUERY_TXN_LIST_NR,
     QUERY_TXN_LIST_RESOURCE = QUERY_TXN_LIST_NR, /* of the query only: unfinished, with a branch there */
-    QUERY_TXN_LIST_ARCHIVE
+    QUERY_TXN_LIST_ARCHIVE,
+    QUERY_TXN_LIST_PREFIX /* of the query only: begins its xid or its business key */
 };
 static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
               "stored positions never move");
