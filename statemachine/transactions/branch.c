@@ -24,6 +24,7 @@
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/whole.h"
+#include "statemachine/transactions/work.h"
 
 #define BIT(n) (1u << (n))
 
@@ -112,6 +113,7 @@ void branch_move(struct branch_progress *p, enum branch_status to)
     assert(p->status > 0 && p->status < BRANCH_STATUS_NR);
     assert(branch_next[p->status] & BIT(to));
     p->status = to;
+    p->corrected = false;
 }
 
 /* ---- progress and reports ---- */
@@ -142,6 +144,7 @@ void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint
         p->acknowledge_us = r.size > 0 ? (int64_t)row_take_u64(&r) : 0;
         p->ongoing = r.size > 0 ? row_take_u32(&r) : 0;
         p->outcome = r.size > 0 ? (enum txn_outcome)row_take_u8(&r) : TXN_OUTCOME_NONE;
+        p->corrected = r.size > 0 && row_take_u8(&r) != 0;
         assert(r.size == 0);
         return;
     }
@@ -184,7 +187,7 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
                          const struct txn *t, const struct branch_progress *p)
 {
     (void)t;
-    uint8_t room[48 + TXN_ERROR_BYTES_MAX];
+    uint8_t room[49 + TXN_ERROR_BYTES_MAX];
     struct row_writer w = {room, 0, sizeof(room)};
     row_put_u8(&w, PROGRESS_FORMAT);
     row_put_u8(&w, (uint8_t)p->status);
@@ -195,12 +198,15 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
     row_put_u8(&w, (uint8_t)p->action);
     row_put_u32(&w, p->errors);
     row_put_u32(&w, p->waiting);
-    if (p->acknowledge_us != 0 || p->ongoing != 0 || p->outcome != TXN_OUTCOME_NONE)
+    const bool has_outcome = p->outcome != TXN_OUTCOME_NONE || p->corrected;
+    if (p->acknowledge_us != 0 || p->ongoing != 0 || has_outcome)
         row_put_u64(&w, (uint64_t)p->acknowledge_us);
-    if (p->ongoing != 0 || p->outcome != TXN_OUTCOME_NONE)
+    if (p->ongoing != 0 || has_outcome)
         row_put_u32(&w, p->ongoing);
-    if (p->outcome != TXN_OUTCOME_NONE)
+    if (has_outcome)
         row_put_u8(&w, (uint8_t)p->outcome);
+    if (p->corrected)
+        row_put_u8(&w, 1);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
     store_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
@@ -308,6 +314,22 @@ static int whole_report(struct apply *a, struct assent_bytes xid, struct txn *t,
     return ASSENT_OK;
 }
 
+/* The call may have had the URL and payload from before a correction.  Its failure therefore counts towards
+ * neither the back-off nor a retry limit, and the corrected call is due at once. */
+static void repeat_corrected_call(struct apply *a, struct txn *t, uint32_t ordinal, struct branch_progress *p,
+                                  const struct report *r)
+{
+    work_clear(a->txn, p->next_due_us, r->xid, r->branch);
+    p->corrected = false;
+    p->attempts++;
+    p->errors = p->ongoing = 0;
+    p->error = txn_cut_error(a, r->error);
+    p->next_due_us = a->now_us;
+    branch_progress_put(a->txn, r->xid, ordinal, t, p);
+    work_put(a, a->now_us, r->xid, r->branch, r->op, p->attempts, t->token, ordinal);
+    txn_save(a, r->xid, t);
+}
+
 static int branch_report_one(struct apply *a, const struct report *r)
 {
     struct assent_bytes xid = r->xid, name = r->branch;
@@ -372,6 +394,10 @@ static int branch_report_one(struct apply *a, const struct report *r)
     }
     if (whole)
         return whole_report(a, xid, &t, r);
+    if (p.corrected && (r->outcome == SM_OUTCOME_ERROR || r->outcome == SM_OUTCOME_ONGOING) && !well) {
+        repeat_corrected_call(a, &t, ordinal, &p, r);
+        return ASSENT_OK;
+    }
     enum txn_status before = t.status;
     uint32_t pending = t.pending;
     if (t.mode == TXN_MODE_SAGA)

@@ -143,6 +143,7 @@ struct branch_progress {
     int64_t acknowledge_us;
     uint32_t ongoing; /* answers of this operation that said it is under way; from feature level 2 on */
     enum txn_outcome outcome; /* of its confirm or cancel */
+    bool corrected;           /* since the call that may be in progress was due */
     int64_t asked_for_us;     /* the wait that the last answer asked for; not stored */
 };
 /* Where nothing was reported yet, the progress is derived from the transaction. */

@@ -21,6 +21,10 @@
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/work.h"
+
+/* A correction is audited with what it changed, and does not wait for the back-off of a call in progress. */
+#define LEVEL_CORRECTIONS 12
 
 #define BIT(n) (1u << (n))
 
@@ -66,6 +70,7 @@ struct order {
     enum act act;
     struct assent_bytes by, branch, why;
     struct assent_bytes decision; /* of settle */
+    struct assent_bytes change;   /* of correct, for the audit log */
 };
 
 static enum act act_by_name(const struct apply *a, struct assent_bytes name)
@@ -171,7 +176,7 @@ static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, cons
                           .reason = o->why,
                           .xid = xid,
                           .branch = o->branch,
-                          .subject = o->decision,
+                          .subject = settles ? o->decision : o->change,
                           .before = t->status};
     if (settles ? t->outcome == TXN_OUTCOME_IN_DOUBT : acts[o->act].why || t->status == TXN_SUSPENDED)
         txn_because(a, t, bytes_of(text));
@@ -274,7 +279,58 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
     if (arg_present(a->command, TXN_CORRECT_PAYLOAD))
         plan.payload = arg_bytes(a->command, TXN_CORRECT_PAYLOAD);
     branch_plan_change(a, xid, ordinal, &plan);
+    if (a->level < LEVEL_CORRECTIONS || p.next_due_us == 0 || !work_called(a, p.next_due_us, xid, name))
+        return ASSENT_OK;
+    /* Both were borrowed from the store, which has been written. */
+    const bool there = branch_plan_load_head(a->txn, xid, ordinal, &plan);
+    assert(there);
+    branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
+    p.corrected = true;
+    branch_progress_put(a->txn, xid, ordinal, t, &p);
     return ASSENT_OK;
+}
+
+#define AUDITED_URL_BYTES 220
+
+/* Without credentials and query, which may hold secrets. */
+static void write_audited_url(struct assent_bytes url, char out[AUDITED_URL_BYTES + 1])
+{
+    size_t end = 0, authority = 0, host = 0, slashes = 0;
+    for (; end < url.size && url.base[end] != '?' && url.base[end] != '#'; end++) {
+        if (url.base[end] == '/' && ++slashes == 2)
+            authority = host = end + 1;
+        if (url.base[end] == '@' && slashes == 2)
+            host = end + 1;
+    }
+    const size_t scheme = text_cut((struct assent_bytes){url.base, authority}, AUDITED_URL_BYTES).size;
+    const struct assent_bytes rest =
+        text_cut((struct assent_bytes){url.base + host, end - host}, AUDITED_URL_BYTES - scheme);
+    snprintf(out, AUDITED_URL_BYTES + 1, "%.*s%.*s", (int)scheme, (const char *)url.base, (int)rest.size,
+             (const char *)rest.base);
+}
+
+/* What the correction is about to change.  The payload itself may be confidential. */
+static void describe_correction(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                                char out[AUDIT_SUBJECT_BYTES_MAX])
+{
+    const struct assent_bytes url = arg_bytes(a->command, TXN_CORRECT_URL);
+    const bool payload = arg_present(a->command, TXN_CORRECT_PAYLOAD);
+    char before[AUDITED_URL_BYTES + 1] = "", after[AUDITED_URL_BYTES + 1];
+    struct branch_plan plan;
+    struct branch_progress p;
+    uint32_t ordinal;
+    if (url.size == 0 ||
+        !branch_load(a->txn, xid, arg_bytes(a->command, TXN_CORRECT_BRANCH), &ordinal, &plan)) {
+        snprintf(out, AUDIT_SUBJECT_BYTES_MAX, "payload replaced");
+        return;
+    }
+    branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
+    const enum sm_op op = txn_to_repeat(t, &plan, p.status);
+    if (op != 0 && plan.url[op].size > 0)
+        write_audited_url(plan.url[op], before);
+    write_audited_url(url, after);
+    snprintf(out, AUDIT_SUBJECT_BYTES_MAX, "url %s -> %s%s", before, after,
+             payload ? "; payload replaced" : "");
 }
 
 static int correct_check(struct apply *a, const struct txn *t)
@@ -306,7 +362,11 @@ int txn_correct(struct apply *a)
                       .by = arg_bytes(c, TXN_CORRECT_BY),
                       .branch = arg_bytes(c, TXN_CORRECT_BRANCH),
                       .why = arg_bytes(c, TXN_CORRECT_REASON)};
+    char change[AUDIT_SUBJECT_BYTES_MAX] = "";
     int rv = correct_check(a, &t);
+    if (rv == ASSENT_OK && a->level >= LEVEL_CORRECTIONS)
+        describe_correction(a, xid, &t, change);
+    o.change = bytes_of(change);
     if (rv == ASSENT_OK)
         rv = act_one(a, xid, &t, &o);
     return rv == ASSENT_OK ? txn_answer(a, xid, &t) : rv;

@@ -298,6 +298,23 @@ static void a_stuck_branch_gets_another_url_and_payload(void **state)
     assert_int_equal(sm_run(h, COMMAND_TXN_CORRECT, correct), ASSENT_TXN_DECIDED);
 }
 
+static void a_correction_during_a_call_is_audited_and_does_not_wait(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    ok(h, COMMAND_SAGA_SUBMIT,
+       "{'xid':'t','steps':[{'branch':'b','actionUrl':'http://old/a?key=1','retryLimit':1}]}");
+    ok(h, COMMAND_TXN_CORRECT,
+       "{'xid':'t','by':'ann','reason':'r','branch':'b','url':'http://u:secret@new/a','payload':{'n':2}}");
+    asked(h, QUERY_AUDIT, "{'xid':'t'}");
+    assert_string_equal(sm_text(h, "acts.0.subject"), "url http://old/a -> http://new/a; payload replaced");
+    report(h, "t", "b", SM_OP_ACTION, 0, false);
+    assert_string_equal(due(h), "b:action/1");
+    report(h, "t", "b", SM_OP_ACTION, 1, false); /* this one counts */
+    asked(h, QUERY_TXN, "{'xid':'t'}");
+    assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
+}
+
 static void a_correction_says_what_and_where(void **state)
 {
     static const struct {
@@ -324,6 +341,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(every_act_in_every_status),
         T(who_and_why_are_demanded),
+        T(a_correction_during_a_call_is_audited_and_does_not_wait),
         T(retry_calls_now_what_waits_and_only_that),
         T(skip_counts_as_done_without_a_pause),
         T(force_is_the_end_and_leaves_nothing),
