@@ -506,6 +506,29 @@ static int start_resource(struct leader_call *call, const struct codec_node *arg
     return status;
 }
 
+/* A follower may not have applied the registration yet.  Without a leader it tests what it has. */
+static void on_test_current(struct read_wait *wait, int status)
+{
+    struct leader_call *call = wait->data;
+    if (status != ASSENT_SHUTDOWN) {
+        memset(&call->wait, 0, sizeof call->wait);
+        status = ask_resource(call, bytes_of(call->address), (struct assent_bytes){NULL, 0});
+    }
+    if (status != ASSENT_OK)
+        fail(call, status, status == ASSENT_NOT_FOUND ? "no such resource is registered" : NULL);
+}
+
+static int start_test(struct leader_call *call, const struct codec_node *args)
+{
+    const struct assent_bytes name = codec_as_bytes(codec_at(args, 0));
+    if (call->node->role == RAFTLOG_LEADER || name.size == 0)
+        return start_resource(call, args);
+    snprintf(call->address, sizeof call->address, "%.*s", (int)name.size, (const char *)name.base);
+    call->wait.gate.data = call;
+    read_gate_wait(call->node->reads, &call->wait.gate, on_test_current);
+    return ASSENT_OK;
+}
+
 static int start_prune(struct leader_call *call, const struct codec_node *args)
 {
     const struct assent_bytes name = codec_as_bytes(codec_at(args, 0));
@@ -625,6 +648,7 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
         return raftlog_read(call->node->log, &call->wait.read, on_still_leader);
     }
     case SPECIAL_RESOURCE_TEST:
+        return start_test(call, args);
     case SPECIAL_RESOURCE_PREPARED:
     case SPECIAL_AT_ENROL:
     case SPECIAL_AT_DROP:
