@@ -13,7 +13,7 @@ groups:
           summary: Node {{ $labels.instance }} is down.
           description: >-
             Three nodes tolerate only one failure. Restart the node, on an empty directory if its disk is lost.
-          runbook: docs/how-to/membership.md#replace-a-node
+          runbook: docs/how-to/alerts.md#assentnodedown
       - alert: AssentClusterDown
         # Also if the targets have vanished, as deleted pods do.  The alert then ends after a day.
         expr: >-
@@ -25,7 +25,7 @@ groups:
           summary: No node of the cluster responds.
           description: >-
             Start the nodes. If they run, Prometheus cannot reach them: check its network, CA and token.
-          runbook: docs/how-to/troubleshooting.md#no-leader
+          runbook: docs/how-to/alerts.md#assentclusterdown
       - alert: AssentNoLeader
         expr: max by (job, namespace) (assent_raft_ready) == 0
         for: 30s
@@ -35,7 +35,7 @@ groups:
           description: >-
             A majority of nodes must be up and connected. See the response of /readyz and the logs (peer_unreachable,
             disk_full).
-          runbook: docs/how-to/troubleshooting.md#no-leader
+          runbook: docs/how-to/alerts.md#assentnoleader
       - alert: AssentLeaderChanges
         expr: max by (job, namespace) (increase(assent_raft_leader_changes_total[1h])) > 6
         labels: {severity: warning}
@@ -44,7 +44,7 @@ groups:
           description: >-
             Unless nodes were restarted, the network or a disk is stalling. Compare the disks' commit latency, or
             raise election-ms.
-          runbook: docs/how-to/troubleshooting.md#no-leader
+          runbook: docs/how-to/alerts.md#assentleaderchanges
       - alert: AssentNodesApart
         expr: >-
           min by (job, namespace) (assent_raft_peer_connected) == 0
@@ -55,7 +55,7 @@ groups:
           summary: Two running nodes cannot reach each other.
           description: >-
             The log event peer_unreachable or peer_refused gives the cause: firewall, DNS, certificate or version.
-          runbook: docs/how-to/monitoring.md#what-to-watch
+          runbook: docs/how-to/alerts.md#assentnodesapart
       - alert: AssentNodeLags
         expr: max by (job, namespace, peer) (assent_raft_peer_lag_entries) > 10000
         for: 5m
@@ -65,7 +65,7 @@ groups:
           description: >-
             A lagging node cannot replace a failed one. Check its disk and network. After a long outage it catches up
             from a snapshot.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentnodelags
       - alert: AssentClockDrift
         expr: >-
           assent_clock_leader_ahead_seconds > 0.25
@@ -77,7 +77,7 @@ groups:
           summary: The clocks of {{ $labels.instance }} and of the leader are {{ printf "%.2f" $value }} s apart.
           description: >-
             Check NTP on both machines. Displayed times are affected; timeouts are not.
-          runbook: docs/internals/time.md#time
+          runbook: docs/how-to/alerts.md#assentclockdrift
       - alert: AssentFeatureLevelWaits
         expr: assent_feature_level < assent_feature_level_newest
         for: 1h
@@ -87,7 +87,7 @@ groups:
           description: >-
             An upgrade is incomplete. The leader's log event feature_level_waits names the member to upgrade, start or
             remove.
-          runbook: docs/how-to/rolling-upgrade.md#upgrade
+          runbook: docs/how-to/alerts.md#assentfeaturelevelwaits
       - alert: AssentCertificateExpires
         expr: assent_http_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -95,7 +95,7 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires in {{ humanizeDuration $value }}.
           description: >-
             Clients and peers will then reject it. Replace the files; the node reloads them within seconds.
-          runbook: docs/how-to/monitoring.md#what-to-watch
+          runbook: docs/how-to/alerts.md#assentcertificateexpires
 
   - name: assent-transactions
     rules:
@@ -107,7 +107,7 @@ groups:
           summary: "Participants with an open circuit breaker: {{ $value }}."
           description: >-
             Their transactions resume when they are back. `assentctl participants` and the console list them.
-          runbook: docs/how-to/stuck-transactions.md#unreachable-participants
+          runbook: docs/how-to/alerts.md#assentparticipantdown
       - alert: AssentCallsFail
         expr: >-
           sum by (job, namespace) (rate(assent_executor_failures_total[5m]) - rate(assent_executor_refusals_total[5m]))
@@ -118,7 +118,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of participant calls fail, not counting refusals."
           description: >-
             `assentctl txn list -A failing=true` shows the transactions, `assentctl events --type call` the errors.
-          runbook: docs/how-to/stuck-transactions.md#unreachable-participants
+          runbook: docs/how-to/alerts.md#assentcallsfail
       - alert: AssentTransactionsFail
         expr: >-
           sum by (job, namespace) (rate(assent_transactions_ended_total{outcome=~"gave_up|stopped"}[10m]))
@@ -130,7 +130,7 @@ groups:
           description: >-
             `assentctl txn list -A status=ROLLED_BACK` shows the reasons. Fix the participant, or raise the timeouts and
             retry limits.
-          runbook: docs/how-to/stuck-transactions.md#find-them
+          runbook: docs/how-to/alerts.md#assenttransactionsfail
       - alert: AssentTransactionsSuspended
         expr: max by (job, namespace) (assent_transactions_suspended) > 0
         for: 5m
@@ -139,7 +139,7 @@ groups:
           summary: "Transactions that wait for an operator: {{ $value }}."
           description: >-
             They stay suspended until you resume, correct or stop them: `assentctl txn list -A status=SUSPENDED`.
-          runbook: docs/how-to/stuck-transactions.md#operator-actions
+          runbook: docs/how-to/alerts.md#assenttransactionssuspended
       - alert: AssentTransactionsInDoubt
         expr: max by (job, namespace) (assent_transactions_unresolved{outcome="IN_DOUBT"}) > 0
         labels: {severity: critical}
@@ -147,7 +147,7 @@ groups:
           summary: "Transactions whose decision a restore may have lost: {{ $value }}."
           description: >-
             They hold their locks until you settle them: `assentctl txn list -A outcome=IN_DOUBT`.
-          runbook: docs/how-to/in-doubt.md#procedure
+          runbook: docs/how-to/alerts.md#assenttransactionsindoubt
       - alert: AssentOutcomesNotReviewed
         expr: max by (job, namespace, outcome) (assent_transactions_unresolved{outcome!="IN_DOUBT"}) > 0
         labels: {severity: warning}
@@ -156,7 +156,7 @@ groups:
           description: >-
             Their data may disagree with their status. Check those of `assentctl txn list -A
             outcome={{ $labels.outcome }}`, then run `assentctl txn settle XID --decision reviewed`.
-          runbook: docs/how-to/heuristic-outcomes.md#heuristic-outcomes
+          runbook: docs/how-to/alerts.md#assentoutcomesnotreviewed
       - alert: AssentTransactionHangs
         expr: max by (job, namespace) (assent_transaction_oldest_unfinished_seconds) > 3600
         for: 5m
@@ -166,7 +166,7 @@ groups:
           description: >-
             Its calls keep failing, or it is undecided. See `assentctl txn list -A order=oldest olderThanMs=3600000`.
             Raise this threshold if your transactions may take longer.
-          runbook: docs/how-to/stuck-transactions.md#operator-actions
+          runbook: docs/how-to/alerts.md#assenttransactionhangs
       - alert: AssentCallsQueue
         expr: max by (job, namespace) (assent_executor_queued) > 1000
         for: 5m
@@ -176,7 +176,7 @@ groups:
           description: >-
             Participants are slower than transactions arrive. Look for the slowest on the page Participants of the
             console, and check `assentctl limit list`, branch-calls and branch-calls-per-host.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentcallsqueue
       - alert: AssentOrphans
         expr: max by (job, namespace) (assent_database_orphans) > 0
         for: 10m
@@ -185,7 +185,7 @@ groups:
           summary: "Orphaned prepared branches in databases: {{ $value }}."
           description: >-
             They hold locks. `assentctl resource prepared NAME` and the console list them with their next action.
-          runbook: docs/how-to/monitoring.md#what-to-watch
+          runbook: docs/how-to/alerts.md#assentorphans
       - alert: AssentPreparedLong
         expr: max by (job, namespace) (assent_database_prepared_oldest_seconds) > 900
         for: 1m
@@ -194,16 +194,20 @@ groups:
           summary: A branch has been prepared in a database for {{ humanizeDuration $value }}.
           description: >-
             It holds locks and blocks PostgreSQL's vacuum. Decide its transaction, or make its database reachable.
-          runbook: docs/how-to/monitoring.md#what-to-watch
+          runbook: docs/how-to/alerts.md#assentpreparedlong
       - alert: AssentHeuristicOutcome
-        expr: sum by (job, namespace) (increase(assent_database_heuristics_total[1h])) > 0
+        # A heuristic outcome until it is reviewed; an unverified one for at most an hour.
+        expr: >-
+          max by (job, namespace) (assent_transactions_unresolved{outcome="HEURISTIC"}) > 0
+          or max by (job, namespace) (assent_transactions_unresolved{outcome="UNVERIFIED"}) > 0
+          and sum by (job, namespace) (increase(assent_database_heuristics_total[1h])) > 0
         labels: {severity: critical}
         annotations:
           summary: A database branch has a heuristic or unverified outcome.
           description: >-
             The databases may be inconsistent. `assentctl txn list -A outcome=HEURISTIC,UNVERIFIED` shows the
-            transactions; check and repair their rows.
-          runbook: docs/how-to/monitoring.md#what-to-watch
+            transactions; check and repair their rows, then settle them as reviewed.
+          runbook: docs/how-to/alerts.md#assentheuristicoutcome
 
   - name: assent-requests
     rules:
@@ -217,7 +221,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of HTTP requests fail with a server error."
           description: >-
             503: no leader, or overload. 504: timeout. 507: no space. See the dashboard's panel "Errors by code".
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assenthttperrors
       - alert: AssentNativeErrors
         expr: >-
           sum by (job, namespace) (rate(assent_rpc_failed_total[5m]))
@@ -229,7 +233,7 @@ groups:
           summary: "{{ humanizePercentage $value }} of native protocol requests fail."
           description: >-
             Programs that use the C library get errors. Check for a leader, then for disk space.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentnativeerrors
       - alert: AssentSlowWrites
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, le) (rate(assent_log_quorum_commit_seconds_bucket[5m])))
@@ -240,7 +244,7 @@ groups:
           summary: The p99 write latency is {{ printf "%.2f" $value }} s.
           description: >-
             Each write waits for the disks of a majority and the network between them. Find the slow one.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentslowwrites
       - alert: AssentSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, namespace, instance, le)
@@ -251,7 +255,7 @@ groups:
           summary: The p99 fsync latency on {{ $labels.instance }} is {{ printf "%.2f" $value }} s.
           description: >-
             The disk is shared or failing. Give the data directory its own disk.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentslowdisk
       - alert: AssentCommandsQueue
         expr: max by (job, namespace) (assent_raft_queued_bytes) > 33554432
         for: 1m
@@ -260,7 +264,7 @@ groups:
           summary: Commands of {{ humanize1024 $value }}B wait to be committed.
           description: >-
             At queue-mb (64) requests get BUSY. Clients write faster than the disks or the network allow.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentcommandsqueue
 
   - name: assent-space
     rules:
@@ -272,7 +276,7 @@ groups:
           summary: "{{ $labels.instance }} has {{ humanize1024 $value }}B of free space left."
           description: >-
             A node needs space for two more snapshots plus 1 GiB. Free some; no restart is needed.
-          runbook: docs/how-to/troubleshooting.md#disk-space
+          runbook: docs/how-to/alerts.md#assentdiskfills
       - alert: AssentDiskStalled
         expr: assent_disk_stalled == 1
         labels: {severity: critical}
@@ -281,7 +285,7 @@ groups:
           description: >-
             The node cannot lead or count towards a majority. Check the device; the node returns by itself when the
             disk does.
-          runbook: docs/how-to/troubleshooting.md#a-stalled-disk
+          runbook: docs/how-to/alerts.md#assentdiskstalled
       - alert: AssentDiskFull
         expr: assent_raft_no_space == 1
         labels: {severity: critical}
@@ -289,7 +293,7 @@ groups:
           summary: The disk of {{ $labels.instance }} is full.
           description: >-
             The node cannot lead. If all disks are full, commands are rejected. Free some space; no restart is needed.
-          runbook: docs/how-to/troubleshooting.md#disk-space
+          runbook: docs/how-to/alerts.md#assentdiskfull
       - alert: AssentStateFills
         expr: assent_state_used_bytes / assent_state_limit_bytes > 0.8
         for: 5m
@@ -298,7 +302,7 @@ groups:
           summary: The state on {{ $labels.instance }} uses {{ humanizePercentage $value }} of its limit.
           description: >-
             At the limit new transactions are rejected. Raise state-map-gb on each node, or shorten the retention.
-          runbook: docs/how-to/troubleshooting.md#disk-space
+          runbook: docs/how-to/alerts.md#assentstatefills
       - alert: AssentSnapshotsFail
         expr: assent_raft_snapshot_failures > 0
         for: 2m
@@ -308,7 +312,7 @@ groups:
           description: >-
             The log grows until the node accepts no more entries. The log event snapshot_failed gives the cause,
             usually a full disk.
-          runbook: docs/how-to/troubleshooting.md#disk-space
+          runbook: docs/how-to/alerts.md#assentsnapshotsfail
       - alert: AssentSnapshotLate
         expr: assent_raft_memory_bytes / assent_raft_memory_limit_bytes > 0.5
         for: 2m
@@ -318,7 +322,7 @@ groups:
           description: >-
             Snapshots are slow or failing. The node stops accepting entries at the limit if they fail, and at four
             times the limit otherwise.
-          runbook: docs/how-to/troubleshooting.md#disk-space
+          runbook: docs/how-to/alerts.md#assentsnapshotlate
       - alert: AssentSnapshotsOften
         expr: >-
           increase(assent_raft_snapshots_taken_total[1h]) > 30 unless
@@ -328,7 +332,7 @@ groups:
           summary: "{{ $labels.instance }} took {{ printf \"%.0f\" $value }} snapshots within an hour."
           description: >-
             Each one writes the whole state. Unset snapshot-log-mb and snapshot-log-entries, or free disk space.
-          runbook: docs/how-to/troubleshooting.md#high-latency
+          runbook: docs/how-to/alerts.md#assentsnapshotsoften
       - alert: AssentStateDamaged
         expr: assent_state_found_damaged == 1
         labels: {severity: warning}
@@ -336,7 +340,7 @@ groups:
           summary: The state on {{ $labels.instance }} was corrupt.
           description: >-
             The node has rebuilt it. The disk is likely to corrupt data again: replace it.
-          runbook: docs/how-to/disaster-recovery.md#corrupt-data
+          runbook: docs/how-to/alerts.md#assentstatedamaged
 
   - name: assent-archive
     rules:
@@ -349,7 +353,7 @@ groups:
           summary: The archive is {{ humanizeDuration $value }} behind.
           description: >-
             The backlog stays in the state, which grows towards its limit. `assentctl archive status` shows the error.
-          runbook: docs/how-to/archive.md#faults-and-gaps
+          runbook: docs/how-to/alerts.md#assentarchivelags
       - alert: AssentArchiveGap
         expr: max by (job, namespace) (assent_archive_missing_records) > 0
         labels: {severity: critical}
@@ -357,4 +361,4 @@ groups:
           summary: "Records that the archive has lost: {{ $value }}."
           description: >-
             Its database was restored or failed over, and the cluster no longer has them. The table gaps says when.
-          runbook: docs/how-to/archive.md#faults-and-gaps
+          runbook: docs/how-to/alerts.md#assentarchivegap

@@ -13,9 +13,10 @@ from typing import Dict, List, Set
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from nodes import Cluster  # noqa: E402
+from processes import free_ports, until  # noqa: E402
 
 FILES = ("deploy/prometheus/assent-alerts.yaml", "deploy/grafana/assent.json", "docs/how-to/monitoring.md",
-         "docs/how-to/troubleshooting.md")
+         "docs/how-to/troubleshooting.md", "docs/how-to/alerts.md")
 LINE = re.compile(r"^(assent_\w+)(?:{(.*)})? (\S+)$", re.MULTILINE)
 LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 # A name, and the matchers or the labels behind it; in JSON quotes are escaped.
@@ -78,12 +79,44 @@ def runbooks(sources: str) -> List[str]:
     return wrong
 
 
+def bound_label_sets(cluster: Cluster) -> None:
+    for i in range(210):
+        cluster.call("POST", "/transaction/saga", {"businessType": f"type-{i}", "steps": [{}]}, "many")
+    counts = re.findall(r'^assent_business_transactions_total{txn_namespace="many",business_type="(.*?)".*"committed"} (.*)',
+                        cluster.send("GET", "/metrics")[1], re.MULTILINE)
+    assert len(counts) == 200 and counts[-1] == ("*", "11"), counts
+
+
+def run_suggested_commands(sources: str, cluster: Cluster) -> None:
+    """Those of the rules and runbooks that need no placeholder, stream, database or second node."""
+    texts = []
+    for file in FILES[0], "docs/how-to/alerts.md":
+        with open(os.path.join(sources, file), encoding="utf-8") as text:
+            texts.append(" ".join(text.read().split()).replace("{{ $labels.outcome }}", "HEURISTIC"))
+    for command in set(re.findall(r"`assentctl ([^`]*)`", " ".join(texts))):
+        if not re.search("NAME|XID|^events|^member transfer", command):
+            shown = cluster.ctl(*command.split(), check=True).stdout
+            assert "failing=true" not in command or "shop" in shown, shown
+    assert "shop" in cluster.ctl("txn", "list", "-A", "prefix=s", check=True).stdout
+    assert cluster.ctl("txn", "force", "--all", "status=RUNNING", "prefix=x", "--by", "a", "--reason", "r").returncode != 0
+    cluster.ctl("--namespace", "shop", "txn", "pause", "s", "--by", "ann", "--reason", "a test", check=True)
+    assert "pause" in cluster.ctl("--namespace", "shop", "audit", "list", check=True).stdout
+
+
 def main(sources: str, build: str) -> int:
     with Cluster(build, secure=True) as cluster:
         for i in range(20):
             cluster.call("POST", "/transaction/begin", {"xid": f"t{i}"})
             cluster.call("POST", "/transaction/commit", {"xid": f"t{i}"})
+        port = free_ports(1)[0]
+        cluster.call("POST", "/transaction/saga", {"xid": "s", "businessType": 'a"b', "steps": [
+            {"actionUrl": f"http://127.0.0.1:{port}/a"}]}, "shop")
+        until(lambda: cluster.call("GET", "/transaction/s", namespace="shop")["failures"], "a call fails")
         page = cluster.send("GET", "/metrics")[1]
+        labels = rf'txn_namespace="shop",business_type="a\"b",participant="http://127.0.0.1:{port}"'
+        assert f'assent_participant_calls_total{{{labels},outcome="success"}} 0' in page
+        bound_label_sets(cluster)
+        run_suggested_commands(sources, cluster)
     there = exposed(page)
     wrong = histograms(page) + runbooks(sources) + [w for file in FILES for w in uses(sources, file, there)]
     ended = 'assent_transactions_ended_total{outcome="committed"} 20'

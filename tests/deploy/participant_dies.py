@@ -20,6 +20,7 @@ from nodes import Cluster  # noqa: E402
 from processes import free_ports, until  # noqa: E402
 
 ALERT = "AssentParticipantDown"
+OUTAGES = "AssentNodeDown", "AssentNoLeader", "AssentClusterDown"  # with one, two and three nodes down
 
 
 def prometheus(cluster: Cluster, sources: str) -> str:
@@ -71,6 +72,16 @@ def main(sources: str, build: str) -> int:
         until(lambda: cluster.call("GET", "/transaction/t")["status"] == "COMMITTED", "the transaction ends")
         until(lambda: ALERT not in alerts(watch), f"{ALERT} goes", tolerate=OSError)
         print("gone, and the transaction is COMMITTED")
+        for i in range(5):  # a follower must know a resource that was just added
+            cluster.call("PUT", f"/resource/r{i}", {"kind": "postgresql", "address": f"127.0.0.1:{free_ports(1)[0]}",
+                                                    "database": "d", "user": "u"})
+            for node in cluster.nodes:
+                assert node.request("POST", f"/api/v1/resource/r{i}/test", {"node": node.number})[0] == 409
+        for node, name in zip(cluster.nodes, OUTAGES):
+            node.kill()
+            until(lambda name=name: name in alerts(watch), f"{name} fires", tolerate=OSError)
+        cluster.start()
+        until(lambda: not set(OUTAGES) & set(alerts(watch)), "the alerts of the outage clear", tolerate=OSError)
     return 0
 
 
