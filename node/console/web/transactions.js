@@ -132,7 +132,7 @@ function row(tx, everywhere) {
  */
 async function* readExported(filter) {
     for await (const rows of new Search(filter, 1000).readAll())
-        yield filter.scope ? rows : rows.map(({ namespace: _, ...tx }) => tx);
+        yield filter.scope ? rows : rows.map((/** @type {any} */ { namespace: _, ...tx }) => tx);
 }
 
 /** @type {import("./app.js").Opens} */
