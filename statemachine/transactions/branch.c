@@ -394,7 +394,8 @@ static int branch_report_one(struct apply *a, const struct report *r)
     }
     if (whole)
         return whole_report(a, xid, &t, r);
-    if (p.corrected && (r->outcome == SM_OUTCOME_ERROR || r->outcome == SM_OUTCOME_ONGOING) && !well) {
+    const bool refused = r->outcome == SM_OUTCOME_FAILURE && t.status == TXN_RUNNING; /* that is final */
+    if (p.corrected && !well && !refused) {
         repeat_corrected_call(a, &t, ordinal, &p, r);
         return ASSENT_OK;
     }

@@ -223,6 +223,7 @@ static const struct {
     {QUERY_TXN_LIST, "{'outcome':'HEURISTIC,IN_DOUBT'}"},
     {QUERY_TXN_LIST, "{'resource':'r'}"},
     {QUERY_TXN_LIST, "{'archive':false}"},
+    {QUERY_TXN_LIST, "{'prefix':'p'}"},
     {QUERY_TXN_COUNTS, "{}"},
     {QUERY_TXN_COUNTS, "{'all':true}"},
     {QUERY_NAMESPACES, "{'after':'@a','limit':3}"},
