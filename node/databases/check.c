@@ -1,6 +1,7 @@
 /* `resource test`: logs in on a new connection and checks the server and the account.
  *
- *     two-phase commit, writable -> table of guard rows -> unsafe settings -> statements of the catalogue
+ *     two-phase commit, writable -> table of guard rows -> unsafe settings -> enrolled tables
+ *         -> statements of the catalogue
  *
  * Only the first step can fail the test.  Apart from creating the table, nothing is changed. */
 #include "node/databases/databases_private.h"
@@ -12,6 +13,7 @@
 
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
+#include "node/databases/at/at.h"
 #include "node/databases/hazard.h"
 #include "node/databases/named.h"
 
@@ -250,6 +252,37 @@ static void collect_statement(void *data, const struct sm_statement *s)
     rows_put(rows, "AT", s->at ? 2 : 0);
 }
 
+/* ---- enrolled tables ---- */
+
+static void on_tables_verified(struct databases_request *r, const struct conn_answer *a)
+{
+    const struct databases_config *config = &r->db->config;
+    if (a->class == CONN_LOST) {
+        task_fail(r, a);
+        return;
+    }
+    for (uint32_t i = 0; a->class == CONN_DONE && i < a->rows->n; i++) {
+        char line[DATABASES_ERROR_BYTES_MAX];
+        snprintf(line, sizeof line, "AT mode, table %s: %s", rows_text(a->rows, i, 0),
+                 rows_text(a->rows, i, 1));
+        add_line(r, line);
+    }
+    rows_reset(&r->catalogue, 3, STATEMENTS_CHECKED);
+    r->run_at = 0;
+    if (config->statements != NULL)
+        config->statements(config->data, bytes_of(r->pool->name), collect_statement, &r->catalogue);
+    check_next_statement(r);
+}
+
+/* Outdated routines are not called: those of assent 0.2 can crash MySQL 9.6. */
+static void on_at_mode_found(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE && a->rows->n > 0)
+        run_text(r, at_sql(bytes_of(dialects[r->slot->kind].name))->verify, on_tables_verified);
+    else
+        on_tables_verified(r, a);
+}
+
 /* ---- settings ---- */
 
 /* The routines of AT mode and the table of guard rows differ between the two. */
@@ -264,7 +297,6 @@ static void warn_of_wrong_kind(struct databases_request *r)
 
 static void on_settings_read(struct databases_request *r, const struct conn_answer *a)
 {
-    const struct databases_config *config = &r->db->config;
     if (a->class == CONN_LOST) {
         task_fail(r, a);
         return;
@@ -280,11 +312,7 @@ static void on_settings_read(struct databases_request *r, const struct conn_answ
     if (r->slot->identified && r->slot->found.identity[0] == 0)
         add_line(r, "the account cannot create or read the table " DATABASES_IDENTITY_TABLE
                     ": assent may not recognize this database after a move or an upgrade");
-    rows_reset(&r->catalogue, 3, STATEMENTS_CHECKED);
-    r->run_at = 0;
-    if (config->statements != NULL)
-        config->statements(config->data, bytes_of(r->pool->name), collect_statement, &r->catalogue);
-    check_next_statement(r);
+    run_text(r, at_sql(bytes_of(dialects[r->slot->kind].name))->installed, on_at_mode_found);
 }
 
 /* ---- the table of guard rows ---- */

@@ -146,12 +146,16 @@ static void procedures_that_commit_and_tables_without_triggers_are_named(void **
                PG("create procedure stays(n int) language plpgsql as 'begin perform 1 as commit_id; end'",
                   "create procedure stays(n int) begin select 1 as commit_id; end"));
     world_enrol("account");
+    world_exec("create table fee (id int primary key)");
+    world_enrol_table("fee");
+    world_exec("alter table fee rename to former; create table fee (id int primary key)");
     assert_int_equal(databases_open(&owner, &config), ASSENT_OK);
     databases_test(owner, bytes_of("bank"), 60000, on_tested, &got);
     assert_int_equal(world_wait(&got)->outcome, SM_OUTCOME_SUCCESS);
     databases_close(owner, NULL, NULL);
     expect_line("branch ends: the procedure ends commits", true);
     expect_line("branch at-journal: the table journal is not enrolled", true);
+    expect_line("AT mode, table fee", true);
     expect_line("branch stays", false);
     expect_line("branch log", false);
     expect_line("branch at-account", false);
