@@ -13,6 +13,7 @@ target_link_libraries(assent_seal PUBLIC assent_codec PRIVATE PkgConfig::NETTLE)
 # Branches that are databases; the only user of their client libraries, of which each may be missing.
 add_library(assent_databases STATIC
     databases/at_upgrade.c
+    databases/at_waits.c
     databases/barrier.c
     databases/call.c
     databases/call_admit.c

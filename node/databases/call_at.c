@@ -90,6 +90,14 @@ static void on_noted(struct databases_request *r, const struct conn_answer *a)
     }
 }
 
+bool call_at_report_deadlock(struct databases_request *r, const struct conn_answer *a)
+{
+    if (!at_waits_add(&r->db->at_waits, xid_value(r).text, a->error))
+        return false;
+    task_say(r, "deadlock between global transactions: %s", a->error);
+    return true;
+}
+
 /* Put a copy of a value into the script. */
 static bool value_write(struct databases_request *r, struct conn_value value)
 {
@@ -192,8 +200,8 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
         task_end(r, SM_OUTCOME_ERROR);
     } else if (strcmp(result, "UNRECORDED") == 0) {
         r->answer.heuristic = DATABASES_WITHOUT_TRACE;
-        task_say(r, "the branch has recorded no change, but may have made some: an enrolled table has lost "
-                    "its triggers (see assentctl at verify), or it may have called a procedure that commits");
+        task_say(r, "the branch may have made changes that no trigger has recorded: in a table that is not "
+                    "enrolled or was replaced (see assentctl at verify), or after a procedure had committed");
         task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;
@@ -235,13 +243,13 @@ static void on_restored(struct databases_request *r, const struct conn_answer *a
 static void restore(struct databases_request *r)
 {
     const struct conn_value values[] = {xid_value(r), branch_value(r)};
-    r->dirty |= texts(r)->check_try != NULL; /* which would take its records for those of the next try */
     call_at_finish(r, texts(r)->restore, values, 2, 1, on_restored);
 }
 
 void call_at(struct databases_request *r, const struct conn_answer *a)
 {
     assert(a == NULL);
+    at_waits_remove(&r->db->at_waits, xid_value(r).text);
     if (r->patient)
         try(r);
     else

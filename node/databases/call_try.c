@@ -181,6 +181,10 @@ static void on_statement(struct databases_request *r, const struct conn_answer *
         call_refuse(r);
         return;
     }
+    if (r->call.at && a->class == CONN_AGAIN && call_at_report_deadlock(r, a)) {
+        call_refuse(r);
+        return;
+    }
     if (a->class == CONN_LOST || a->class == CONN_AGAIN || a->class == CONN_FAULT) {
         call_again(r, a);
         return;

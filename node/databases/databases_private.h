@@ -13,6 +13,7 @@
  *   call_admit.c        keeps some of max_prepared_transactions for transactions that have begun
  *   call_at.c           at://
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
+ *   at_waits.c          finds deadlocks between transactions in AT mode
  *   call_clear.c        confirm of at://, for many at a time
  *   run.c               scan, run
  *   prune.c             deletes old guard rows
@@ -30,6 +31,7 @@
 #include <sys/queue.h>
 
 #include "node/databases/at_upgrade.h"
+#include "node/databases/at_waits.h"
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
 #include "node/databases/dial.h"
@@ -93,6 +95,7 @@ struct databases {
     void (*closed)(void *data);
     void *closed_data;
     struct databases_metrics metrics;
+    struct at_waits at_waits;
     uint64_t admitted, admitted_ended; /* tries that call_admit() has let in; of these, ended */
 };
 
@@ -289,7 +292,9 @@ bool call_statements(struct databases_request *r, task_step opened);
 bool call_may_commit(const struct databases_request *r);
 /* Append the statement that checks an AT try before its commit, if the server needs one.  False: no memory. */
 bool call_at_write_check(struct databases_request *r);
-/* That check has failed. */
+/* A statement of an AT try has to be repeated.  True: that would never help, and the error says why. */
+bool call_at_report_deadlock(struct databases_request *r, const struct conn_answer *a);
+/* The check of an AT try has failed. */
 void call_at_reject(struct databases_request *r, const struct conn_answer *a);
 /* That why, as the end of the try. */
 void call_refuse(struct databases_request *r);

@@ -8,6 +8,7 @@
 #define SPACES " \t\r\n"
 
 #define COMMITS    "' commits or rolls back, which fails the try: remove that from it'"
+#define EXEMPT     "'%assent:no-rollback%'"
 #define UNRECORDED "' is not enrolled, so a rollback would not restore it: run assentctl at enrol'"
 
 static const char postgresql_procedure[] =
@@ -23,11 +24,13 @@ static const char mariadb_procedure[] =
 
 static const char postgresql_table[] =
     "select 'the table ' || c.oid::regclass || " UNRECORDED " from pg_class c where c.oid = to_regclass($1) "
+    "and relpersistence <> 't' and coalesce(obj_description(c.oid, 'pg_class'), '') not like " EXEMPT " "
     "and relkind in ('r', 'p') and not exists (select from pg_trigger where tgrelid = c.oid "
     "and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A'))";
 static const char mariadb_table[] =
     "select concat('the table ', table_name, " UNRECORDED ") from information_schema.tables t "
     "where table_schema = database() and table_type = 'BASE TABLE' and table_name = replace(?, '`', '') "
+    "and table_comment not like " EXEMPT " "
     "and not exists (select 1 from information_schema.triggers where event_object_schema = database() "
     "and event_object_table = t.table_name and action_timing = 'AFTER' and left(trigger_name, 10) = "
     "'assent_at_')";

@@ -61,7 +61,7 @@ static const struct at_sql postgresql = {
             " and max(last_altered) = "                                                                      \
             "max(if(routine_name = 'assent_at_installed', last_altered, null))",                             \
             .begin = "call assent_at_enter(?, ?, ?)", .end = "call assent_at_end()",                         \
-            .check_try = "call assent_at_check_try(?)", .release = "call assent_at_release_rows(?)",         \
+            .check_try = "call assent_at_check(?)", .release = "call assent_at_release_rows(?)",             \
             .clear = unlimited "call assent_at_clear(?)",                                                    \
             .restore = unlimited "call assent_at_restore_exactly(?, ?)", .scan = "call assent_at_scan(?)",   \
             .free = "call assent_at_free(?)", .enrol = "call assent_at_enrol(?)",                            \

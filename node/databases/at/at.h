@@ -69,7 +69,7 @@ struct at_sql {
      *   DONE         restored, now or before; or it never committed, and now it cannot any more
      *   COMMITTED    it had been cleared before
      *   RELEASED     its rows were released instead
-     *   UNRECORDED   it had no records, and an enrolled table has lost its triggers or a procedure commits */
+     *   UNRECORDED   restored, but it has not passed `check_try` and may have made unrecorded changes */
     const char *restore;
     /* (name of a branch): give up the rollback of its transaction, and let go of the rows as they are. */
     const char *release;

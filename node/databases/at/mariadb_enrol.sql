@@ -185,9 +185,9 @@ create or replace trigger ASSENT_NAME after ASSENT_EVENT on ASSENT_TABLE for eac
             end if;
             set @assent_at_now = now(6);
         end if;
-        insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old, new)
+        insert into assent_at_lock (hash, tbl, xid, seq, branch, shape, held_key, old, new)
             values (unhex(md5(concat(''ASSENT_ID '', ASSENT_KEY))), ifnull(@assent_at_again := null, ASSENT_ID), @assent_at_xid,
-                next value for assent_at_seq, ASSENT_SHAPE, ASSENT_KEY, ASSENT_OLD_ROW, ASSENT_NEW_ROW)
+                next value for assent_at_seq, @assent_at_branch, ASSENT_SHAPE, ASSENT_KEY, ASSENT_OLD_ROW, ASSENT_NEW_ROW)
             on duplicate key update calls = calls + isnull(@assent_at_again := xid);
         ASSENT_HOLD_CLASS
         leave work;
@@ -196,8 +196,8 @@ create or replace trigger ASSENT_NAME after ASSENT_EVENT on ASSENT_TABLE for eac
         set @assent_at_met = not @assent_at_again <=> @assent_at_xid and @assent_at_again is not null;
         ASSENT_MOVE
         if @assent_at_xid is not null and @assent_at_again is not null then
-            insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old, new)
-                values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, ASSENT_SHAPE, ASSENT_LAST_KEY,
+            insert into assent_at_lock (hash, tbl, xid, seq, branch, shape, held_key, old, new)
+                values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, @assent_at_branch, ASSENT_SHAPE, ASSENT_LAST_KEY,
                     ASSENT_WAS, ASSENT_NEW_ROW);
         end if;
         set @assent_at_again = null;
@@ -254,14 +254,14 @@ end';
             if @assent_at_again is null then
                 update assent_at_lock set new = null where hash = unhex(md5(concat(''ASSENT_ID '', ASSENT_OLD_KEY)));
             else
-                insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, old)
-                    values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, ASSENT_SHAPE, ASSENT_OLD_KEY,
+                insert into assent_at_lock (hash, tbl, xid, seq, branch, shape, held_key, old)
+                    values (unhex(md5(uuid())), ASSENT_ID, @assent_at_xid, next value for assent_at_seq, @assent_at_branch, ASSENT_SHAPE, ASSENT_OLD_KEY,
                         ASSENT_OLD_ROW);
             end if;
             set @assent_at_again = null, @assent_at_went = 1;
-            insert into assent_at_lock (hash, tbl, xid, seq, shape, held_key, new)
+            insert into assent_at_lock (hash, tbl, xid, seq, branch, shape, held_key, new)
                 values (unhex(md5(concat(''ASSENT_ID '', ASSENT_NEW_KEY))), ASSENT_ID, @assent_at_xid,
-                    next value for assent_at_seq, ASSENT_SHAPE, ASSENT_NEW_KEY, ASSENT_NEW_ROW)
+                    next value for assent_at_seq, @assent_at_branch, ASSENT_SHAPE, ASSENT_NEW_KEY, ASSENT_NEW_ROW)
                 on duplicate key update calls = calls + isnull(@assent_at_again := xid);
             if @assent_at_again <> @assent_at_xid then
                 set @assent_at_met = 1;
@@ -358,6 +358,13 @@ create or replace function assent_at_rehash(t varchar(64) charset utf8mb4, n int
             'where k is not null and tbl = ', n) from assent_at_enrolled where id = n and number = 3), 'do 0')
 --//
 --end
+-- The SQL that tells assent_at_flag_unrecorded() that the open transactions may have written the table `n` before it got
+-- its triggers.  They get a lock that holds no row, with the table -1 if it is enrolled for the first time, and else -2.
+create or replace function assent_at_note_gap(n int) returns text charset utf8mb4 reads sql data
+    return concat('set transaction isolation level read committed; insert ignore into assent_at_lock (hash, tbl, xid) ',
+        'select distinct unhex(md5(concat(''gap ', n, ' '', xid))), ', (select if(number = 0, -1, -2) from assent_at_enrolled where id = n),
+        ', xid from assent_at_branch where state = 1 and calls > 0 and branch <> ''''')
+--//
 -- The statements that give the enrolled table `n` its triggers, one a row.
 create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int) reads sql data
 begin
@@ -372,12 +379,11 @@ begin
     union all select assent_at_trigger(t, n, 'delete')
     union all select assent_at_pin(t, n, 'insert')
     union all select assent_at_pin(t, n, 'update')
---if mariadb
-    union all select concat('update assent_at_enrolled set number = 3, shape = ', assent_at_shape(t), ' where id = ', n)
---else
+--if mysql
     union all select assent_at_rehash(t, n)
-    union all select concat('update assent_at_enrolled set number = 4, shape = ', assent_at_shape(t), ' where id = ', n)
 --end
+    union all select if(assent_at_has_triggers(t, n), 'do 0', assent_at_note_gap(n))
+    union all select concat('update assent_at_enrolled set number = 4, shape = ', assent_at_shape(t), ' where id = ', n)
     union all select 'set sql_mode = default';
 end
 --//
@@ -390,7 +396,7 @@ begin
     start transaction;
     set t = (select tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and case
                  when shape <> assent_at_shape(tbl) then assent_at_has_triggers(tbl, id) and assent_at_obstacle(tbl) is null
-                 when number < 3 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')
+                 when number < 4 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')
                      then assent_at_has_triggers(tbl, id) end order by rand() limit 1);
     if t is not null then
 --if mariadb

@@ -330,13 +330,61 @@ begin
     end if;
 end
 --//
+-- Could a branch without records have changed something?  It could in a table without triggers, also of another database,
+-- or after a procedure had committed it.
+create or replace function assent_at_may_miss_changes() returns bool reads sql data
+begin
+    declare s, t varchar(64) charset utf8mb4;
+    declare found bool;
+    declare all_tables cursor for select table_schema, table_name from information_schema.tables
+        where table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys');
+    select count(*) > 0 into found from information_schema.routines where routine_schema = database()
+        and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%'
+        and lower(routine_definition) regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;';
+    open all_tables;
+    begin
+        declare exit handler for not found begin end;
+        while not found do
+            fetch all_tables into s, t;
+            select assent_at_is_unrecorded(s, t) into found;
+        end while;
+    end;
+    return found;
+end
+--//
+-- No trigger runs when a branch commits.  One that has not passed assent_at_check() gets state 8 if it may have made
+-- changes that no rollback undoes: it has no records, or an enrolled table has lost its triggers.
+create or replace procedure assent_at_flag_unrecorded(x varchar(128) charset utf8mb4) modifies sql data
+work: begin
+    declare gap int;
+    declare doubtful bool;
+    declare idle longtext charset utf8mb4;
+    if not exists (select 1 from assent_at_branch where xid = x and state = 1 and calls > 0) then
+        leave work;
+    end if;
+    select least(0, ifnull(min(tbl), 0)) into gap from assent_at_lock force index (xid) where xid = x;
+    select gap = -2 or count(*) > 0 into doubtful from assent_at_enrolled e where case
+        when number = 0 or exists (select 1 from assent_at_lock l force index (xid) where l.xid = x and l.tbl = e.id) then false
+        else assent_at_is_unrecorded(database(), e.tbl) end;
+    set group_concat_max_len = 16777216;
+    select group_concat(hex(g.branch)) into idle from assent_at_branch g where g.xid = x and g.state = 1 and g.calls > 0
+--if mariadb
+        and not exists (select 1 from assent_at_lock l force index (xid)
+                        where l.xid = x and l.seq is not null and ifnull(l.branch, g.branch) = g.branch)
+--end
+        and not exists (select 1 from assent_at_undo u where u.xid = x and u.branch = g.branch);
+    if idle is not null and gap = 0 then
+        select if(assent_at_may_miss_changes(), idle, null) into idle;
+    end if;
+    if doubtful or idle is not null then
+        update assent_at_branch force index (primary) set state = 8, update_time = now(6)
+            where xid = x and state = 1 and calls > 0 and (doubtful or find_in_set(hex(branch), idle));
+    end if;
+end
+--//
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
---
--- No trigger runs when an application commits a branch.  If there are no records, changes may have gone unrecorded where
--- an enrolled table has lost its triggers, or a procedure may have ended the branch before them: it gets state 8.
--- The coordinator's own tries, which have a token, cannot call such a procedure.
 create or replace procedure assent_at_restore_exactly(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4)
 modifies sql data
 begin
@@ -357,9 +405,10 @@ begin
     repeat
         set transaction isolation level read committed;
         start transaction;
-        insert into assent_at_branch (xid, branch, state, token) values (x, b, 4, 0) on duplicate key update calls = calls + 1;
+        insert into assent_at_branch (xid, branch, state, token) values (x, b, 4, 0) on duplicate key update calls = calls;
         set s = (select state from assent_at_branch where xid = x and branch = b for update), again = false;
         if s = 1 then
+            call assent_at_flag_unrecorded(x);
             update assent_at_branch set state = 3, update_time = now(6) where xid = x and state = 1;
             insert into assent_at_branch (xid, branch, state, token) values (x, '', 1, -connection_id());
             call assent_at_restore_rows_once(x, causes, again);
@@ -371,16 +420,7 @@ begin
     if s = 1 then
         delete from assent_at_branch where xid = x and branch = '';
         delete from assent_at_undo where xid = x;
-        if row_count() = 0 then
-            if exists (select 1 from assent_at_enrolled where number > 0 and not assent_at_has_triggers(tbl, id))
-                or exists (select 1 from assent_at_branch where xid = x and branch = b and token = 0)
-                and exists (select 1 from information_schema.routines where routine_schema = database()
-                            and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%' and lower(routine_definition)
-                            regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;') then
-                set s = 8;
-                update assent_at_branch set state = 8 where xid = x and state = 3;
-            end if;
-        end if;
+        set s = (select state from assent_at_branch where xid = x and branch = b);
         delete from assent_at_lock where xid = x;
         call assent_at_no_newcomer(x);
     end if;
@@ -432,4 +472,4 @@ drop procedure if exists assent_at_put
 drop procedure if exists assent_at_restore_rows
 --//
 --end
-insert ignore into assent_at_release (number) values (5)
+insert ignore into assent_at_release (number) values (6)

@@ -17,7 +17,7 @@
 -- of a table stay as they are until it is enrolled again.  A line of `--//` separates the statements.
 do $$ begin
     if to_regclass('assent_at.release') is not null then
-        if (select max(number) from assent_at.release) > 5 then
+        if (select max(number) from assent_at.release) > 6 then
             raise exception 'a newer version of assent has installed its functions here' using errcode = 'ZA004';
         end if;
     end if;
@@ -215,6 +215,38 @@ end $do$
 -- Only MariaDB has something to do here.
 create or replace function assent_at.end() returns void language sql as $$ $$
 --//
+-- May a branch write this table although no rollback restores it?  Guard rows and DTM's barrier are meant to stay, and so
+-- are the rows of a table whose comment says so.
+create or replace function assent_at.is_exempt(rel oid) returns boolean language plpgsql stable
+set search_path = pg_catalog, pg_temp as $$
+begin
+    return coalesce(obj_description(coalesce(pg_partition_root(rel), rel), 'pg_class') like '%assent:no-rollback%', false)
+        or (select array_agg(attname) @> '{xid,branch,state,token}' or array_agg(attname) @> '{gid,branch_id,barrier_id}'
+            from pg_attribute where attrelid = rel and not attisdropped);
+end $$
+--//
+-- Could a rule or trigger of another table that this transaction has written be the writer of `rel`?  A rollback fires
+-- those again.  It goes by the text of the trigger's function and of the functions that it names.
+create or replace function assent_at.is_written_by_trigger(rel regclass) returns boolean language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+declare
+    root oid := coalesce(pg_partition_root(rel), rel);
+    names text := (select string_agg(regexp_replace(relname, '\W', '.', 'g'), '|') from pg_class where oid in (rel, root));
+    written oid[] := array(select relation from pg_locks where pid = pg_backend_pid() and mode = 'RowExclusiveLock'
+                           and relation not in (rel, root));
+begin
+    return exists (
+        with recursive reached (source) as (
+            select p.prosrc from pg_trigger t join pg_proc p on p.oid = t.tgfoid
+            where t.tgrelid = any (written) and not t.tgisinternal and p.pronamespace <> 'assent_at'::regnamespace
+            union select p.prosrc from reached r join pg_proc p on p.oid >= 16384 and p.provolatile = 'v'
+                and p.pronamespace <> 'assent_at'::regnamespace and strpos(lower(r.source), lower(p.proname::text)) > 0)
+        select from reached where source = ''
+            or source ~* ('\mexecute\M|\m(into|update|delete\s+from)\s+(only\s+)?(\S+\.)?"?(' || names || ')\M'))
+        or exists (select from pg_rewrite r join pg_depend d on d.classid = 'pg_rewrite'::regclass and d.objid = r.oid
+                   where r.ev_class = any (written) and r.ev_type <> '1' and d.refobjid in (rel, root));
+end $$
+--//
 -- The tables that the open transaction has written and whose changes no trigger records.  The counters alone would
 -- not do, because they include the session's earlier transactions until it reports them.
 create or replace function assent_at.unrecorded_writes() returns setof regclass language plpgsql
@@ -222,7 +254,7 @@ set search_path = pg_catalog, pg_temp as $$
 begin
     return query select c.oid::regclass from pg_locks l join pg_class c on c.oid = l.relation
         where l.pid = pg_backend_pid() and l.locktype = 'relation' and l.mode = 'RowExclusiveLock'
-        and c.relkind in ('r', 'f') and c.relpersistence <> 't' and c.relname <> 'assent_branch'
+        and c.relkind in ('r', 'f') and c.relpersistence <> 't'
         and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
         and (c.relkind = 'f' or not current_setting('track_counts')::boolean or pg_stat_get_xact_tuples_inserted(c.oid)
              + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
@@ -230,8 +262,38 @@ begin
                         and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged'));
 end $$
 --//
+-- A row here queues check_commit() once more, and is deleted at once.
+create unlogged table if not exists assent_at.recheck (xid text, branch text, probe boolean, primary key (xid, branch, probe))
+--//
+create or replace function assent_at.queue_check(xid text, branch text, probe boolean) returns void language plpgsql
+set search_path = pg_catalog, pg_temp set enable_seqscan = off as $$
+declare
+    added tid;
+begin
+    insert into assent_at.recheck values (xid, branch, probe) returning ctid into added;
+    delete from assent_at.recheck where ctid = added;
+end $$
+--//
+-- SET CONSTRAINTS ALL IMMEDIATE fires check_commit() before the branch has done all its work.  A probe tells that from a
+-- commit, because it then fires at once too.  True: the check has been deferred to the commit again.
+create or replace function assent_at.postpone_check(xid text, branch text) returns boolean language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+begin
+    if current_query() ~* '^\s*commit\M' and strpos(lower(current_query()), 'assent_at') = 0 then
+        return false;
+    end if;
+    perform set_config('assent_at.probed', '', true);
+    perform assent_at.queue_check(xid, branch, true);
+    if current_setting('assent_at.probed') = '' then
+        return false;
+    end if;
+    set constraints assent_at.check_commit deferred;
+    perform assent_at.queue_check(xid, branch, false);
+    return true;
+end $$
+--//
 -- Runs when a branch commits, and refuses one that a rollback would not undo:
---   - it has recorded nothing, but changed rows: most often a table was never enrolled;
+--   - it has written a table that is not enrolled, other than by a trigger of a change that was recorded;
 --   - it has written a table that has replaced an enrolled one;
 --   - begin() was all of its transaction, because the connection commits every statement.
 -- Any other branch without a record gets a warning, once a second in each session.
@@ -241,17 +303,25 @@ declare
     recorded boolean := coalesce(current_setting('assent_at.worked', true), '') <> '';
     rel regclass;
 begin
-    recorded := recorded or exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
-        or exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch);
-    if recorded and not exists (select from assent_at.replaced_tables() r
-                                where r.successor not in (select e.tbl from assent_at.enrolled e)) then
+    if tg_table_name = 'recheck' then
+        if new.probe then
+            perform set_config('assent_at.probed', 'true', true);
+            return null;
+        end if;
+    end if;
+    if assent_at.postpone_check(new.xid, new.branch) then
         return null;
     end if;
-    select w into rel from assent_at.unrecorded_writes() w where not recorded
-        or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) limit 1;
+    recorded := recorded or exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
+        or exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch);
+    select w into rel from assent_at.unrecorded_writes() w where case
+        when assent_at.is_exempt(w) then false
+        when not recorded or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) then true
+        else not assent_at.is_written_by_trigger(w) end limit 1;
     if found then
         raise exception 'the branch has changed %, which has no triggers of AT mode, so it could not be rolled back: '
-            'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004';
+            'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004',
+            hint = 'If its rows should survive a rollback, put assent:no-rollback into the comment of the table.';
     elsif recorded then
         return null;
     elsif current_setting('assent_at.lone_begin', true) = 'true' and assent_at.is_lone_begin() is not false then
@@ -262,6 +332,14 @@ begin
             using hint = 'Call assent_at.begin() inside the transaction that does the work.';
     end if;
     return null;
+end $$
+--//
+-- SET CONSTRAINTS goes by the name, which is also that of the trigger on `branch`.
+do $$ begin
+    if not exists (select from pg_catalog.pg_trigger where tgrelid = 'assent_at.recheck'::regclass) then
+        create constraint trigger check_commit after insert on assent_at.recheck deferrable initially deferred for each row
+            execute function assent_at.check_commit();
+    end if;
 end $$
 --//
 -- TRUNCATE cannot be taken back, and an old snapshot does not see the newest locks.

@@ -370,4 +370,4 @@ do $$ begin
     drop function if exists assent_at.watch, assent_at.branch_commits cascade;
 end $$
 --//
-insert into assent_at.release (number) values (5) on conflict do nothing
+insert into assent_at.release (number) values (6) on conflict do nothing

@@ -459,6 +459,8 @@ static void a_table_is_dropped_when_nobody_needs_it(void **state)
     at_call(conn, at_texts->clear, "[[\"x:gone\", \"b\"]]", NULL, NULL);
     at_drop(conn, "gone");
     at_accounts(conn);
+    at_do(conn, AT_PG("comment on table gone is 'assent:no-rollback'",
+                      "alter table gone comment 'assent:no-rollback'"));
     AT_BRANCH(conn, "x:after", "b", "update gone set v = 2", "update acc set v = 0 where id = 1");
     at_call(conn, at_texts->restore, "x:after", "b", NULL);
     assert_string_equal(at_do(conn, "select v from gone"), "2\n");

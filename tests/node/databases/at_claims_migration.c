@@ -146,12 +146,116 @@ static void a_branch_that_a_procedure_has_ended_is_not_reported_as_restored(void
     at_do(conn, "drop procedure draw");
     at_do(conn, "begin");
     at_do(conn, "call assent_at_begin('x:idle:b', null, null)");
+    at_call(conn, at_texts->check_try, "", NULL, NULL);
     at_do(conn, "commit");
     expect_text(restore(conn, "x:idle"), "DONE");
     remove_table(conn, "drawn");
 }
 
+/* Run a branch, with the check that MariaDB needs before the commit.  `refusal`: NULL if it must pass. */
+static void run_checked(void *conn, const char *first, const char *second, const char *refusal)
+{
+    static unsigned round;
+    const char *xid = at_format("x:checked-%u", round++);
+    const char *text = at_is_postgresql() ? NULL : at_format("%s;%s", first, second);
+    const char *check = AT_PG("commit", at_texts->check_try);
+    at_begin(conn, xid);
+    at_do(conn, first);
+    at_do(conn, second);
+    if (refusal == NULL)
+        at_call(conn, check, text, NULL, NULL);
+    else
+        expect_text(at_call_fails(conn, check, text, NULL, NULL, "ZA004"), refusal);
+    at_do(conn, refusal == NULL ? "commit" : "rollback");
+    at_restore(conn, xid);
+}
+
+static void a_write_beside_recorded_ones_is_refused(void **state)
+{
+    static const char debit[] = "update paid set v = v - 1 where id = 1";
+    void *conn = *state;
+    create_table(conn, "paid");
+    at_do(conn, "create table toll (v int)");
+    at_do(conn, "insert into toll values (1)");
+    at_do(conn, AT_PG("create procedure charge() language sql as 'update toll set v = 2'",
+                      "create procedure charge() update toll set v = 2"));
+    run_checked(conn, debit, "insert into toll values (2)", "toll");
+    run_checked(conn, AT_PG("UPDATE public.toll t SET v = 2", "UPDATE `at`.`toll` t SET v = 2"), debit,
+                "toll");
+    run_checked(conn, debit, "delete /* all */ from toll", "toll");
+    run_checked(conn, debit, "call charge()", "toll");
+    run_checked(conn, debit, "select 'delete from toll' from toll for update", NULL);
+
+    at_do(conn, "create temporary table scratch (v int)");
+    at_do(conn, "create table guarded (xid int, branch int, state int, token int)");
+    at_do(conn, "create table attempt (v int)");
+    at_do(conn, AT_PG("comment on table attempt is 'assent:no-rollback'",
+                      "alter table attempt comment 'assent:no-rollback'"));
+    for (int i = 0; i < 2; i++) {
+        const char *first = i == 0 ? debit : "update paid set v = 0 where id = 99";
+        run_checked(conn, first, "insert into scratch values (1)", NULL);
+        run_checked(conn, first, "insert into guarded values (1, 1, 1, 1)", NULL);
+        run_checked(conn, first, "insert into attempt values (1)", NULL);
+        run_checked(conn, first,
+                    AT_PG("insert into paid values (2) on conflict do nothing",
+                          "insert ignore into paid (id) values (2)"),
+                    NULL);
+    }
+    at_trigger(conn, "log_paid", "after update on paid", "insert into toll values (new.v - old.v)");
+    run_checked(conn, debit, "select 1", NULL);
+    assert_string_equal(at_do(conn, "select count(*), sum(v) from toll"), "3|1\n");
+    assert_string_equal(at_do(conn, "select v from paid where id = 1"), "10\n");
+    remove_table(conn, "paid");
+}
+
+static void an_unchecked_branch_is_not_reported_as_restored(void **state)
+{
+    void *conn = *state;
+    create_table(conn, "known");
+    at_do(conn, "create table stray (id int primary key)");
+    AT_BRANCH(conn, "x:stray", "b", "update known set v = 0 where id = 1");
+    AT_BRANCH(conn, "x:stray", "c", "insert into stray values (1)");
+    at_restore(conn, "x:stray");
+    expect_text(at_call(conn, at_texts->restore, "x:stray", "c", NULL), "UNRECORDED");
+
+    at_do(conn, "create view strays as select * from stray");
+    at_begin(conn, "x:view");
+    at_do(conn, "delete from strays");
+    at_call_fails(conn, at_texts->check_try, "delete from strays", NULL, NULL, "ZA005");
+    at_do(conn, "rollback");
+
+    at_enrol(conn, "stray");
+    replace_by_copy(conn, "stray");
+    AT_BRANCH(conn, "x:half", "b", "update known set v = 0 where id = 1", "insert into stray values (2)");
+    AT_BRANCH(conn, "x:mended", "b", "update known set v = 0 where id = 2", "insert into stray values (3)");
+    expect_text(restore(conn, "x:half"), "UNRECORDED");
+    at_enrol(conn, "stray");
+    expect_text(restore(conn, "x:mended"), "UNRECORDED");
+    assert_string_equal(at_do(conn, "select sum(v) from known"), "100\n");
+    at_do(conn, "drop table former");
+    remove_table(conn, "known");
+}
+
 /* ---- PostgreSQL ---- */
+
+static void immediate_constraints_do_not_end_the_check(void **state)
+{
+    static const char immediate[] = "set constraints all immediate";
+    void *conn = *state;
+    create_table(conn, "hasty");
+    at_do(conn, "create table escaped (v int)");
+    run_checked(conn, immediate, "insert into escaped values (1)", "escaped");
+    run_checked(conn, immediate, "update hasty set v = 0", NULL);
+    at_do(conn, "begin");
+    at_do(conn, immediate);
+    at_call(conn, at_db->begin, "x:hasty", "b", "1");
+    at_do(conn, "update hasty set v = 0");
+    at_do(conn, immediate);
+    at_do(conn, "insert into escaped values (1)");
+    expect_text(at_fails(conn, "end", "ZA004"), "escaped");
+    assert_string_equal(at_do(conn, "select sum(v) from hasty"), "100\n");
+    remove_table(conn, "hasty");
+}
 
 static void a_commit_without_records_is_refused(void **state)
 {
@@ -194,12 +298,15 @@ int at_claims_migration_run(void)
         cmocka_unit_test(a_deleted_row_gets_no_guessed_value),
         cmocka_unit_test(changes_before_and_after_a_migration_are_not_mixed),
         cmocka_unit_test(a_replaced_table_is_reported_and_can_be_enrolled),
+        cmocka_unit_test(a_write_beside_recorded_ones_is_refused),
     };
     const struct CMUnitTest postgresql[] = {
         cmocka_unit_test(a_commit_without_records_is_refused),
+        cmocka_unit_test(immediate_constraints_do_not_end_the_check),
         cmocka_unit_test(a_write_through_a_parent_respects_held_rows),
     };
     const struct CMUnitTest mariadb[] = {
+        cmocka_unit_test(an_unchecked_branch_is_not_reported_as_restored),
         cmocka_unit_test(a_branch_that_a_procedure_has_ended_is_not_reported_as_restored)};
     const int failures = at_run("at: migrations", tests);
     return failures + (at_is_postgresql() ? at_run("at: unrecorded writes", postgresql)

@@ -11,7 +11,7 @@ static unsigned release; /* under test */
 static void released_install(void *conn)
 {
     size_t n;
-    const char *const *sql = at_is_mysql() ? at_released_mysql_statements(&n)
+    const char *const *sql = at_is_mysql() ? at_released_mysql_statements(release, &n)
                                            : at_released_statements(release, at_is_postgresql(), &n);
     for (size_t i = 0; i < n; i++)
         at_do(conn, sql[i]);
@@ -189,7 +189,7 @@ int at_claims_released_run(void)
     release = 4;
     if (at_is_postgresql())
         failures += at_run("at: publications", postgresql);
-    if (at_is_mysql())
-        failures += at_run("at: hashes of release 4", mysql);
+    for (; release <= AT_RELEASED_NEWEST && at_is_mysql(); release++)
+        failures += at_run(at_format("at: hashes of release %u", release), mysql);
     return failures;
 }

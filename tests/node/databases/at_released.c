@@ -5,6 +5,7 @@
 #include "released/2/at_install.h"
 #include "released/3/at_install.h"
 #include "released/4/at_install.h"
+#include "released/5/at_install.h"
 
 #define LIST(list)                                                                                           \
     {                                                                                                        \
@@ -19,13 +20,14 @@ const char *const *at_released_statements(unsigned release, bool postgresql, siz
     } lists[AT_RELEASED_NEWEST][2] = {{LIST(at_install_mariadb_1), LIST(at_install_postgresql_1)},
                                       {LIST(at_install_mariadb_2), LIST(at_install_postgresql_2)},
                                       {LIST(at_install_mariadb_3), LIST(at_install_postgresql_3)},
-                                      {LIST(at_install_mariadb_4), LIST(at_install_postgresql_4)}};
+                                      {LIST(at_install_mariadb_4), LIST(at_install_postgresql_4)},
+                                      {LIST(at_install_mariadb_5), LIST(at_install_postgresql_5)}};
     *n = lists[release - 1][postgresql].n;
     return lists[release - 1][postgresql].sql;
 }
 
-const char *const *at_released_mysql_statements(size_t *n)
+const char *const *at_released_mysql_statements(unsigned release, size_t *n)
 {
-    *n = sizeof at_install_mysql_4 / sizeof *at_install_mysql_4;
-    return at_install_mysql_4;
+    *n = (release == 4 ? sizeof at_install_mysql_4 : sizeof at_install_mysql_5) / sizeof *at_install_mysql_4;
+    return release == 4 ? at_install_mysql_4 : at_install_mysql_5;
 }

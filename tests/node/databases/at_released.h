@@ -5,11 +5,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define AT_RELEASED_NEWEST 4
+#define AT_RELEASED_NEWEST 5
 
 /* `*n` statements, static.  `release`: from 1. */
 const char *const *at_released_statements(unsigned release, bool postgresql, size_t *n);
-/* Those of release 4, the first for MySQL. */
-const char *const *at_released_mysql_statements(size_t *n);
+/* The same for MySQL, from release 4. */
+const char *const *at_released_mysql_statements(unsigned release, size_t *n);
 
 #endif /* AT_RELEASED_H */

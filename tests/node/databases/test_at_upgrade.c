@@ -89,7 +89,7 @@ static void a_try_is_not_committed_unchecked(void **state)
     struct branch b = debit("first", "{\"id\": 0}");
     install_release_2();
     if (!world_postgresql) {
-        world_exec("drop procedure if exists assent_at_check_try");
+        world_exec("drop procedure if exists assent_at_check");
         assert_int_equal(world_call(SM_OP_TRY, &b)->outcome, SM_OUTCOME_ERROR);
         expect_original_rows();
     }

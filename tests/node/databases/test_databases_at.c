@@ -281,6 +281,26 @@ static void a_try_that_cannot_be_rolled_back_is_refused(void **state)
     expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
 }
 
+static void one_transaction_of_a_deadlock_gives_up(void **state)
+{
+    (void)state;
+    static const char *const sql[] = {"update account set balance = 2 where id = 'many-0'",
+                                      "update account set balance = 2 where id = 'many-1'"};
+    struct branch first[2], second[2];
+    for (int i = 0; i < 2; i++) {
+        first[i] = (struct branch){i == 0 ? "east" : "west", "debit", .statements = sql[i], .at = true};
+        second[i] = (struct branch){first[i].xid, "credit", .statements = sql[1 - i], .at = true};
+        expect(world_call(SM_OP_TRY, &first[i]), SM_OUTCOME_SUCCESS, "");
+    }
+    for (int again = 0; again < 2; again++)
+        expect(world_call(SM_OP_TRY, &second[0]), SM_OUTCOME_ERROR, "is held");
+    expect(world_call(SM_OP_TRY, &second[1]), SM_OUTCOME_FAILURE, "deadlock between global transactions");
+    expect(world_call(SM_OP_TRY, &second[0]), SM_OUTCOME_ERROR, "is held");
+    expect(world_call(SM_OP_CANCEL, &first[1]), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_TRY, &second[0]), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_CANCEL, &first[0]), SM_OUTCOME_SUCCESS, "");
+}
+
 static const struct got *prune(const struct prune_order *order)
 {
     static struct got got;
@@ -389,6 +409,7 @@ int main(void)
         cmocka_unit_test(a_rollback_installs_missing_routines),
         cmocka_unit_test(a_procedure_may_not_end_the_transaction),
         cmocka_unit_test(a_try_that_cannot_be_rolled_back_is_refused),
+        cmocka_unit_test(one_transaction_of_a_deadlock_gives_up),
         cmocka_unit_test(pruning_deletes_only_expired_rows_of_this_cluster),
         cmocka_unit_test(a_slow_rollback_ends),
     };
