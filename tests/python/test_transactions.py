@@ -116,6 +116,7 @@ def test_a_branch_cannot_commit_alone(client, bank):
 @MODES
 def test_a_failed_vote_undoes_the_earlier_branch(client, bank, mode):
     bank.servers[0].run("create table if not exists deferred (n int unique deferrable initially deferred)")
+    bank.servers[0].run("comment on table deferred is 'assent:no-rollback'")
     bank.servers, bank.connections = bank.servers[::-1], bank.connections[::-1]
     with pytest.raises(psycopg.errors.UniqueViolation), client.transaction(mode) as tx:
         bank.transfer(tx)
@@ -123,6 +124,38 @@ def test_a_failed_vote_undoes_the_earlier_branch(client, bank, mode):
     check_end(client, tx, "ROLLED_BACK")
     bank.check(100, 100)
     bank.check_connections_are_free()
+
+
+@pytest.mark.parametrize("side", [0, 1])
+def test_at_refuses_a_write_that_it_could_not_undo(client, bank, side):
+    bank.servers[side].run("create table unenrolled (n int)")
+    with pytest.raises(Exception, match="unenrolled.*assentctl at enrol"), client.transaction("AT") as tx:
+        bank.transfer(tx)
+        execute(bank.connections[side], "insert into unenrolled values (%s)", [1])
+    check_end(client, tx, "ROLLED_BACK")
+    assert bank.servers[side].run("select count(*) from unenrolled") == [(0,)]
+    assert "query" not in vars(bank.connections[1])
+    bank.check(100, 100)
+
+
+def test_at_before_any_enrolment_names_the_cause(client, bank):
+    postgresql, mariadb = bank.servers
+    client.request("PUT", "resource/bare", postgresql.resource | {"database": "template1"})
+    bank.connections[1].select_db("mysql")
+    with contextlib.closing(psycopg.connect(f"{postgresql.dsn} dbname=template1")) as bare:
+        for resource, connection in ("bare", bare), (mariadb.name, bank.connections[1]):
+            with pytest.raises(assent.Error, match="enrol its tables"), client.transaction("AT", wait=90) as tx:
+                tx.join(resource, connection)
+    client.request("DELETE", "resource/bare", {"force": True})
+
+
+@MODES
+def test_commit_in_sql_names_the_cause(client, bank, mode):
+    with pytest.raises(assent.Error, match="do not run COMMIT"), client.transaction(mode) as tx:
+        bank.transfer(tx)
+        execute(bank.connections[0], "commit")
+    check_end(client, tx, "ROLLED_BACK")
+    bank.check(100, 100)
 
 
 def test_a_caught_failure_of_a_join_rolls_back(client, bank):

@@ -21,6 +21,15 @@ Row = tuple[Any, ...]
 GUARD_TABLE = "assent_branch"
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
+ER_SP_DOES_NOT_EXIST = 1305
+ER_PROCACCESS_DENIED_ERROR = 1370
+INVALID_SCHEMA_NAME = "3F000"
+NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
+# The part of a statement that names what it writes.  It ends before any value.
+WRITE_HEAD = re.compile(
+    r"(?:\s|/\*.*?\*/)*((?:insert|replace|update|delete|load|call)\b(?:(?!\s(?:select|values|where)\s)[^='\"(])*)",
+    re.IGNORECASE | re.DOTALL,
+)
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 
@@ -119,6 +128,9 @@ class Database:
     async def enter_at(self, prepared_id: str) -> None:
         raise NotImplementedError
 
+    async def check_at(self) -> None:
+        """Fail if a rollback would not undo the branch, unless the server's commit does that."""
+
     async def commit(self) -> None:
         await self._end("commit")
         self._is_busy = self.is_prepared = False
@@ -169,7 +181,12 @@ class PostgreSql(Database):
     UNMARK = "close assent_fence"
 
     async def enter_at(self, prepared_id: str) -> None:
-        await self.execute("select assent_at.begin(?)", prepared_id)
+        try:
+            await self.execute("select assent_at.begin(?)", prepared_id)
+        except Exception as error:
+            if INVALID_SCHEMA_NAME in (getattr(error, "sqlstate", None), getattr(error, "pgcode", None)):
+                raise Error("INVALID", NOT_ENROLLED) from error
+            raise
 
     async def create_guard_table(self, table: str) -> None:
         await self.execute("select pg_advisory_xact_lock(hashtext('assent guard'))")  # as the nodes and the C guard do
@@ -320,6 +337,8 @@ class MySql(Database):
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
     _xid = ""
+    _writes: set[str] | None = None  # the matches of WRITE_HEAD in an AT branch
+    _own_query: object = None  # what an instrumentation had put in the place of the connection's method
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
@@ -379,7 +398,47 @@ class MySql(Database):
             await self.execute(f"xa commit {self._xid} one phase" if verb == "commit" else f"xa rollback {self._xid}")
 
     async def enter_at(self, prepared_id: str) -> None:
-        await self.execute("call assent_at_begin(?, null, null)", prepared_id)
+        try:
+            await self.execute("call assent_at_begin(?, null, null)", prepared_id)
+        except Exception as error:
+            if error.args[:1] == (ER_SP_DOES_NOT_EXIST,):
+                raise Error("INVALID", NOT_ENROLLED) from error
+            raise
+        self._watch_statements()
+
+    def _watch_statements(self) -> None:
+        """The server cannot tell which tables a transaction has written.  All three drivers send with `query()`."""
+        writes: set[str] = set()
+        send = self.connection.query
+
+        def query(sql: str | bytes, *args: Any, **options: Any) -> Any:
+            start = sql[:4096]
+            if head := WRITE_HEAD.match(start if isinstance(start, str) else start.decode(errors="replace")):
+                writes.add(head[1])
+            return send(sql, *args, **options)
+
+        self._writes, self._own_query = writes, vars(self.connection).get("query")
+        self.connection.query = query
+
+    def _stop_watching(self) -> set[str]:
+        writes, self._writes = self._writes, None
+        if writes is not None:
+            del vars(self.connection)["query"]  # mysqlclient refuses to delete an attribute
+            if self._own_query is not None:
+                self.connection.query = self._own_query
+        return writes or set()
+
+    async def check_at(self) -> None:
+        try:
+            await self.execute("call assent_at_check(?)", "\n;".join(sorted(self._stop_watching())))
+        except Exception as error:
+            # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
+            if error.args[:1] not in ((ER_SP_DOES_NOT_EXIST,), (ER_PROCACCESS_DENIED_ERROR,)):
+                raise
+
+    async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
+        self._stop_watching()
+        return await super().release(reset)
 
     async def create_guard_table(self, table: str) -> None:
         # Binary and without padding: "A" and "a", "x" and "x " are different ids.

@@ -51,6 +51,10 @@ class Local:
         with self._translate_errors():
             await self.database.prepare()
 
+    async def check_at(self) -> None:
+        with self._translate_errors():
+            await self.database.check_at()
+
     async def commit(self) -> None:
         with self._translate_errors():
             await self.database.commit()

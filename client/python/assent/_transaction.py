@@ -18,6 +18,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 from . import _json
 from ._blocking import make_blocking, shield, sleep
 from ._call import Call, format_headers
+from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._local import Local, open_local
 from ._resource import check_access, check_kind
@@ -153,6 +154,8 @@ class BaseTransaction:
         for _, resource, local in self._members:
             await local.database.verify()
             await check_access(self._transport, resource, local.database)
+            if self._mode == "AT":
+                await local.check_at()
         for branch, _, local in self._members:
             if self._mode == "AT":
                 await local.commit()
@@ -265,6 +268,8 @@ async def run_global(
                 await tx._vote()
             except BaseException as error:
                 await tx._roll_back(error, wait)
+                if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
+                    raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                 raise
             deadline = time.monotonic() + wait
             await tx._commit(wait)
