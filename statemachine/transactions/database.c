@@ -188,22 +188,27 @@ static bool is_prepared_by_coordinator(const struct branch_plan *p)
     return codec_size(p->statement_list) > 0 && p->url[SM_OP_TRY].base[0] == 'x';
 }
 
-/* Not in AT mode: the undo rows of one branch would hide that the other has written a table that is not
- * enrolled. */
-static bool can_merge(const struct branch_plan *before, const struct branch_plan *p)
+enum { LEVEL_AT_MERGED = 12 }; /* branches in AT mode are merged too */
+
+static bool is_mergeable(const struct apply *a, const struct branch_plan *p)
 {
-    return is_prepared_by_coordinator(before) && is_prepared_by_coordinator(p) &&
+    return a->level >= LEVEL_AT_MERGED ? codec_size(p->statement_list) > 0 : is_prepared_by_coordinator(p);
+}
+
+static bool can_merge(const struct apply *a, const struct branch_plan *before, const struct branch_plan *p)
+{
+    return is_mergeable(a, before) && is_mergeable(a, p) &&
            bytes_equal(before->url[SM_OP_TRY], p->url[SM_OP_TRY]) &&
            bytes_equal(before->payload, p->payload) && before->timeout_ms == p->timeout_ms &&
            before->try_options.isolation == p->try_options.isolation;
 }
 
-static void merge_branches(struct branch_plan *plans, uint32_t n)
+static void merge_branches(const struct apply *a, struct branch_plan *plans, uint32_t n)
 {
     uint32_t statements = 0; /* of the current local transaction */
     for (uint32_t i = 0; i < n; i++) {
         const uint32_t own = codec_size(plans[i].statement_list);
-        if (i > 0 && can_merge(&plans[i - 1], &plans[i]) && statements + own <= STATEMENTS_MAX)
+        if (i > 0 && can_merge(a, &plans[i - 1], &plans[i]) && statements + own <= STATEMENTS_MAX)
             plans[i - 1].try_options.followed = plans[i].try_options.merged = true;
         else
             statements = 0;
@@ -242,7 +247,7 @@ void database_arrange(struct apply *a, const struct txn *t, struct branch_plan *
 {
     if (a->level < LEVEL_TRY_OPTIONS || t->order != TXN_TRIES || n < 2)
         return;
-    merge_branches(plans, n);
+    merge_branches(a, plans, n);
     count_slots(a, plans, n);
 }
 

@@ -140,9 +140,16 @@ def opposite_transfers_in_one_database_commit(cluster, name, server):
     assert server.execute("select balance from account order by id").split() == ["999", "1001"]
 
 
+def opposite_at_transfers_in_one_database_commit(cluster, name, server):
+    until(lambda: cluster.send("POST", f"/api/v1/resource/{name}/at/enrol", {"table": "account"})[0] == 200, "enrolment")
+    define(cluster, "within", (name, DEBIT), (name, CREDIT), mode="AT")
+    assert execute_all(cluster, "within", [{"from": 1 + i % 2, "to": 2 - i % 2} for i in range(8)]) == ["COMMITTED"] * 8
+    assert execute_all(cluster, "within", [{"from": 1, "to": 9}]) == ["ROLLED_BACK"]
+    assert server.execute("select balance from account order by id").split() == ["999", "1001"]
+
+
 def an_at_branch_does_not_hide_behind_its_neighbour(cluster, pg):
     pg.execute("create table unenrolled (id int primary key)")
-    until(lambda: cluster.send("POST", "/api/v1/resource/pg/at/enrol", {"table": "account"})[0] == 200, "the table is enrolled")
     define(cluster, "hidden", ("pg", DEBIT), ("pg", "insert into unenrolled values (1)"), mode="AT")
     assert execute_all(cluster, "hidden", [{"from": 1}]) == ["ROLLED_BACK"]
     assert pg.execute("select count(*) from unenrolled") == "0"
@@ -181,6 +188,7 @@ def main():
             register(cluster, name, server.resource)
             a_branch_stays_with_its_database(cluster, server, {**server.resource, "database": "other"})
             opposite_transfers_in_one_database_commit(cluster, name, server)
+            opposite_at_transfers_in_one_database_commit(cluster, name, server)
         mariadb_takes_the_level_of_the_type(cluster)
         for test in (the_identity_outlives_the_server, an_unidentified_database_moves_only_by_force,
                      a_branch_of_another_role_does_not_commit, the_higher_isolation_level_applies,
