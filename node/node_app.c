@@ -18,6 +18,7 @@
 #include "node/replica/state_look.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
+#include "statemachine/archive.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
 #define FULL_BYTES (1024ull * 1024)
@@ -406,6 +407,17 @@ static void list_statements(void *data, struct assent_bytes resource, sm_stateme
     node_sm_leave(node);
 }
 
+static bool is_archive_resource(void *data, struct assent_bytes resource)
+{
+    struct node *node = data;
+    struct sm_archive archive;
+    if (!node_sm_enter(node))
+        return false;
+    const bool found = sm_archive_load(node->sm, &archive) && bytes_equal(archive.resource, resource);
+    node_sm_leave(node);
+    return found;
+}
+
 struct databases_config node_app_databases(struct node *node)
 {
     return (struct databases_config){.loop = node->loop,
@@ -417,5 +429,6 @@ struct databases_config node_app_databases(struct node *node)
                                      .statements = list_statements,
                                      .load_binding = binder_load,
                                      .bind = binder_report,
-                                     .has_branches = binder_has_branches};
+                                     .has_branches = binder_has_branches,
+                                     .is_archive = is_archive_resource};
 }

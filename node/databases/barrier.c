@@ -13,6 +13,10 @@
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
 
+#define MYSQL_STALLED                                                                                        \
+    "select if(exists (select 1 from information_schema.processlist where time >= 5 and "                    \
+    "info like 'commit /* assent%'), 'stalled', '') "
+
 /* No row: replication is not synchronous.  "stalled": an earlier barrier still waits.  The server keeps such
  * a session even after its client has gone, so repeated calls would use up max_connections. */
 static const char *const probes[DIALECT_NR] = {
@@ -21,13 +25,12 @@ static const char *const probes[DIALECT_NR] = {
         "and query like '%pg_logical_emit_message(true, ''assent''%' "
         "and query_start < clock_timestamp() - interval '5 s') then 'stalled' end "
         "where current_setting('synchronous_standby_names') <> ''",
-    [DIALECT_MARIADB] = "select if(exists (select 1 from information_schema.processlist where time >= 5 and "
-                        "info like 'commit /* assent%'), 'stalled', '') from dual "
-                        "where @@log_bin /*M! and @@rpl_semi_sync_master_enabled */",
+    [DIALECT_MARIADB] = MYSQL_STALLED "from dual where @@log_bin /*M! and @@rpl_semi_sync_master_enabled */",
     /* These variables exist only with their plugins. */
-    [DIALECT_MYSQL] = "show global variables where value not in ('', 'OFF') and variable_name in "
-                      "('rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', "
-                      "'group_replication_group_name')",
+    [DIALECT_MYSQL] = MYSQL_STALLED "from performance_schema.global_variables "
+                                    "where variable_value not in ('', 'OFF') and variable_name in "
+                                    "('rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', "
+                                    "'group_replication_group_name')",
 };
 
 /* A commit waits for the standby only if its transaction has written to the log.  An interrupted wait is

@@ -33,7 +33,10 @@ static const char postgresql_warnings[] =
     "current_setting('synchronous_commit') in ('off', 'local')), "
     "'replication is asynchronous (synchronous_standby_names, synchronous_commit): a failover can lose "
     "branches'), "
-    "(current_setting('max_prepared_transactions')::int - (select count(*) from pg_prepared_xacts) < 16, "
+    "(current_setting('max_prepared_transactions') = '0', "
+    "'two-phase commit is switched off: the archive can use this database, but XA branches cannot'), "
+    "(nullif(current_setting('max_prepared_transactions')::int, 0) - "
+    "(select count(*) from pg_prepared_xacts) < 16, "
     "'fewer than 16 of max_prepared_transactions are free: concurrent transactions wait for each other'), "
     "(current_setting('synchronous_standby_names') <> '' and "
     "not exists (select from pg_stat_replication), "
@@ -69,7 +72,22 @@ static const char mariadb_warnings[] =
     "(rpl_semi_sync_master_timeout, rpl_semi_sync_master_wait_no_slave): a failover can lose branches' "
     "union all select @@rpl_semi_sync_master_enabled and @@rpl_semi_sync_master_wait_point = 'AFTER_COMMIT', "
     "'rpl_semi_sync_master_wait_point is AFTER_COMMIT: XA PREPARE does not wait for the replica, so each "
-    "branch needs a second write. Set AFTER_SYNC' */ "
+    "branch needs a second write. Set AFTER_SYNC' "
+    "union all select @@rpl_semi_sync_master_enabled and @@global.max_statement_time > 0, "
+    "'max_statement_time is set: it ends the wait for the replica without an error, so a failover can lose "
+    "commits' */ "
+    /* MySQL has these variables only with a plugin, and under two names. */
+    "/*!80000 union all select sum(variable_name like '%enabled' and variable_value = 'ON') and "
+    "sum(variable_name like '%timeout' and variable_value + 0 < 3600000 "
+    "or variable_name like '%wait_no_%' and variable_value = 'OFF'), "
+    "'semi-synchronous replication falls back to asynchronous (rpl_semi_sync_source_timeout, "
+    "rpl_semi_sync_source_wait_no_replica): a failover can lose branches' "
+    "from performance_schema.global_variables where variable_name regexp '^rpl_semi_sync_(source|master)_' "
+    "*/ "
+    "union all select count(*) > 0, concat(count(*), ' tables, such as ', min(table_name), "
+    "', have an engine without transactions: a rollback does not undo writes to them') "
+    "from information_schema.tables where table_schema = database() and "
+    "engine in ('MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE', 'MRG_MyISAM') "
     "union all select count(*) > 0, concat(count(*), ' routines or triggers, such as ', min(name), "
     "', were created without a strict sql_mode: they store wrong values instead of failing') from ("
     "select routine_name name, sql_mode from information_schema.routines where routine_schema = database() "
@@ -387,11 +405,20 @@ static void probe_guard_table(struct databases_request *r)
 
 /* ---- the server ---- */
 
+static bool is_archive(const struct databases_request *r)
+{
+    const struct databases_config *config = &r->db->config;
+    return config->is_archive != NULL && config->is_archive(config->data, bytes_of(r->pool->name));
+}
+
 static void on_tested(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class != CONN_DONE) {
         task_fail(r, a);
-    } else if (strcmp(rows_text(a->rows, 0, 1), "0") == 0) {
+        return;
+    }
+    const bool prepares = strcmp(rows_text(a->rows, 0, 1), "0") != 0;
+    if (!prepares && !is_archive(r)) {
         task_say(r,
                  "two-phase commit is switched off: set max_prepared_transactions to the number of branches "
                  "that are open at a time (for example 200) and restart PostgreSQL");
@@ -407,7 +434,10 @@ static void on_tested(struct databases_request *r, const struct conn_answer *a)
         rows_reset(&r->out, 1, 2 + WARNINGS_MAX);
         add_line(r, rows_text(a->rows, 0, 0));
         r->dirty = true;
-        probe_guard_table(r);
+        if (prepares)
+            probe_guard_table(r);
+        else
+            advise(r, "", "");
     }
 }
 

@@ -100,7 +100,7 @@ struct conn {
      * may be left in the session, and nothing in it may be reset. */
     bool pooled;
     bool synchronous; /* commits wait for a standby, as far as the server said at the login */
-    /* MariaDB: XA PREPARE does not wait, because rpl_semi_sync_master_wait_point is AFTER_COMMIT. */
+    /* XA PREPARE may not wait, because the wait point of semi-synchronous replication is AFTER_COMMIT. */
     bool prepares_unreplicated;
     char isolation[24]; /* the default level of its transactions, as the server spells it */
     bool leaving;       /* the process ends: close() need not end what runs at the server */

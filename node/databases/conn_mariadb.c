@@ -31,7 +31,7 @@
 #define SETTINGS                                                                                             \
     "show variables where variable_name in ('tx_isolation', 'transaction_isolation', "                       \
     "'rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'rpl_semi_sync_master_wait_point', "    \
-    "'log_bin')"
+    "'rpl_semi_sync_source_wait_point', 'log_bin')"
 
 #define STACK_BYTES (1024 * 1024) /* name services and TLS need some */
 

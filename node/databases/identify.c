@@ -156,9 +156,12 @@ void identify_database(struct databases_request *r)
 {
     const struct slot *slot = r->slot;
     struct sm_binding bound;
+    /* Only a request that requires an identity has a reason to ask again for one that was missing. */
+    const bool asked =
+        slot->identified || (r->identification == IDENTIFY_REPORT && slot->found.database[0] != 0);
     /* A session that holds a branch is that branch's database, and takes no other statement. */
     if (r->identification == IDENTIFY_NEVER || slot->holds || slot->conn->read_only ||
-        !load_binding(r, &bound) || (slot->identified && has_same_names(&bound, &slot->found)))
+        !load_binding(r, &bound) || (asked && has_same_names(&bound, &slot->found)))
         r->begin(r, NULL);
     else
         run_text(r, get_statements(r)->names, on_names_read);

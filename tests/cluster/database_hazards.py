@@ -166,6 +166,7 @@ def first_branches_leave_prepared_transactions_for_the_second(cluster, pg):
 
 def a_client_cannot_vouch_for_replication(cluster, pg):
     with Postgres(primary=pg) as standby:
+        until(lambda: "replication is asynchronous" in read_warnings(cluster, "warned", pg.resource), "the standby is noticed")
         pg.execute("alter system set synchronous_standby_names = '*'; select pg_reload_conf()")
         until(lambda: pg.execute("select sync_state from pg_stat_replication") == "sync", "the standby is synchronous")
         register(cluster, "replicated", pg.resource)
@@ -180,8 +181,114 @@ def a_client_cannot_vouch_for_replication(cluster, pg):
         until(lambda: standby.execute("select count(*) from account where id = 3") == "1", "the standby has the row")
 
 
+def read_warnings(cluster, name, resource):
+    """Registers the resource anew, so that its connections see the present settings."""
+    cluster.call("DELETE", f"/resource/{name}?force=true")
+    cluster.call("PUT", f"/resource/{name}", resource)
+    warnings = "\n".join(cluster.call("POST", f"/resource/{name}/test", {})["warnings"])
+    assert "cannot be read" not in warnings, warnings
+    return warnings
+
+
+def expect_warnings(cluster, name, server, rows, resource=None):
+    """Each row has a statement that causes a hazard, and a part of its warning."""
+    warnings = read_warnings(cluster, name, resource or server.resource)
+    for sql, text in rows:
+        assert text not in warnings, warnings
+        server.execute(sql)
+        warnings = until(lambda text=text: text in (found := read_warnings(cluster, name, resource or server.resource)) and found,
+                         f"a warning says '{text}'")
+
+
+def a_scan_identifies_only_a_database_with_branches(cluster, pg):
+    """As after an upgrade, the leader first reaches the databases when one of them already has a branch."""
+    for name in "busy", "idle":
+        cluster.call("PUT", f"/resource/{name}", {**pg.resource, "database": name, "pool": 1})
+    begin(cluster, "earlier", "busy")
+    pg.execute("create database busy; create database idle; alter database idle set log_statement = 'all'")
+    for name in "busy", "idle":
+        until(lambda name=name: cluster.call("GET", f"/resource/{name}/prepared") and
+              cluster.call("GET", f"/resource/{name}/kind").get("location"), f"{name} is bound")
+    assert cluster.call("GET", "/resource/busy/kind")["identity"] == pg.execute("select identity from assent_database", "busy")
+    assert pg.execute("select to_regclass('assent_database')", "idle") == ""
+    before = (pg.folder / "log").read_text().count("pg_control_system")
+    for _ in range(8):
+        cluster.call("GET", "/resource/idle/prepared")
+    assert 0 < before <= (pg.folder / "log").read_text().count("pg_control_system") < before + 8
+    assert register(cluster, "idle", {**pg.resource, "database": "idle", "pool": 1})["identity"]
+    cluster.call("POST", "/transaction/rollback", {"xid": "earlier"})
+    await_end(cluster, "earlier")
+
+
+def hazards_of_postgresql_are_named(cluster, pg):
+    pg.execute("create role auditor login")
+    register(cluster, "warned", pg.resource)
+    name = begin(cluster, "warned", "warned")
+    expect_warnings(cluster, "warned", pg, [
+        ("alter system set full_page_writes = off; select pg_reload_conf()", "full_page_writes is off"),
+        (f"begin; prepare transaction '{name}'", "the role auditor cannot finish the branches that assent has prepared"),
+    ], {**pg.resource, "user": "auditor"})
+    assert "fewer than 16" in read_warnings(cluster, "warned", pg.resource)
+    cluster.call("POST", "/transaction/rollback", {"xid": "warned"})
+    await_end(cluster, "warned")
+
+
+def hazards_of_a_missing_standby_are_named(cluster, pg):
+    """After the standby of the case before has gone."""
+    auditor = {**pg.resource, "user": "auditor"}
+    until(lambda: "no standby is connected" in read_warnings(cluster, "warned", pg.resource), "the standby is missed")
+    expect_warnings(cluster, "warned", pg, [
+        ("set synchronous_commit = local; alter role auditor set client_min_messages = error", "client_min_messages is error"),
+        ("set synchronous_commit = local; revoke all on function pg_logical_emit_message(boolean, text, text) from public",
+         "lacks EXECUTE on pg_logical_emit_message")], auditor)
+
+
+def the_archive_needs_no_prepared_transactions(cluster, pg):
+    pg.execute("alter system reset synchronous_standby_names")
+    pg.stop()
+    pg.settings.append("max_prepared_transactions=0")
+    pg.start()
+    cluster.call("PUT", "/resource/history", pg.resource)
+    expect_refusal(cluster, "POST", "/resource/history/test", {}, "two-phase commit is switched off")
+    cluster.call("PUT", "/archive", {"resource": "history"})
+    warnings = "\n".join(cluster.call("POST", "/resource/history/test", {})["warnings"])
+    assert "the archive can use this database" in warnings and "fewer than" not in warnings, warnings
+    expect_refusal(cluster, "POST", "/resource/pg/test", {}, "two-phase commit is switched off")
+
+
+def hazards_of_mariadb_are_named(cluster, my):
+    expect_warnings(cluster, "my", my, [
+        ("set sql_mode = ''; create procedure lax() select 1", "such as lax, were created without a strict sql_mode"),
+        ("create table notes (n int) engine=MyISAM", "such as notes, have an engine without transactions"),
+        ("set global binlog_format = mixed", "binlog_format is MIXED"),
+        ("set global binlog_format = row, global rpl_semi_sync_master_enabled = 1", "falls back to asynchronous"),
+        ("set global max_statement_time = 100", "max_statement_time is set")])
+    assert "is AFTER_COMMIT" in read_warnings(cluster, "my", my.resource)
+    my.execute("set global rpl_semi_sync_master_timeout = 4000000000, global rpl_semi_sync_master_wait_point = AFTER_SYNC, "
+               "global max_statement_time = 0")
+    assert "semi" not in read_warnings(cluster, "my", my.resource)
+
+
+def a_time_limit_does_not_end_the_wait_for_the_replica(cluster, my):
+    """After the case before, commits wait for a replica that does not exist."""
+    my.execute("set sql_log_bin = 0; create user hasty@'127.0.0.1' with max_statement_time 0.5; "
+               "grant all on bank.* to hasty@'127.0.0.1'")
+    cluster.call("PUT", "/resource/hasty", {**my.resource, "user": "hasty"})
+    define(cluster, "hasty", ("hasty", DEBIT))
+    xid = cluster.call("POST", "/business/hasty/execute", {"businessData": {"from": 1}})["xid"]
+
+    def is_waiting():
+        assert cluster.call("GET", f"/transaction/{xid}")["status"] != "COMMITTED"
+        return my.execute("select id from information_schema.processlist where state like '%semi-sync%' and time >= 2")
+
+    until(is_waiting, "the prepare waits beyond the time limit")
+    my.execute("set global rpl_semi_sync_master_enabled = 0")
+    assert await_end(cluster, xid)["status"] == "COMMITTED"
+
+
 def main():
-    with Postgres(["max_prepared_transactions=6", "deadlock_timeout=50"]) as pg, MySql() as my, Cluster(sys.argv[1]) as cluster:
+    with (Postgres(["max_prepared_transactions=6", "deadlock_timeout=50"]) as pg,
+          MySql(["log-bin=binlog", "binlog-format=row"]) as my, Cluster(sys.argv[1]) as cluster):
         for name, server in ("pg", pg), ("my", my):
             server.execute(ACCOUNTS)
             server.execute("create database other")
@@ -190,10 +297,14 @@ def main():
             opposite_transfers_in_one_database_commit(cluster, name, server)
             opposite_at_transfers_in_one_database_commit(cluster, name, server)
         mariadb_takes_the_level_of_the_type(cluster)
+        hazards_of_mariadb_are_named(cluster, my)
+        a_time_limit_does_not_end_the_wait_for_the_replica(cluster, my)
         for test in (the_identity_outlives_the_server, an_unidentified_database_moves_only_by_force,
                      a_branch_of_another_role_does_not_commit, the_higher_isolation_level_applies,
                      first_branches_leave_prepared_transactions_for_the_second, an_at_branch_does_not_hide_behind_its_neighbour,
-                     a_client_cannot_vouch_for_replication):
+                     a_scan_identifies_only_a_database_with_branches, hazards_of_postgresql_are_named,
+                     a_client_cannot_vouch_for_replication, hazards_of_a_missing_standby_are_named,
+                     the_archive_needs_no_prepared_transactions):
             test(cluster, pg)
             print(f"[ok] {test.__name__}", flush=True)
 

@@ -101,11 +101,12 @@ class Server(contextlib.AbstractContextManager):
 
 
 class Postgres(Server):
-    """`user` is the superuser.  With `primary`, this is a standby that copies it now."""
+    """`user` is the superuser.  With `primary`, this is a standby that copies it now.  `programs`: the server's folder."""
     SHUTDOWN = signal.SIGINT
 
-    def __init__(self, settings=(), user="assent", primary=None):
+    def __init__(self, settings=(), user="assent", primary=None, programs=POSTGRESQL):
         super().__init__("postgresql", "postgres", user)
+        self.programs = programs
         self.settings = ["fsync=off", "max_prepared_transactions=200", "max_connections=200", *settings]
         if primary:
             self.run_program(f"{POSTGRESQL}/pg_basebackup", *primary.login(), "-D", "data", "-R", "-N", "-c", "fast")
@@ -117,10 +118,10 @@ class Postgres(Server):
         super().close()
 
     def initialize(self):
-        self.run_program(f"{POSTGRESQL}/initdb", "-D", "data", "-U", self.user, "-A", "trust", "-N", "--no-locale", "-E", "UTF8")
+        self.run_program(f"{self.programs}/initdb", "-D", "data", "-U", self.user, "-A", "trust", "-N", "--no-locale", "-E", "UTF8")
 
     def build_command(self):
-        return [f"{POSTGRESQL}/postgres", "-D", "data", "-p", str(self.port), "-h", "127.0.0.1", "-k", "",
+        return [f"{self.programs}/postgres", "-D", "data", "-p", str(self.port), "-h", "127.0.0.1", "-k", "",
                 *(f"--{setting}" for setting in self.settings)]
 
     def login(self, user=None):
