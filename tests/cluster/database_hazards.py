@@ -192,11 +192,12 @@ def read_warnings(cluster, name, resource):
 
 def expect_warnings(cluster, name, server, rows, resource=None):
     """Each row has a statement that causes a hazard, and a part of its warning."""
-    warnings = read_warnings(cluster, name, resource or server.resource)
+    resource = resource or server.resource
+    warnings = read_warnings(cluster, name, resource)
     for sql, text in rows:
         assert text not in warnings, warnings
         server.execute(sql)
-        warnings = until(lambda text=text: text in (found := read_warnings(cluster, name, resource or server.resource)) and found,
+        warnings = until(lambda text=text: text in (found := read_warnings(cluster, name, resource)) and found,
                          f"a warning says '{text}'")
 
 

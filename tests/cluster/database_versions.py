@@ -5,7 +5,8 @@
 FOLDER has the programs of a newer PostgreSQL than the system's.  Each MySQL needs its semi-synchronous plugins."""
 import argparse
 
-from database_hazards import ACCOUNTS, DEBIT, await_end, begin, define, execute_all, expect_refusal, prepare, read_warnings, register
+from database_hazards import (ACCOUNTS, DEBIT, await_end, begin, define, execute_all, expect_refusal, prepare, read_warnings,
+                              register)
 
 from databases import POSTGRESQL, MySql, Postgres
 from nodes import Cluster
@@ -20,7 +21,8 @@ def the_identity_survives_pg_upgrade(cluster, programs):
     with Postgres() as old, Postgres(programs=programs) as new:
         old.execute(ACCOUNTS)
         before = register(cluster, "upgraded", old.resource)
-        until(lambda: cluster.send("POST", "/api/v1/resource/upgraded/at/enrol", {"table": "account"})[0] == 200, "it is enrolled")
+        until(lambda: cluster.send("POST", "/api/v1/resource/upgraded/at/enrol", {"table": "account"})[0] == 200,
+              "the table is enrolled")
         begun = cluster.call("POST", "/transaction/begin", {"xid": "open", "mode": "AT", "timeoutMs": 0, "retryCapMs": 1000,
                                                             "branches": [{"branch": "b", "resource": "upgraded"}]})
         old.execute(f"begin; select assent_at.begin('{begun['preparedIds']['b']}'); "
@@ -49,7 +51,7 @@ def mysql_fails_over_after_a_cut(cluster, mysqld, wait_point):
     """The source shows a prepare that its replica lacks, then dies."""
     with MySql([*SEMI_SYNC, "server-id=1"], mysqld) as source, MySql([*SEMI_SYNC, "server-id=2"], mysqld) as replica:
         name = f"mysql-{source.port}"
-        replica.execute(f"set global rpl_semi_sync_replica_enabled = 1; change replication source to source_host = '127.0.0.1', "
+        replica.execute("set global rpl_semi_sync_replica_enabled = 1; change replication source to source_host = '127.0.0.1', "
                         f"source_port = {source.port}, source_user = 'root', source_auto_position = 1, source_ssl = 0, "
                         "get_source_public_key = 1; start replica")
         source.execute(f"{ACCOUNTS}; set global rpl_semi_sync_source_enabled = 1, "
@@ -93,7 +95,8 @@ def main():
     parser.add_argument("--mysqld", metavar="PROGRAM", action="append", default=[])
     options = parser.parse_args()
     cases = [(the_identity_survives_pg_upgrade, options.postgresql)] if options.postgresql else []
-    cases += [(mysql_fails_over_after_a_cut, mysqld, point) for mysqld in options.mysqld for point in ("AFTER_SYNC", "AFTER_COMMIT")]
+    cases += [(mysql_fails_over_after_a_cut, mysqld, point) for mysqld in options.mysqld
+              for point in ("AFTER_SYNC", "AFTER_COMMIT")]
     if not cases:
         parser.error("name at least one server")
     for case, *arguments in cases:

@@ -118,7 +118,8 @@ class Postgres(Server):
         super().close()
 
     def initialize(self):
-        self.run_program(f"{self.programs}/initdb", "-D", "data", "-U", self.user, "-A", "trust", "-N", "--no-locale", "-E", "UTF8")
+        self.run_program(f"{self.programs}/initdb", "-D", "data", "-U", self.user, "-A", "trust", "-N", "--no-locale",
+                         "-E", "UTF8")
 
     def build_command(self):
         return [f"{self.programs}/postgres", "-D", "data", "-p", str(self.port), "-h", "127.0.0.1", "-k", "",
