@@ -10,6 +10,7 @@
 #include "node/databases/at_upgrade.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
@@ -18,6 +19,9 @@
 
 #define PLAN_ROWS_MAX 32
 #define TABLES_MAX    1000 /* in one upgrade; the next one goes on */
+
+#define WAIT_STEP_MS    20000
+#define WAIT_FACTOR_MAX 16
 
 static const struct at_sql *get_texts(const struct databases_request *r)
 {
@@ -125,21 +129,34 @@ static void on_ready(struct databases_request *r, const struct conn_answer *a)
         run_statement(r, get_texts(r)->installed, on_installed);
 }
 
+/* Replacing a trigger waits for open transactions and blocks new ones meanwhile, so the wait is short.
+ * But rollbacks that fail for want of that trigger are among those transactions, and could keep each other
+ * from replacing it for ever.  Their wait therefore grows with their timeout, which each attempt doubles. */
+static void limit_lock_waits(struct databases_request *r, const char *short_waits)
+{
+    char sql[64];
+    const uint32_t factor = r->call.op == SM_OP_CANCEL ? r->timeout_ms / WAIT_STEP_MS : 1;
+    snprintf(sql, sizeof sql, "%s * %u", short_waits,
+             factor < 1                 ? 1
+             : factor > WAIT_FACTOR_MAX ? WAIT_FACTOR_MAX
+                                        : factor);
+    r->dirty = true;
+    run_statement(r, sql, on_ready);
+}
+
 static void on_present(struct databases_request *r, const struct conn_answer *a)
 {
     const char *short_waits = get_texts(r)->short_waits;
-    if (a->class == CONN_NO_TABLE) {
+    if (a->class == CONN_NO_TABLE)
         finish(r, AT_UPGRADE_ABSENT);
-    } else if (a->class == CONN_FAULT) {
+    else if (a->class == CONN_FAULT)
         finish(r, AT_UPGRADE_FORBIDDEN);
-    } else if (a->class == CONN_DONE && a->rows->n == 0 && !r->call.at) {
+    else if (a->class == CONN_DONE && a->rows->n == 0 && !r->call.at)
         finish(r, AT_UPGRADE_NOT_NEEDED); /* the first enrolment may be installing just now */
-    } else if (a->class != CONN_DONE || short_waits == NULL) {
+    else if (a->class != CONN_DONE || short_waits == NULL)
         on_ready(r, a);
-    } else {
-        r->dirty = true;
-        run_statement(r, short_waits, on_ready);
-    }
+    else
+        limit_lock_waits(r, short_waits);
 }
 
 void at_upgrade_run(struct databases_request *r, at_upgrade_cb cb)
