@@ -8,6 +8,8 @@
 
 #include "money.h"
 
+#define SERIALIZATION_RETRIES 10
+
 const char *const money_mode_names[MONEY_MODES] = {"xa", "xa-sql", "at", "at-sql", "tcc", "saga", "seata-xa"};
 
 /* ---- what a client knows ---- */
@@ -136,6 +138,20 @@ static void *prepare_branch(struct transfer *t, int bank, const char *id)
     return NULL;
 }
 
+/* At the level serializable an application must repeat what PostgreSQL refuses.  It cannot once it has
+ * registered the number of its transaction. */
+static void *prepare_with_retries(struct transfer *t, int bank, const char *id)
+{
+    const bool retries =
+        bank == DATABASE_POSTGRESQL && t->money->environment->setup[bank] == DATABASE_UNUSUAL && id != NULL;
+    void *c = prepare_branch(t, bank, id);
+    for (uint32_t i = 1; c == NULL && retries && i <= SERIALIZATION_RETRIES; i++) {
+        nap_ms(10 * i);
+        c = prepare_branch(t, bank, id);
+    }
+    return c;
+}
+
 static void finish_branches(struct transfer *t, const json_t *begun, void *kept[BANKS])
 {
     json_decref(post(t, "/api/v1/transaction/commit", json_pack("{s:i}", "finishMs", 500)));
@@ -159,7 +175,7 @@ static void transfer_xa(struct transfer *t)
         return;
     bool prepared = true;
     for (int i = 0; i < BANKS && prepared; i++)
-        prepared = (kept[i] = prepare_branch(t, i, get_prepared_id(begun, i))) != NULL;
+        prepared = (kept[i] = prepare_with_retries(t, i, get_prepared_id(begun, i))) != NULL;
     if (prepared && is_way(t, "finish")) {
         finish_branches(t, begun, kept);
     } else {
