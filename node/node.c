@@ -120,7 +120,8 @@ static void tell_role(struct node *node)
         forward_abandon(node->forward, true);
     if (node->calls_ending && node->role != RAFTLOG_LEADER)
         executor_stop(node->executor);
-    const bool calls = node->role == RAFTLOG_LEADER && node->ready && !upgrade_holds_calls(&node->upgrade);
+    const bool calls = node->role == RAFTLOG_LEADER && node->ready && !upgrade_holds_calls(&node->upgrade) &&
+                       !node_is_isolated(node);
     if (node->executor != NULL && node->state == NODE_RUNNING) {
         if (calls)
             executor_start(node->executor);

@@ -418,6 +418,11 @@ static bool is_archive_resource(void *data, struct assent_bytes resource)
     return found;
 }
 
+static bool is_isolated(void *data)
+{
+    return node_is_isolated(data);
+}
+
 struct databases_config node_app_databases(struct node *node)
 {
     return (struct databases_config){.loop = node->loop,
@@ -426,6 +431,7 @@ struct databases_config node_app_databases(struct node *node)
                                      .data = node,
                                      .resource = resource_of,
                                      .tag = tag_of,
+                                     .is_isolated = is_isolated,
                                      .statements = list_statements,
                                      .load_binding = binder_load,
                                      .bind = binder_report,

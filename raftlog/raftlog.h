@@ -273,7 +273,11 @@ struct raftlog_restore {
     const char *file; /* the image is in this file, from byte `offset` to the end */
     uint64_t offset;
     struct raftlog_snapshot snapshot; /* of the image; `path` is not read, all else must be known */
+    bool isolated;                    /* the new cluster's incarnation has RAFTLOG_ISOLATED */
 };
+/* A bit of the incarnation, so every node has it on disk, also one that joins or is recovered.  Its meaning is
+ * the application's. */
+#define RAFTLOG_ISOLATED (UINT64_C(1) << 30)
 /* Offline: build the data directory of one member of a NEW cluster whose log begins after the
  * image.  Called with the same image, name and servers for every member it gives the same
  * history.  The cluster id depends on all three, so nodes of the old cluster, and of one

@@ -6,6 +6,7 @@ add_library(assent_statemachine STATIC
     archive_queue.c
     audit.c
     names.c
+    restores.c
     session.c
     settings.c
     sm.c

@@ -16,11 +16,14 @@
 
 #include "statemachine/statemachine.h"
 
+#define LEVEL_RETENTION_ERRORS 12
+
 /* The texts are borrowed until the next sm_apply(). */
 struct sm_archive {
     struct assent_bytes resource, schema;
-    struct assent_bytes error; /* of the last attempt to write; empty: it succeeded */
-    uint64_t retention_days;   /* 0: forever */
+    struct assent_bytes error;           /* of the last attempt to write; empty: it succeeded */
+    struct assent_bytes retention_error; /* of the last attempt to drop expired weeks */
+    uint64_t retention_days;             /* 0: forever */
     uint64_t keep_ms;
     uint64_t owner; /* names the cluster; a restore keeps it */
     /* Record numbers count within a stream, which is above 0 and below 2^63.  A restore begins another stream
@@ -52,7 +55,7 @@ struct sm_record {
     struct assent_bytes xid; /* of a transaction or branch, without the namespace */
     int64_t created_us;      /* wall time; a branch has that of its transaction */
     int64_t finished_us;     /* wall time of the transaction's end; otherwise `created_us` */
-    int64_t place_us;        /* of a transaction: the elapsed time by which listings are ordered */
+    int64_t place_us;        /* of a transaction: the time by which listings are ordered */
     uint32_t ordinal;        /* of a branch; of an audit row, its number within its position */
     struct assent_bytes map; /* encoded as the queries show it; a transaction lists no branches */
 };

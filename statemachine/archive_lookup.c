@@ -2,6 +2,7 @@
 #include "statemachine/archive_lookup.h"
 
 #include "statemachine/archive_queue.h"
+#include "statemachine/restores.h"
 
 struct sm_lookup *lookup_request(const struct apply *a, uint32_t field)
 {
@@ -22,6 +23,7 @@ void lookup_add_row(const struct apply *a, int64_t place, uint32_t number)
 bool lookup_has_whole_audit(struct store_txn *store)
 {
     struct archive_state s;
-    return archive_load_state(store, &s) && s.shown.previous_stream == archive_compute_stream(store, &s) &&
-           !s.shown.backfilling && s.shown.written >= s.backfill_end;
+    if (!archive_load_state(store, &s) || s.shown.backfilling || s.shown.written < s.backfill_end)
+        return false;
+    return s.shown.previous_stream == archive_compute_stream(store, &s) || restores_has_any(store);
 }

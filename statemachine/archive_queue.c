@@ -59,6 +59,8 @@ static bool read_state(struct store_txn *store, struct archive_state *s, bool co
     s->backfill = (enum archive_kind)row_take_u8(&row);
     s->backfill_from = row_take_bytes(&row);
     s->backfill_end = row_take_u64(&row);
+    if (row.size > 0)
+        s->shown.retention_error = row_take_bytes(&row);
     s->shown.backfilling = s->backfill != ARCHIVE_NONE;
     s->shown.next = tail.next;
     s->epoch_us = tail.epoch_us;
@@ -93,6 +95,8 @@ void archive_save_state(struct store_txn *store, const struct archive_state *s)
     row_put_u8(&w, (uint8_t)s->backfill);
     row_put_bytes(&w, s->backfill_from);
     row_put_u64(&w, s->backfill_end);
+    if (s->shown.retention_error.size > 0)
+        row_put_bytes(&w, s->shown.retention_error);
     store_put(store, STORE_META, bytes_of(state_key), row_written(&w));
 }
 

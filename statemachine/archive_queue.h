@@ -27,8 +27,8 @@ struct archive_state {
     enum archive_kind backfill;        /* the kind that is being queued; ARCHIVE_NONE: all is queued */
     struct assent_bytes backfill_from; /* the key at which it continues */
     uint64_t backfill_end;             /* `next` when it ended */
-    uint8_t
-        raw[256 + RESOURCE_NAME_BYTES_MAX + ARCHIVE_SCHEMA_BYTES_MAX + CALL_ERROR_BYTES_MAX + STORE_KEY_MAX];
+    uint8_t raw[256 + RESOURCE_NAME_BYTES_MAX + ARCHIVE_SCHEMA_BYTES_MAX + 2 * CALL_ERROR_BYTES_MAX +
+                STORE_KEY_MAX];
 };
 /* False: no archive is configured.  Leaves `owner`, `stream` and `oldest_us` zero. */
 bool archive_load_state(struct store_txn *store, struct archive_state *s);

@@ -8,11 +8,18 @@
 #include "common/codec/codec.h"
 #include "statemachine/statemachine.h"
 
-/* The order of a row in its listing: a transaction's elapsed time of creation, an event's time, or the
- * position and number of an audit row. */
+/* The order of a row in its listing: a transaction's time of creation (restores.h), an event's time, or
+ * the position and number of an audit row. */
 struct sm_row_place {
     int64_t place;
     uint32_t number;
+};
+
+#define SM_LOSSES_MAX 16u
+
+/* Wall times, both exclusive. */
+struct sm_period {
+    int64_t from_us, to_us;
 };
 
 struct sm_lookup {
@@ -21,6 +28,11 @@ struct sm_lookup {
     int64_t shrunk_us;  /* the place of the shrunk transaction that was asked for; 0: there is none */
     const char *status; /* of a listing: the only final status that can match; NULL: there are several */
     uint32_t rows;      /* of the page */
+    /* Of the audit log: restores have undone the rows of these periods.  So they have those beyond a stream's
+     * fork, but up to `forks_from_us` the periods alone are exact. */
+    struct sm_period lost[SM_LOSSES_MAX];
+    uint32_t losses;
+    int64_t forks_from_us;
     /* Set by the caller: a list of archived events for QUERY_TIMESTAMP_COMPARE, as the listing shows them;
      * usually NULL. */
     const struct codec_node *events;

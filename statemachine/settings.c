@@ -30,3 +30,19 @@ void settings_save(struct store_txn *store, const struct settings *s)
     row_put_u64(&w, s->audit_retention_ms);
     store_put(store, STORE_META, bytes_of(settings_key), row_written(&w));
 }
+
+static const char shortened_key[] = "retention_shortened";
+
+int64_t settings_load_shortened_us(struct store_txn *store)
+{
+    struct assent_bytes row;
+    return store_get(store, STORE_META, bytes_of(shortened_key), &row) ? (int64_t)row_take_u64(&row) : 0;
+}
+
+void settings_save_shortened_us(struct store_txn *store, int64_t time_us)
+{
+    uint8_t bytes[8];
+    struct row_writer w = {bytes, 0, sizeof bytes};
+    row_put_u64(&w, (uint64_t)time_us);
+    store_put(store, STORE_META, bytes_of(shortened_key), row_written(&w));
+}

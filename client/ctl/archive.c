@@ -52,7 +52,11 @@ enum exit_code archive_show_status(const struct ctl *ctl, const struct answer *a
         show_error("the archive cannot be written, and the leader keeps trying: %s", get_error(a));
     if (get_number(a, "missing") > 0)
         show_error("the archive has lost %lld records: see its table gaps", get_number(a, "missing"));
-    return get_error(a) != NULL || get_number(a, "missing") > 0 ? EXIT_REFUSED : EXIT_DONE;
+    const char *retention = json_string_value(json_object_get(a->data, "retentionError"));
+    if (retention != NULL)
+        show_error("expired weeks cannot be dropped, and the leader keeps trying: %s", retention);
+    return get_error(a) != NULL || retention != NULL || get_number(a, "missing") > 0 ? EXIT_REFUSED
+                                                                                     : EXIT_DONE;
 }
 
 /* Enabling writes an audit row, so `written` moves even in an idle cluster. */

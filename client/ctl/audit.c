@@ -23,6 +23,7 @@ struct verify {
     const char *ns;
     uint64_t rows, loose;            /* links seen; rows from before there was a chain */
     uint64_t hidden;                 /* links whose content the caller may not read */
+    uint64_t undone;                 /* archived rows that a restore has removed from the log */
     uint64_t last;                   /* the newest link */
     char head[CHAIN_TEXT_BYTES + 1]; /* and its hash */
     uint64_t later;                  /* the link seen last, next in the chain; 0: none yet */
@@ -148,6 +149,7 @@ static bool read_record(const struct ctl *ctl, struct verify *v, struct answer *
         }
         const json_t *row, *next = json_object_get(a->data, "next");
         size_t i;
+        v->undone += (uint64_t)number_of(a->data, "archiveUndone");
         json_array_foreach(json_object_get(a->data, "acts"), i, row) verify_row(v, row);
         after[0] = '\0';
         if (json_is_string(next) && !api_escape(after, sizeof after, json_string_value(next)))
@@ -176,6 +178,8 @@ static enum exit_code tell(const struct ctl *ctl, const struct verify *v)
             (void)json_object_set_new(out, "hidden", json_integer((json_int_t)v->hidden));
         if (v->archive->rows > 0)
             (void)json_object_set_new(out, "archived", json_integer((json_int_t)v->archive->rows));
+        if (v->archive->undone > 0)
+            (void)json_object_set_new(out, "undone", json_integer((json_int_t)v->archive->undone));
         if (v->broken != 0)
             (void)json_object_set_new(
                 out, "broken", json_pack("{s:I, s:s}", "link", (json_int_t)v->broken, "fault", v->fault));
@@ -191,6 +195,9 @@ static enum exit_code tell(const struct ctl *ctl, const struct verify *v)
     }
     if (!ctl->json && v->broken == 0 && v->archive->rows > 0)
         show_line("%" PRIu64 " of them were verified in the archive", v->archive->rows);
+    if (!ctl->json && v->archive->undone > 0)
+        show_line("%" PRIu64 " more rows in the archive were undone by a restore, and were not verified",
+                  v->archive->undone);
     if (!ctl->json && v->hidden > 0)
         show_line("%" PRIu64 " rows are hidden from you: only an admin can verify their content", v->hidden);
     if (!ctl->json && v->loose > 0)

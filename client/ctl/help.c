@@ -27,10 +27,10 @@
 /* Commands that are more than one call. */
 static const struct help others[] = {
     {"status", "", "", "show the nodes: role, state and replication lag", NULL, NULL},
-    {"ready", "", "[--probe]", "succeed if every node of --endpoints is ready", NULL,
+    {"ready", "", "[--probe | --live]", "succeed if every node of --endpoints is ready", NULL,
      "For service managers and health checks. Probes each node once and needs no credentials. Otherwise "
      "prints the reason and exits with status 3. --probe tries both HTTP and HTTPS and accepts any "
-     "certificate."},
+     "certificate. --live does the same, but only asks whether the node is alive, as /livez does."},
     {"events", "", "[--xid XID] [--type TYPE,...] [--after ID] [--amqp URL]", "stream transaction events",
      "businessType mode",
      "Prints one line per event until Ctrl-C; with --json, one object per line. Types: transaction, branch, "
@@ -63,8 +63,8 @@ static const struct help others[] = {
      "SECONDS."},
     {"snapshot", "save", "FILE", "back up the cluster", NULL,
      "Takes a snapshot on the leader, downloads it to FILE.tmp, verifies its size and checksum, and renames "
-     "it."},
-    {"snapshot", "restore", "FILE --id N --data DIR --cluster LIST",
+     "it. If the leader cannot be reached directly, the node behind the endpoint supplies its own."},
+    {"snapshot", "restore", "FILE --id N --data DIR --cluster LIST [--isolated]",
      "create a data directory of a new cluster from a backup", NULL,
      "Runs 'assentd restore' offline, with the assentd of $ASSENTD or the one beside this program."},
     {"login", "", "", "store an access token, read from standard input", NULL,

@@ -44,12 +44,16 @@ struct download {
     int error; /* errno of the first failed write */
     uint64_t size;
     uint32_t crc; /* of all that follows the cover */
+    long status;  /* of the response */
+    uint8_t cover[COVER_BYTES];
 };
 
 static size_t receive(char *bytes, size_t one, size_t n, void *data)
 {
     struct download *d = data;
     size_t size = one * n, skip = d->size < COVER_BYTES ? COVER_BYTES - (size_t)d->size : 0;
+    if (skip > 0)
+        memcpy(d->cover + d->size, bytes, skip < size ? skip : size);
     if (skip < size)
         d->crc = crc32c(d->crc, (const uint8_t *)bytes + skip, size - skip);
     for (size_t at = 0; at < size;) {
@@ -64,16 +68,39 @@ static size_t receive(char *bytes, size_t one, size_t n, void *data)
     return size;
 }
 
-/* Stream from one node into the open file.  Reason of a failure in `why`; false. */
-static bool fetch(const struct ctl *ctl, const char *endpoint, const json_t *about, struct download *d,
+static json_int_t read_cover_number(const struct download *d, size_t offset, size_t size)
+{
+    uint64_t number = 0;
+    while (size-- > 0)
+        number = number << 8 | d->cover[offset + size];
+    return (json_int_t)number;
+}
+
+/* Describe the snapshot that arrived (node/replica/backup.h) in place of the leader's.  A damaged or outdated
+ * header changes nothing, so the file then fails its verification. */
+static void adopt_cover(const struct download *d, json_t *about)
+{
+    char crc[9], digest[17];
+    if (read_cover_number(d, COVER_BYTES - 4, 4) != crc32c(0, d->cover, COVER_BYTES - 4) ||
+        read_cover_number(d, 16, 8) < json_integer_value(json_object_get(about, "index")))
+        return;
+    (void)snprintf(crc, sizeof crc, "%08x", (unsigned)read_cover_number(d, 12, 4));
+    (void)snprintf(digest, sizeof digest, "%016llx", (unsigned long long)read_cover_number(d, 40, 8));
+    json_t *found = json_pack("{ss sI sI sI ss ss}", "crc", crc, "index", read_cover_number(d, 16, 8), "term",
+                              read_cover_number(d, 24, 8), "size", read_cover_number(d, 32, 8), "digest",
+                              digest, "path", "");
+    (void)json_object_update(about, found);
+    json_decref(found);
+}
+
+/* Stream from one node into the open file: the snapshot of `about`, or with `any` one of that node that is at
+ * least as new.  Reason of a failure in `why`; false. */
+static bool fetch(const struct ctl *ctl, const char *endpoint, bool any, json_t *about, struct download *d,
                   char *why, size_t why_size)
 {
     char path[128];
-    long status = 0;
-    const uint64_t index = (uint64_t)json_integer_value(json_object_get(about, "index"));
-    const uint64_t size = (uint64_t)json_integer_value(json_object_get(about, "size"));
-    const char *crc = json_string_value(json_object_get(about, "crc"));
-    (void)snprintf(path, sizeof path, BASE "/cluster/snapshot/%llu", (unsigned long long)index);
+    (void)snprintf(path, sizeof path, BASE "/cluster/%s/%lld", any ? "backup" : "snapshot",
+                   json_integer_value(json_object_get(about, "index")));
     *d = (struct download){.fd = d->fd};
     if (ftruncate(d->fd, 0) != 0 || lseek(d->fd, 0, SEEK_SET) != 0) {
         (void)snprintf(why, why_size, "the file cannot be written: %s", strerror(errno));
@@ -88,17 +115,21 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, const json_t *abo
     curl_easy_setopt(curl, CURLOPT_FAILONERROR, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, 2000L);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L); /* as long as it goes on, however large it is */
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)(ctl->timeout_ms / 1000 + 1));
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)(ctl->timeout_ms / 1000 + (any ? 60 : 1)));
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, receive);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, d);
     CURLcode rc = curl_easy_perform(curl);
-    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &d->status);
     curl_easy_cleanup(curl);
+    if (any && rc == CURLE_OK)
+        adopt_cover(d, about);
+    const uint64_t size = (uint64_t)json_integer_value(json_object_get(about, "size"));
+    const char *crc = json_string_value(json_object_get(about, "crc"));
     if (d->error != 0) {
         (void)snprintf(why, why_size, "the file cannot be written: %s", strerror(d->error));
     } else if (rc != CURLE_OK) {
         (void)snprintf(why, why_size, "%s: %s", endpoint,
-                       status == 404 ? "it has no such snapshot (any more)" : curl_easy_strerror(rc));
+                       d->status == 404 ? "it has no such snapshot (any more)" : curl_easy_strerror(rc));
     } else if (d->size != size + COVER_BYTES) {
         (void)snprintf(why, why_size, "%s: %llu bytes came, %llu were announced", endpoint,
                        (unsigned long long)d->size, (unsigned long long)size + COVER_BYTES);
@@ -108,6 +139,26 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, const json_t *abo
         return true;
     }
     return false;
+}
+
+/* Neither the leader's address nor an endpoint may lead to the leader, so in the end any node's snapshot
+ * serves.  A node responds with 504 while it is still writing one. */
+static bool download_backup(const struct ctl *ctl, json_t *about, struct download *d, char *why,
+                            size_t why_size)
+{
+    const char *leader = json_string_value(json_object_get(about, "httpAddress"));
+    const int64_t until = ctl_now_ms() + SNAPSHOT_MS_LEAST;
+    bool done = leader != NULL && leader[0] != '\0' && fetch(ctl, leader, false, about, d, why, why_size);
+    for (uint32_t i = 0; !done && d->error == 0 && i < ctl->endpoints_n; i++)
+        done = fetch(ctl, ctl->endpoints[i], false, about, d, why, why_size);
+    for (uint32_t i = 0; !done && d->error == 0 && i < ctl->endpoints_n;) {
+        done = fetch(ctl, ctl->endpoints[i], true, about, d, why, why_size);
+        if (d->status == 504 && ctl_now_ms() < until)
+            ctl_pause(PAUSE_MS);
+        else
+            i++;
+    }
+    return done;
 }
 
 /* The file under its name and on disk, or an errno. */
@@ -170,10 +221,7 @@ enum exit_code snapshot_save(const struct ctl *ctl, const char *path, bool quiet
     if (code != EXIT_DONE) {
         (void)show_failure(ctl, &a);
     } else {
-        const char *at = json_string_value(json_object_get(a.data, "httpAddress"));
-        bool done = at != NULL && at[0] != '\0' && fetch(ctl, at, a.data, &d, why, sizeof why);
-        for (uint32_t i = 0; !done && d.error == 0 && i < ctl->endpoints_n; i++)
-            done = fetch(ctl, ctl->endpoints[i], a.data, &d, why, sizeof why);
+        const bool done = download_backup(ctl, a.data, &d, why, sizeof why);
         int error = done ? publish(d.fd, tmp, path) : 0;
         if (error != 0)
             (void)snprintf(why, sizeof why, "%s: %s", path, strerror(error));

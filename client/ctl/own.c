@@ -29,7 +29,7 @@ static void show_unready(const char *endpoint, const struct answer *a)
 
 /* As an orchestrator probes: by HTTP or HTTPS, whichever the node serves, without verifying its
  * certificate.  For mutual TLS, the node's own certificate serves if the environment names it. */
-static void probe_health(const struct ctl *ctl, const char *endpoint, struct answer *a)
+static void probe_health(const struct ctl *ctl, const char *endpoint, const char *path, struct answer *a)
 {
     struct ctl probe = *ctl;
     probe.token = probe.ca_file = NULL;
@@ -38,31 +38,32 @@ static void probe_health(const struct ctl *ctl, const char *endpoint, struct ans
         probe.cert_file = getenv("ASSENT_TLS_CERT_FILE");
         probe.key_file = getenv("ASSENT_TLS_KEY_FILE");
     }
-    api_get(&probe, endpoint, HEALTH, ctl->timeout_ms, a);
+    api_get(&probe, endpoint, path, ctl->timeout_ms, a);
     if (a->code == EXIT_DONE || a->text != NULL)
         return;
     api_close(a);
     probe.https = !probe.https;
-    api_get(&probe, endpoint, HEALTH, ctl->timeout_ms, a);
+    api_get(&probe, endpoint, path, ctl->timeout_ms, a);
 }
 
 enum exit_code ready_main(const struct ctl *ctl, int argc, char **argv)
 {
     enum exit_code code = EXIT_DONE;
-    const bool probe = argc == 1 && strcmp(argv[0], "--probe") == 0;
+    const bool live = argc == 1 && strcmp(argv[0], "--live") == 0;
+    const bool probe = live || (argc == 1 && strcmp(argv[0], "--probe") == 0);
     if (argc > 0 && !probe)
-        return usage_error("'ready' takes only --probe; --endpoints names the nodes");
+        return usage_error("'ready' takes only --probe or --live; --endpoints names the nodes");
     for (uint32_t i = 0; i < ctl->endpoints_n; i++) {
         struct answer a;
         if (probe)
-            probe_health(ctl, ctl->endpoints[i], &a);
+            probe_health(ctl, ctl->endpoints[i], live ? "/livez" : HEALTH, &a);
         else
             api_get(ctl, ctl->endpoints[i], HEALTH, ctl->timeout_ms, &a);
-        if (a.code != EXIT_DONE) {
+        if (live ? a.text == NULL || strcmp(a.text, "alive\n") != 0 : a.code != EXIT_DONE) {
             show_unready(ctl->endpoints[i], &a);
             code = EXIT_UNREACHABLE;
         } else if (!ctl->json) {
-            show_line("%s is ready", ctl->endpoints[i]);
+            show_line("%s is %s", ctl->endpoints[i], live ? "alive" : "ready");
         }
         api_close(&a);
     }

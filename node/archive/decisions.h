@@ -13,7 +13,7 @@ enum { DECISION_XID, DECISION_STATUS, DECISION_DECISION, DECISION_COLUMNS };
 
 /* `wanted` is borrowed.  It is an array of objects whose members all must match:
  *
- *   xid          without it the search covers all namespaces, and reads the whole table
+ *   xid          without it the search covers all namespaces, and needs the incarnation
  *   created      microseconds since 1970
  *   incarnation
  *   branch       the decision is that for this branch: "rollback" if it was never registered

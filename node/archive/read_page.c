@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "node/archive/reader_private.h"
+#include "node/base/json.h"
 
 #define LIMIT_DEFAULT  100
 #define PAGE_BYTES_MAX ((size_t)4 * 1024 * 1024)
@@ -149,7 +150,7 @@ static int write_page(struct archive_read *read, const struct listing *l, struct
         previous = key;
         n++;
     }
-    codec_map(out, 2u + (read->missing > 0));
+    codec_map(out, 2u + (read->missing > 0) + (read->undone > 0));
     codec_cstr(out, l->name);
     codec_list(out, n);
     codec_raw(out, codec_written(&rows));
@@ -160,6 +161,8 @@ static int write_page(struct archive_read *read, const struct listing *l, struct
         codec_nil(out);
     if (read->missing > 0)
         codec_pair_uint(out, "archiveMissing", read->missing);
+    if (read->undone > 0)
+        codec_pair_uint(out, "archiveUndone", read->undone);
     codec_writer_close(&rows);
     return damaged ? ASSENT_CORRUPT : ASSENT_OK;
 }
@@ -257,13 +260,40 @@ const struct read_kind read_txn_list = {prepare_txn_list, drop_held_txns, write_
 
 /* ---- the audit log ---- */
 
-/* Without the rows that a restore of the cluster has undone. */
+/* Has a restore of the cluster undone the row?  See `lost` in statemachine/lookup.h. */
+#define AUDIT_UNDONE_SQL                                                                                     \
+    "(exists (select from jsonb_array_elements($8::jsonb) p where (a.details->>'timeUs')::bigint "           \
+    "between (p->>0)::bigint + 1 and (p->>1)::bigint - 1) or (a.details->>'timeUs')::bigint > $9::bigint "   \
+    "and coalesce(record >= (select forked_at from streams s where s.stream = a.stream), false))"
+
+/* The number of undone rows, if $10 asks for it; then the other rows. */
 static const char audit_sql[] = READ_STATE_ROW
+    "(select count(*), 0, null, null, false from audit a where $10::boolean and namespace = $3 "
+    "and ($4::text is null or xid = $4) and " AUDIT_UNDONE_SQL ") union all "
     "(select position, number, null, details::text, false from audit a "
-    "where namespace = $3 and ($4::text is null or xid = $4) and (position, number) < ($5::bigint, "
-    "$6::bigint) "
-    "and not coalesce(record >= (select forked_at from streams s where s.stream = a.stream), false) "
+    "where namespace = $3 and ($4::text is null or xid = $4) "
+    "and (position, number) < ($5::bigint, $6::bigint) and not " AUDIT_UNDONE_SQL " "
     "order by position desc, number desc limit $7::bigint)";
+
+static struct assent_bytes format_losses(struct archive_read *read)
+{
+    struct text out = TEXT_IN(read->losses);
+    text_char(&out, '[');
+    for (uint32_t i = 0; i < read->lookup.losses; i++)
+        text_printf(&out, "%s[%" PRId64 ",%" PRId64 "]", i > 0 ? "," : "", read->lookup.lost[i].from_us,
+                    read->lookup.lost[i].to_us);
+    text_char(&out, ']');
+    return (struct assent_bytes){(const uint8_t *)out.base, out.size};
+}
+
+static void take_undone_count(struct archive_read *read, struct sm *sm)
+{
+    (void)sm;
+    if (read->n_rows == 0)
+        return;
+    read->undone = (uint64_t)read->rows[0].at.place;
+    memmove(read->rows, read->rows + 1, --read->n_rows * sizeof read->rows[0]);
+}
 
 /* The cluster has the newest rows, and its page is its last one. */
 static const char *prepare_audit(struct archive_read *read)
@@ -276,6 +306,9 @@ static const char *prepare_audit(struct archive_read *read)
     read_add_number(read, before.place);
     read_add_number(read, before.number);
     read_add_number(read, read_limit(read, QUERY_AUDIT_LIMIT) - read->lookup.rows + 1);
+    read_add_text(read, format_losses(read));
+    read_add_number(read, read->lookup.forks_from_us);
+    read_add_number(read, after.size == 0 && arg_bool(&read->query, QUERY_AUDIT_ARCHIVE_ONLY, false));
     return audit_sql;
 }
 
@@ -301,7 +334,7 @@ static int write_audit(struct archive_read *read, struct codec_writer *out)
     return write_page(read, &l, out);
 }
 
-const struct read_kind read_audit = {.prepare = prepare_audit, .write = write_audit};
+const struct read_kind read_audit = {prepare_audit, take_undone_count, write_audit};
 
 /* ---- timestamp events ---- */
 

@@ -343,7 +343,7 @@ struct assent_bytes archive_reader_query(struct archive_reader *reader, struct a
     lookup.events = NULL;
     *read = NULL;
     const struct assent_bytes local = sm_query_with_lookup(sm, query, role, &lookup);
-    if (!lookup.needed || !sm_archive_load(sm, &archive))
+    if (!lookup.needed || !sm_archive_load(sm, &archive) || node_is_isolated(reader->node))
         return local;
     if (reader->stopped || reader->waiting.n >= WAITING_MAX) {
         codec_writer_reset(&reader->refusal);

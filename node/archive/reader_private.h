@@ -48,8 +48,10 @@ struct archive_read {
     struct sm_lookup lookup;
     struct archive_row *rows;
     uint32_t n_rows;
-    bool truncated;   /* further rows exceeded the size of a response */
-    uint64_t missing; /* records that the archive has lost */
+    bool truncated;                  /* further rows exceeded the size of a response */
+    uint64_t missing;                /* records that the archive has lost */
+    uint64_t undone;                 /* audit rows that restores of the cluster have undone */
+    char losses[SM_LOSSES_MAX * 48]; /* an argument of the audit log's statement */
 
     /* private to reader.c and read_record.c */
     struct archive_reader *reader;

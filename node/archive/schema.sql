@@ -202,3 +202,16 @@ begin
     end loop;
 end
 $$;
+
+-- Recovery looks up prepared ids that omit the xid.  Writes wait for this statement, so in a large archive of an
+-- earlier release only the weeks to come get the index.
+do $$
+begin
+    if to_regclass('transactions_incarnation') is null then
+        execute format($i$create index transactions_incarnation on %s transactions ((details->>'incarnation'))
+                          where mode in ('TCC', 'XA', 'AT')$i$,
+                       (select case when sum(pg_total_relation_size(inhrelid)) > 64e6 then 'only' end
+                        from pg_inherits where inhparent = 'transactions'::regclass));
+    end if;
+end
+$$;

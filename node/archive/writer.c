@@ -140,6 +140,21 @@ static void report_failure(struct archive_writer *w, const struct sm_archive *ar
     propose_report(w, &command);
 }
 
+/* `why` is empty after a success.  Only a change is reported. */
+static void report_retention(struct archive_writer *w, const struct sm_archive *archive, const char *why)
+{
+    char error[ERROR_BYTES_MAX];
+    struct codec_writer command;
+    text_clean(error, sizeof error, bytes_of(why));
+    if (upgrade_level(&w->node->upgrade) < LEVEL_RETENTION_ERRORS ||
+        bytes_equal(archive->retention_error, bytes_of(error)))
+        return;
+    struct command_fields fields = begin_report(&command, ARCHIVE_ADVANCE_RETENTION_ERROR + 1);
+    command_field(&fields, ARCHIVE_ADVANCE_RETENTION_ERROR);
+    codec_cstr(&command, error);
+    propose_report(w, &command);
+}
+
 static void report_batch(struct archive_writer *w, uint64_t position, uint64_t missing)
 {
     struct codec_writer command;
@@ -244,6 +259,8 @@ static void on_week_dropped(void *data, const struct databases_answer *answer)
         w->weeks_dropped++;
         w->retention_due_ms = get_now_ms(w) + SETTLE_MS; /* batches go between the weeks */
     }
+    if (answer->outcome == SM_OUTCOME_SUCCESS || w->installed)
+        report_retention(w, &archive, answer->error);
     run_step(w);
 }
 

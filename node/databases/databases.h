@@ -104,6 +104,7 @@ struct databases_config {
     bool (*has_branches)(void *data, struct assent_bytes resource); /* sm_resource_has_branches() */
     /* Does the archive write there?  Then databases_test() does not require two-phase commit.  May be NULL. */
     bool (*is_archive)(void *data, struct assent_bytes resource);
+    bool (*is_isolated)(void *data); /* then every request fails; may be NULL */
 };
 
 /* Copies `config`.  ASSENT_NOMEM. */

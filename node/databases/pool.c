@@ -96,6 +96,10 @@ struct pool *pool_get(struct databases *db, struct assent_bytes name, char error
                  name.size > 0 ? (const char *)name.base : "");
         return NULL;
     }
+    if (db->config.is_isolated != NULL && db->config.is_isolated(db->config.data)) {
+        snprintf(error, DATABASES_ERROR_BYTES_MAX, "this cluster is an isolated copy and uses no database");
+        return NULL;
+    }
     if (sm_resource_is_application(&def)) {
         snprintf(error, DATABASES_ERROR_BYTES_MAX,
                  "only applications can reach %.*s, and they finish its branches", (int)name.size,

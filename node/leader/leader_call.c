@@ -615,6 +615,21 @@ static int serve_faults(struct leader_call *call, const struct codec_node *args)
     return ASSENT_OK;
 }
 
+static void on_current_for_snapshot(struct read_wait *wait, int status)
+{
+    struct leader_call *call = wait->data;
+    call->wait.read = (struct raftlog_read){.data = call};
+    on_still_leader(&call->wait.read, status);
+}
+
+static int start_own_snapshot(struct leader_call *call, const struct codec_node *args)
+{
+    call->at_least = codec_as_uint(codec_at(args, 0));
+    call->wait.gate.data = call;
+    read_gate_wait(call->node->reads, &call->wait.gate, on_current_for_snapshot);
+    return ASSENT_OK;
+}
+
 static int start_special(struct leader_call *call, uint32_t special, const struct codec_node *args)
 {
     if (special == SPECIAL_MANAGER)
@@ -623,6 +638,8 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
         return take_manager_answer(call, args);
     if (special == SPECIAL_FAULTS || special == SPECIAL_FAULTS_PUT)
         return serve_faults(call, args);
+    if (special == SPECIAL_OWN_SNAPSHOT)
+        return start_own_snapshot(call, args);
     if (call->node->role != RAFTLOG_LEADER && special != SPECIAL_RESOURCE_TEST)
         return ASSENT_NOT_LEADER;
     switch (special) {
@@ -689,6 +706,7 @@ struct need leader_call_needs(uint32_t special)
         [SPECIAL_AT_RELEASE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_RESOURCE_PRUNE] = {ROLE_ADMIN, REACH_CLUSTER},
         [SPECIAL_BACKUP_AUDIT] = {ROLE_OPERATOR, REACH_CLUSTER},
+        [SPECIAL_OWN_SNAPSHOT] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_PARTICIPANTS] = {ROLE_VIEWER, REACH_CLUSTER},
         [SPECIAL_FAULTS] = {ROLE_OPERATOR, REACH_CLUSTER},

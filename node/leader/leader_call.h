@@ -37,6 +37,7 @@ enum special {
     SPECIAL_MANAGER_ANSWER = 15, /* any node, for any other */
     SPECIAL_EVIDENCE = 16,       /* arguments: xid, namespace */
     SPECIAL_BACKUP_AUDIT = 17,   /* a backup is downloaded; arguments: subject of the audit row, by */
+    SPECIAL_OWN_SNAPSHOT = 19,   /* any node: its own snapshot; argument: the entry that it must hold */
     SPECIAL_FAULTS = 20,         /* any node: its rules for simulated faults; argument: node */
     SPECIAL_FAULTS_PUT = 21,     /* any node: replace them; arguments: node, rules */
     SPECIAL_AT_TABLES = 24,      /* arguments: resource, schema */

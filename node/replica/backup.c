@@ -69,11 +69,14 @@ static void help(FILE *out)
 {
     fputs("assentd restore: create a data directory of a NEW cluster from a backup\n\n"
           "  assentd restore FILE --id ID --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,...\n"
-          "                  [--cluster-name NAME]\n\n"
+          "                  [--cluster-name NAME] [--isolated]\n"
+          "  assentd restore FILE --config FILE [--isolated]\n\n"
           "Run it for each member, on an empty directory, with the same FILE, --cluster and\n"
           "--cluster-name. Then start the nodes with these options. FILE comes from\n"
           "'assentctl snapshot save' or from a lost node's DATA/snapshots. The cluster gets\n"
-          "a new id, so its nodes and those of the old cluster reject each other.\n",
+          "a new id, so its nodes and those of the old cluster reject each other.\n\n"
+          "With --isolated the cluster is a practice copy for good: it contacts no participant,\n"
+          "database, archive, registry or receiver of alerts, and refuses Seata's clients.\n",
           out);
 }
 
@@ -152,8 +155,16 @@ static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
     return ASSENT_OK;
 }
 
-/* True: it holds nothing, or is not there yet.  A new ext4 volume has lost+found. */
-static bool directory_empty(const char *path)
+static bool is_same_file(DIR *dir, const char *name, const char *path)
+{
+    struct stat entry, file;
+    return fstatat(dirfd(dir), name, &entry, 0) == 0 && stat(path, &file) == 0 &&
+           entry.st_dev == file.st_dev && entry.st_ino == file.st_ino;
+}
+
+/* True: it holds nothing, or is not there yet.  A new ext4 volume has lost+found, and a container may have no
+ * other space for the backup. */
+static bool directory_empty(const char *path, const char *backup)
 {
     DIR *dir = opendir(path);
     if (dir == NULL)
@@ -161,7 +172,7 @@ static bool directory_empty(const char *path)
     bool empty = true;
     for (struct dirent *d; empty && (d = readdir(dir)) != NULL;)
         empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
-                strcmp(d->d_name, "lost+found") == 0;
+                strcmp(d->d_name, "lost+found") == 0 || is_same_file(dir, d->d_name, backup);
     closedir(dir);
     return empty;
 }
@@ -190,19 +201,20 @@ int backup_give_to_owner(const char *dir, char *err, size_t err_size)
     return ASSENT_IO;
 }
 
-static int restore(const char *file, const struct config *c, char *err, size_t err_size)
+static int restore(const char *file, const struct config *c, bool isolated, char *err, size_t err_size)
 {
     struct raftlog_restore r = {.dir = c->data,
                                 .id = c->id,
                                 .cluster_name = c->cluster_name,
                                 .servers = c->servers,
                                 .servers_n = c->servers_n,
-                                .file = file};
+                                .file = file,
+                                .isolated = isolated};
     if (c->join || c->servers_n == 0) {
         snprintf(err, err_size, "--cluster must list all members of the new cluster, this one too");
         return ASSENT_INVALID;
     }
-    if (!directory_empty(c->data)) {
+    if (!directory_empty(c->data, file)) {
         snprintf(err, err_size, "%.300s is not an empty directory: a restored node starts with nothing else",
                  c->data);
         return ASSENT_CONFLICT;
@@ -213,10 +225,11 @@ static int restore(const char *file, const struct config *c, char *err, size_t e
     if (status == ASSENT_OK)
         status = backup_give_to_owner(c->data, err, err_size);
     if (status == ASSENT_OK)
-        printf("Node %llu of a new cluster of %u begins behind entry %llu of term %llu, digest %016llx.\n"
+        printf("Node %llu of a new %scluster of %u begins behind entry %llu of term %llu, digest %016llx.\n"
                "Restore the other members from the same file, then start all of them.\n",
-               (unsigned long long)c->id, c->servers_n, (unsigned long long)r.snapshot.index,
-               (unsigned long long)r.snapshot.term, (unsigned long long)r.snapshot.digest);
+               (unsigned long long)c->id, isolated ? "isolated " : "", c->servers_n,
+               (unsigned long long)r.snapshot.index, (unsigned long long)r.snapshot.term,
+               (unsigned long long)r.snapshot.digest);
     return status;
 }
 
@@ -234,11 +247,14 @@ int backup_restore_main(int argc, char **argv, char **env)
     }
     /* The node's own options, so that a list or a name means the same here and at its start. */
     int n = 0;
-    bool said = false;
+    bool said = false, isolated = false;
     arguments[n++] = argv[0];
     for (int i = 2; i < argc; i++) {
         said = said || strcmp(argv[i], insecure) == 0;
-        arguments[n++] = argv[i];
+        if (strcmp(argv[i], "--isolated") == 0)
+            isolated = true;
+        else
+            arguments[n++] = argv[i];
     }
     if (!said)
         arguments[n++] = insecure; /* nothing is served here */
@@ -252,7 +268,7 @@ int backup_restore_main(int argc, char **argv, char **env)
     } else if (answer != CONFIG_RUN) {
         fprintf(stderr, "assentd: restore: %s\n", err);
     } else {
-        int code = restore(argv[1], &config, err, sizeof err);
+        int code = restore(argv[1], &config, isolated, err, sizeof err);
         status = code == ASSENT_OK ? EXIT_SUCCESS : EXIT_FAILURE;
         if (code != ASSENT_OK)
             fprintf(stderr, "assentd: restore failed: %s\n", err[0] != 0 ? err : assent_error_sentence(code));

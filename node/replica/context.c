@@ -18,6 +18,15 @@ int64_t node_elapsed_us(const struct node *node)
     return node->log != NULL ? raftlog_time_us(node->log) : 0;
 }
 
+bool node_is_isolated(const struct node *node)
+{
+    struct raftlog_status status;
+    if (node->log == NULL)
+        return false;
+    raftlog_status(node->log, &status);
+    return (status.incarnation & RAFTLOG_ISOLATED) != 0;
+}
+
 bool node_sm_enter(struct node *node)
 {
     return pthread_mutex_trylock(&node->sm_mutex) == 0;

@@ -148,6 +148,9 @@ struct node {
     uint64_t stop_started_ms, handed_over_ms, started_ms;
 };
 
+/* Is this a practice copy, from `assentd restore --isolated`?  It must contact nobody but its peers. */
+bool node_is_isolated(const struct node *node);
+
 /* Has it been asked to stop? */
 bool node_stops(const struct node *node);
 

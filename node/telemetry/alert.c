@@ -141,7 +141,7 @@ static void send_first(struct alerts *al)
 void alerts_tell(struct alerts *al, const struct sm_event *e, const char *alert)
 {
     struct text body;
-    if (al->caller == NULL)
+    if (al->caller == NULL || node_is_isolated(al->node))
         return;
     text_init(&body, ALERT_BYTES_MAX);
     put_alert(&body, e, alert);

@@ -163,7 +163,7 @@ static void post(struct spans *sp)
 static struct text *span_begin(struct spans *sp)
 {
     struct text *out = &sp->waiting;
-    if (out->size > SPANS_BYTES_MAX) {
+    if (out->size > SPANS_BYTES_MAX || node_is_isolated(sp->node)) {
         sp->dropped++;
         return NULL;
     }

@@ -42,6 +42,8 @@ int settings_put(struct apply *a)
         names_lost(a->txn) && txn_count_outcome(a->txn, NULL, TXN_OUTCOME_IN_DOUBT) > 0)
         return refuse(a, ASSENT_CONFLICT,
                       "presumeAbort: first settle the in-doubt transactions of all namespaces");
+    if (a->level >= LEVEL_RETENTION_SHORTENED && s.retention_ms < settings_load(a->txn).retention_ms)
+        settings_save_shortened_us(a->txn, a->now_us);
     settings_save(a->txn, &s);
     const char *presume = "";
     if (arg_present(c, SETTINGS_PUT_PRESUME_ABORT)) {

@@ -15,7 +15,7 @@ static const struct assent_bytes no_xid = {NULL, 0};
 /* Writes the pairs of an archive; `enabled` false shows one that was just disabled, or none. */
 static int write_status(struct apply *a, const struct sm_archive *archive, bool enabled)
 {
-    codec_map(a->out, 12);
+    codec_map(a->out, 12u + (archive->retention_error.size > 0));
     codec_pair_bool(a->out, "enabled", enabled);
     codec_pair_text(a->out, "resource", archive->resource);
     codec_pair_text(a->out, "schema", archive->schema);
@@ -29,6 +29,8 @@ static int write_status(struct apply *a, const struct sm_archive *archive, bool 
     codec_pair_uint(a->out, "written", archive->written);
     codec_pair_uint(a->out, "missing", archive->missing);
     codec_pair_text(a->out, "lastError", archive->error);
+    if (archive->retention_error.size > 0)
+        codec_pair_text(a->out, "retentionError", archive->retention_error);
     return ASSENT_OK;
 }
 
@@ -84,7 +86,7 @@ int archive_put(struct apply *a)
         archive->schema = arg_bytes(c, ARCHIVE_PUT_SCHEMA);
     archive->retention_days = arg_uint(c, ARCHIVE_PUT_RETENTION_DAYS, archive->retention_days);
     archive->keep_ms = arg_uint(c, ARCHIVE_PUT_KEEP_MS, archive->keep_ms);
-    archive->error.size = 0;
+    archive->error.size = archive->retention_error.size = 0;
     const int rv = check_target(a, archive);
     if (rv != ASSENT_OK)
         return rv;

@@ -176,6 +176,12 @@ int archive_advance(struct apply *a)
     struct store_key from;
     if (!archive_load_cursor(a->txn, &s))
         return refuse(a, ASSENT_CONFLICT, "no archive is configured");
+    if (arg_present(c, ARCHIVE_ADVANCE_RETENTION_ERROR)) {
+        if (archive->retention_days > 0) /* otherwise no later attempt would clear it */
+            archive->retention_error = arg_bytes(c, ARCHIVE_ADVANCE_RETENTION_ERROR);
+        archive_save_state(a->txn, &s);
+        return ASSENT_OK;
+    }
     archive->error = arg_bytes(c, ARCHIVE_ADVANCE_ERROR);
     if (archive->error.size > 0) {
         archive_save_state(a->txn, &s);

@@ -1,6 +1,7 @@
 /* The queue's entries as the rows that the leader writes to the archive. */
 #include "statemachine/archive/release.h"
 #include "statemachine/lookup.h"
+#include "statemachine/restores.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/branch.h"
 
@@ -32,7 +33,7 @@ static void emit_txn(struct batch *b, const struct archive_entry *e, struct sm_r
         return;
     record->kind = SM_RECORD_BRANCH;
     record->xid = scoped_name(xid, &record->ns);
-    record->place_us = t.created_us;
+    record->place_us = restores_find_place(b->a.txn, t.created_us);
     record->created_us = wall_of(b->a.wall, t.created_us);
     record->finished_us = wall_of(b->a.wall, t.finished_us);
     for (uint32_t i = e->ordinal;
@@ -96,5 +97,6 @@ bool sm_holds_txn(struct sm *sm, struct assent_bytes ns, struct assent_bytes xid
         key_u8(&stored, NAMESPACE_MARK);
     }
     key_tail(&stored, xid);
-    return txn_load(sm_read(sm), key_bytes(&stored), &t) && t.created_us == place_us && !t.shrunk;
+    return txn_load(sm_read(sm), key_bytes(&stored), &t) &&
+           restores_find_place(sm_read(sm), t.created_us) == place_us && !t.shrunk;
 }

@@ -22,7 +22,8 @@ static bool release_txn(struct apply *a, const struct archive_entry *e, bool arc
     if (archived && !txn_shrink(a, key_bytes(&e->id), &t))
         return false;
     const int64_t due_us = t.finished_us + retention_us(a->txn);
-    if (due_us <= a->now_us) /* its timer has found it queued, and was set far ahead */
+    /* Its timer has found it queued, and was set far ahead; unless it ended under a longer retention. */
+    if (due_us <= a->now_us && t.finished_us > settings_load_shortened_us(a->txn))
         timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&e->id));
     return true;
 }

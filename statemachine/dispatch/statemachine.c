@@ -16,6 +16,7 @@
 #include "statemachine/apply_admin.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/apply_transactions.h"
+#include "statemachine/restores.h"
 #include "statemachine/session.h"
 #include "statemachine/sm_private.h"
 #include "statemachine/timer.h"
@@ -303,8 +304,10 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.nest = sm->nest;
     a.audits = 0;
     a.catalogue = false;
+    const int64_t previous_us = sm->place.time_us;
+    const bool restores = feature_level_restores(&sm->names, &command);
     sm->place.time_us = time_us;
-    if (!sm->marking && !feature_level_restores(&sm->names, &command))
+    if (!sm->marking && !restores)
         sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';
     a.command = &command;
@@ -316,6 +319,8 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
         result_refusal(a.out, code, "the restored cluster is still putting its transactions in doubt");
     else
         code = once ? execute_once(sm, &a) : execute(&a);
+    if (restores)
+        restores_record(&a, previous_us, sm->names.incarnation);
     if (command.type == COMMAND_FEATURE_LEVEL)
         sm->marking = doubt_is_marking(txn);
     sm->level = a.level;
@@ -388,6 +393,10 @@ static void lookup_conclude(const struct apply *a, int code)
     static_assert((int)QUERY_TXN_ARCHIVE == (int)QUERY_TXN_STATUS_ARCHIVE,
                   "both queries have the same fields");
     const uint32_t type = a->command->type;
+    if (a->lookup != NULL && a->lookup->shrunk_us != 0)
+        a->lookup->shrunk_us = restores_find_place(a->txn, a->lookup->shrunk_us);
+    if (type == QUERY_AUDIT && a->lookup != NULL)
+        restores_list_losses(a->txn, a->lookup);
     if (code == ASSENT_TXN_NOT_FOUND &&
         (type == QUERY_TXN || type == QUERY_TXN_STATUS || type == QUERY_TXN_TREE))
         (void)lookup_request(a, QUERY_TXN_ARCHIVE);

@@ -117,12 +117,14 @@ int branch_acknowledge(struct apply *a)
         return refuse(a, ASSENT_INVALID, "outcome: success or failure");
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
-    if (t.shrunk && (a->level < LEVEL_ACKNOWLEDGE_SHRUNK || !success || t.status != TXN_COMMITTED ||
-                     t.mode != TXN_MODE_SAGA))
+    const bool reduced = t.shrunk && !(a->level >= LEVEL_REPEATS_KEPT && t.status == TXN_ROLLED_BACK &&
+                                       branch_load(a->txn, xid, name, &i, &plan));
+    if (reduced && (a->level < LEVEL_ACKNOWLEDGE_SHRUNK || !success || t.status != TXN_COMMITTED ||
+                    t.mode != TXN_MODE_SAGA))
         return txn_decided(a, &t);
-    if (t.shrunk && txn_has_branch(a->txn, xid, &t, name)) /* every step of a committed saga is done */
+    if (reduced && txn_has_branch(a->txn, xid, &t, name)) /* every step of a committed saga is done */
         return answer(a, xid, &t, name, &(struct branch_progress){.status = BRANCH_EXECUTED});
-    if (t.shrunk || !branch_load(a->txn, xid, name, &i, &plan))
+    if (reduced || !branch_load(a->txn, xid, name, &i, &plan))
         return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)name.size, (const char *)name.base);
     if (plan.acknowledge_ms == 0)
         return refuse(a, ASSENT_INVALID, "the step %.*s is not asynchronous", (int)name.size,

@@ -231,7 +231,8 @@ static int head_parse(struct apply *a, struct txn *t)
     return ASSENT_OK;
 }
 
-static int match_shrunk(struct apply *a, const struct txn *there, const struct txn *t, bool *same)
+static int match_digest(struct apply *a, struct assent_bytes xid, const struct txn *there,
+                        const struct txn *t, bool *same)
 {
     static const struct assent_bytes nothing = {NULL, 0};
     struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
@@ -247,7 +248,7 @@ static int match_shrunk(struct apply *a, const struct txn *there, const struct t
         topics = topics || topic.size > 0;
         txn_digest_branch(&digest, &s);
     }
-    *same = txn_match_digest(there, &digest, topics);
+    *same = txn_match_digest(a->txn, xid, there, &digest, topics);
     return ASSENT_OK;
 }
 
@@ -256,14 +257,19 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
 {
     struct assent_bytes url = {NULL, 0};
     if (there->shrunk)
-        return match_shrunk(a, there, t, same);
+        return match_digest(a, xid, there, t, same);
     if (there->callback) {
         struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
         url = row_take_bytes(&row);
     }
     *same = txn_head_same(a, xid, there, t, MESSAGE_OPTIONS) && there->delay_ms == t->delay_ms &&
             bytes_equal(url, arg_bytes(a->command, MESSAGE_QUERY_URL));
-    return *same ? steps_same(a, xid, there, same) : ASSENT_OK;
+    if (!*same)
+        return ASSENT_OK;
+    const int rv = steps_same(a, xid, there, same);
+    if (rv != ASSENT_OK || *same || txn_row_get(a->txn, xid, TXN_ROW_SUBMITTED).size == 0)
+        return rv;
+    return match_digest(a, xid, there, t, same);
 }
 
 /* Write a new message, ACTIVE; `prepared`: until something submits it.  Does not save. */

@@ -19,6 +19,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/work.h"
@@ -278,7 +279,7 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
         return rv;
     if (arg_present(a->command, TXN_CORRECT_PAYLOAD))
         plan.payload = arg_bytes(a->command, TXN_CORRECT_PAYLOAD);
-    branch_plan_change(a, xid, ordinal, &plan);
+    txn_change_submitted(a, xid, t, ordinal, &plan);
     if (a->level < LEVEL_CORRECTIONS || p.next_due_us == 0 || !work_called(a, p.next_due_us, xid, name))
         return ASSENT_OK;
     /* Both were borrowed from the store, which has been written. */
@@ -457,7 +458,7 @@ int txn_act_many(struct apply *a)
     codec_pair_uint(a->out, "refused", refused);
     codec_cstr(a->out, "next");
     if (more)
-        txn_place_write(a->out, &next);
+        txn_place_write(a, &next);
     else
         codec_nil(a->out);
     return ASSENT_OK;

@@ -54,30 +54,63 @@ void txn_digest_branch(struct digest_maker *d, const struct branch_plan *plan)
     d->plans = branch_hash_plan(plan, hash_number(payload, d->plans));
 }
 
-bool txn_match_digest(const struct txn *shrunk, const struct digest_maker *d, bool topics)
+/* False: it has none. */
+static bool load_digest(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                        struct digest_maker *d)
 {
-    return shrunk->head_digest == (uint32_t)d->head && (topics || shrunk->plans_digest == (uint32_t)d->plans);
+    struct assent_bytes row = t->shrunk ? nothing : txn_row_get(store, xid, TXN_ROW_SUBMITTED);
+    *d = (struct digest_maker){.head = t->shrunk ? t->head_digest : 0,
+                               .plans = t->shrunk ? t->plans_digest : 0};
+    if (row.size == 0)
+        return t->shrunk;
+    d->head = row_take_u32(&row);
+    d->plans = row_take_u32(&row);
+    return true;
 }
 
-/* Keeps the name of a workflow. */
-static void digest_stored(struct apply *a, struct assent_bytes xid, struct txn *t)
+bool txn_match_digest(struct store_txn *store, struct assent_bytes xid, const struct txn *there,
+                      const struct digest_maker *d, bool topics)
 {
-    struct digest_maker d = txn_start_digest(t, txn_custom(a->txn, xid));
-    struct assent_bytes parts[3] = {nothing, nothing, nothing};
-    struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
+    struct digest_maker kept;
+    return load_digest(store, xid, there, &kept) && kept.head == (uint32_t)d->head &&
+           (topics || kept.plans == (uint32_t)d->plans);
+}
+
+static void load_callback(struct store_txn *store, struct assent_bytes xid, struct assent_bytes parts[3])
+{
+    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
+    for (int i = 0; i < 3; i++)
+        parts[i] = row.size > 0 ? row_take_bytes(&row) : nothing;
+}
+
+static struct digest_maker digest_stored(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct digest_maker d;
+    struct assent_bytes parts[3];
     struct branch_plan plan;
-    for (int i = 0; i < 3 && row.size > 0; i++)
-        parts[i] = row_take_bytes(&row);
+    if (load_digest(a->txn, xid, t, &d))
+        return d;
+    d = txn_start_digest(t, txn_custom(a->txn, xid));
+    load_callback(a->txn, xid, parts);
     if (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW)
         txn_digest_callback(&d, parts[0], parts[1], parts[2]);
     for (uint32_t i = 0; i < t->begun && branch_plan_load(a->txn, xid, i, &plan); i++)
         txn_digest_branch(&d, &plan);
-    t->head_digest = (uint32_t)d.head;
-    t->plans_digest = (uint32_t)d.plans;
-    if (t->mode == TXN_MODE_WORKFLOW)
-        txn_callback_put(a->txn, xid, nothing, parts[1], nothing);
-    else if (t->callback)
-        txn_remove_row(a->txn, xid, TXN_ROW_CALLBACK);
+    return d;
+}
+
+void txn_change_submitted(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
+                          const struct branch_plan *plan)
+{
+    uint8_t bytes[8];
+    struct row_writer w = {bytes, 0, sizeof bytes};
+    const struct digest_maker d = digest_stored(a, xid, t);
+    branch_plan_change(a, xid, ordinal, plan); /* first, because it may borrow from the store */
+    if (a->level < LEVEL_REPEATS_KEPT)
+        return;
+    row_put_u32(&w, (uint32_t)d.head);
+    row_put_u32(&w, (uint32_t)d.plans);
+    txn_row_put(a->txn, xid, TXN_ROW_SUBMITTED, row_written(&w));
 }
 
 /* ---- the names of branches ---- */
@@ -124,10 +157,42 @@ bool txn_has_branch(struct store_txn *store, struct assent_bytes xid, const stru
 
 /* ---- shrinking ---- */
 
+static bool keeps_workflow(const struct apply *a, const struct txn *t)
+{
+    return t->mode == TXN_MODE_WORKFLOW && a->level >= LEVEL_REPEATS_KEPT;
+}
+
+/* After a rollback, the response to a repeated acknowledgement depends on how far its step had come. */
+static bool keeps_acknowledgements(const struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    if (t->mode != TXN_MODE_SAGA || t->status != TXN_ROLLED_BACK || a->level < LEVEL_REPEATS_KEPT)
+        return false;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load(a->txn, xid, i, &plan); i++)
+        if (plan.acknowledge_ms > 0)
+            return true;
+    return false;
+}
+
+static void shrink_callback(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct assent_bytes parts[3];
+    load_callback(a->txn, xid, parts);
+    if (t->mode == TXN_MODE_WORKFLOW)
+        txn_callback_put(a->txn, xid, nothing, parts[1], nothing);
+    else if (t->callback)
+        txn_remove_row(a->txn, xid, TXN_ROW_CALLBACK);
+}
+
 static void shrink_head(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     const bool nested = t->parent.size > 0 || t->children > 0; /* the tree shows type and key */
-    digest_stored(a, xid, t);
+    const struct digest_maker d = digest_stored(a, xid, t);
+    t->head_digest = (uint32_t)d.head;
+    t->plans_digest = (uint32_t)d.plans;
+    txn_remove_row(a->txn, xid, TXN_ROW_SUBMITTED);
+    if (!keeps_workflow(a, t))
+        shrink_callback(a, xid, t);
     if (t->status == TXN_COMMITTED && t->mode != TXN_MODE_WORKFLOW)
         save_names(a, xid, t);
     if (t->custom)
@@ -154,5 +219,6 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
             return true;
         shrink_head(a, xid, t);
     }
-    return branch_remove_below(a->txn, xid, BRANCH_KEY_RESULT, REMOVED_ROWS);
+    return keeps_workflow(a, t) || keeps_acknowledgements(a, xid, t) ||
+           branch_remove_below(a->txn, xid, BRANCH_KEY_RESULT, REMOVED_ROWS);
 }

@@ -3,14 +3,18 @@
  * The row is a head in a short format (txn_head.c).  It holds what the status, the recovery rule and
  * repeated submissions need until the retention ends.  Beside it stay only
  *   - step results and a workflow's result, which the status shows;
- *   - a workflow's name, which is the decision of libassent-tx;
+ *   - a workflow's name, which is the decision of libassent-tx, and from LEVEL_REPEATS_KEPT on all else that
+ *     a repeated prepare returns;
  *   - the branch names of a committed transaction, unless they are "01", "02" and so on;
+ *   - from that level on, the steps of a rolled-back saga that has asynchronous ones;
  *   - the rows that name its children.
  * It leaves the listings, and stays in the counts. */
 #ifndef STATEMACHINE_SHRINK_H
 #define STATEMACHINE_SHRINK_H
 
 #include "statemachine/transactions/branch.h"
+
+#define LEVEL_REPEATS_KEPT 12
 
 /* Shrink an ended transaction, unless an operator or an enclosing transaction may still need its rows.
  * False: rows are left; call again. */
@@ -34,6 +38,11 @@ void txn_digest_callback(struct digest_maker *d, struct assent_bytes url, struct
                          struct assent_bytes data);
 void txn_digest_branch(struct digest_maker *d, const struct branch_plan *plan);
 /* `topics`: a step goes to a topic.  Its subscribers may have changed, so only the payloads are compared. */
-bool txn_match_digest(const struct txn *shrunk, const struct digest_maker *d, bool topics);
+bool txn_match_digest(struct store_txn *store, struct assent_bytes xid, const struct txn *there,
+                      const struct digest_maker *d, bool topics);
+/* branch_plan_change() that keeps the digest, so that the submission is still recognised.  Only a transaction
+ * that has shrunk, or was changed here, matches any digest. */
+void txn_change_submitted(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
+                          const struct branch_plan *plan);
 
 #endif /* STATEMACHINE_SHRINK_H */

@@ -230,18 +230,15 @@ int txn_begin_check(struct apply *a)
 bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there, const struct txn *t,
               const struct branch_plan *plans, uint32_t n, uint32_t options)
 {
-    if (there->shrunk) {
-        struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
-        for (uint32_t i = 0; i < n; i++)
-            txn_digest_branch(&digest, &plans[i]);
-        return txn_match_digest(there, &digest, false);
-    }
-    if (there->begun != n || !txn_head_same(a, xid, there, t, options))
-        return false;
+    bool same = !there->shrunk && there->begun == n && txn_head_same(a, xid, there, t, options);
+    for (uint32_t i = 0; same && i < n; i++)
+        same = branch_same(a, xid, there, i, &plans[i]);
+    if (same)
+        return true;
+    struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
     for (uint32_t i = 0; i < n; i++)
-        if (!branch_same(a, xid, there, i, &plans[i]))
-            return false;
-    return true;
+        txn_digest_branch(&digest, &plans[i]);
+    return txn_match_digest(a->txn, xid, there, &digest, false);
 }
 
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,

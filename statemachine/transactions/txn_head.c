@@ -357,6 +357,8 @@ void txn_rows_remove(struct store_txn *store, struct assent_bytes xid, const str
         txn_remove_row(store, xid, (enum txn_row_kind)kind);
     if (t->shrunk)
         txn_remove_row(store, xid, TXN_ROW_NAMES);
+    else
+        txn_remove_row(store, xid, TXN_ROW_SUBMITTED);
 }
 
 struct assent_bytes txn_find_head(struct assent_bytes key)

@@ -7,6 +7,7 @@
  * statuses merges their rows while it reads. */
 #include <stdio.h>
 
+#include "statemachine/restores.h"
 #include "statemachine/transactions/txn_index.h"
 
 static void status_key(struct store_key *k, struct assent_bytes ns, enum txn_status status)
@@ -347,13 +348,14 @@ bool txn_place_read(struct assent_bytes text, struct txn_place *place)
     return true;
 }
 
-void txn_place_write(struct codec_writer *out, const struct txn_place *place)
+void txn_place_write(struct apply *a, const struct txn_place *place)
 {
     char text[24 + ASSENT_XID_BYTES_MAX];
-    int n = snprintf(text, sizeof(text), "%lld.%.*s", (long long)place->created_us, (int)place->name.size,
-                     (const char *)place->name.bytes);
+    int n =
+        snprintf(text, sizeof(text), "%lld.%.*s", (long long)restores_find_place(a->txn, place->created_us),
+                 (int)place->name.size, (const char *)place->name.bytes);
     assert(n > 0 && (size_t)n < sizeof(text));
-    codec_text(out, (struct assent_bytes){(const uint8_t *)text, (size_t)n});
+    codec_text(a->out, (struct assent_bytes){(const uint8_t *)text, (size_t)n});
 }
 
 /* Take the row that a lane has reached, or close the lane: no row, another index's, or out of

@@ -59,7 +59,7 @@ struct txn_place {
 };
 /* As listings show it, "created.xid"; false: it is none. */
 bool txn_place_read(struct assent_bytes text, struct txn_place *place);
-void txn_place_write(struct codec_writer *out, const struct txn_place *place);
+void txn_place_write(struct apply *a, const struct txn_place *place);
 
 /* What to walk; the texts and `after` are borrowed until the walk is closed. */
 struct txn_range {

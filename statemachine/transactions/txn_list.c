@@ -2,6 +2,7 @@
 #include "statemachine/archive_lookup.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/restores.h"
 #include "statemachine/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
@@ -81,6 +82,7 @@ int txn_filter_parse(struct apply *a, uint32_t at, struct txn_filter *f)
     struct assent_bytes after = arg_bytes(c, at + QUERY_TXN_LIST_AFTER);
     if (after.size > 0 && !txn_place_read(after, &f->after))
         return refuse(a, ASSENT_INVALID, "after: what `next` of the page before says");
+    f->after.created_us = restores_find_elapsed(a->txn, f->after.created_us);
     f->range.after = after.size > 0 ? &f->after : NULL;
     uint64_t limit = arg_uint(c, at + QUERY_TXN_LIST_LIMIT, LIST_LIMIT_DEFAULT);
     if (limit == 0 || limit > ASSENT_PAGE_ROWS_MAX)
@@ -229,7 +231,7 @@ static void page_row(void *data, struct assent_bytes xid, const struct txn *t)
     struct page *p = data;
     codec_map(&p->rows, TXN_HEAD_PAIRS);
     txn_write_head(p->a, &p->rows, xid, t, TXN_LISTED_BYTES_MAX);
-    lookup_add_row(p->a, t->created_us, 0);
+    lookup_add_row(p->a, restores_find_place(p->a->txn, t->created_us), 0);
     p->n++;
 }
 
@@ -252,6 +254,9 @@ static void request_archived(const struct apply *a, const struct txn_filter *f)
         lookup->first = 0;
         lookup->end = lookup->end > known_us ? lookup->end : known_us;
     }
+    lookup->first = restores_find_place(a->txn, lookup->first);
+    lookup->end = restores_find_place(a->txn, lookup->end);
+    restores_widen_lookup(a->txn, f->from_us, f->to_us, lookup);
 }
 
 /* A page of the namespace's transactions in order of their begin.  `next` is the `after` of the
@@ -285,7 +290,7 @@ int query_txn_list(struct apply *a)
     codec_raw(a->out, codec_written(&p.rows));
     codec_cstr(a->out, "next");
     if (more)
-        txn_place_write(a->out, &next);
+        txn_place_write(a, &next);
     else
         codec_nil(a->out);
     codec_writer_close(&p.rows);

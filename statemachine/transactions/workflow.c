@@ -120,7 +120,7 @@ static bool prepare_same(struct apply *a, struct assent_bytes xid, const struct 
         struct digest_maker digest = txn_start_digest(t, arg_bytes(c, TXN_BEGIN_CUSTOM_DATA));
         txn_digest_callback(&digest, arg_bytes(c, WORKFLOW_PREPARE_CALLBACK_URL),
                             arg_bytes(c, WORKFLOW_PREPARE_NAME), arg_bytes(c, WORKFLOW_PREPARE_DATA));
-        return txn_match_digest(there, &digest, false);
+        return txn_match_digest(a->txn, xid, there, &digest, false);
     }
     if (!txn_head_same(a, xid, there, t, WORKFLOW_PREPARE_OPTIONS)) /* of one mode, then */
         return false;

@@ -5,13 +5,18 @@
 import concurrent.futures
 import contextlib
 import json
+import select
+import socket
+import struct
 import subprocess
 import sys
 import threading
 import time
 
-from compare import compare_all
+from compare import compare_all, list_all
 from fixture import Cluster, Participant, Postgres, until
+from nodes import Node
+from processes import free_ports
 
 BUILD = sys.argv[1]
 HOUR_MS = 3600000
@@ -320,6 +325,112 @@ def check_restore(pg, participant):
     assert pg.execute("select count(*) from restored.audit where actor in ('lost', 'first', 'second')") == "3"
 
 
+def ask_seata_status(node, xid):
+    """Registers as a transaction manager.  Returns Seata's number for the status, or None if the node hangs up."""
+    def text(value):
+        return struct.pack(">H", len(value)) + value.encode()
+
+    bodies = [struct.pack(">H", 101) + b"".join(map(text, ("2.0.0", "app", "group", ""))),
+              struct.pack(">H", 15) + text(xid) + text("")]
+    with socket.create_connection(("127.0.0.1", node.ports["seata"]), timeout=120) as link, link.makefile("rb") as incoming:
+        for number, body in enumerate(bodies):
+            link.sendall(struct.pack(">HBIHBBBI", 0xdada, 1, 16 + len(body), 16, 0, 1, 0, number + 1) + body)
+            if not (header := incoming.read(7)):
+                return None
+            response = incoming.read(struct.unpack(">I", header[3:])[0] - 7)
+    return response[-1]
+
+
+def check_history_after_restores(pg, participant):
+    """Listings and the audit log, when an older backup is restored and then a newer one."""
+    url, older, newer = participant.url, str(pg.folder / "older"), str(pg.folder / "newer")
+
+    def act(by):
+        cluster.call("POST", "/settings", {"retentionMs": HOUR_MS, **WHY, "by": by})
+
+    def list_xids(**values):
+        return [row["xid"] for row in list_all(cluster, "/transactions", "transactions", **{"limit": 1, **values})]
+
+    def verify():
+        result = json.loads(cluster.ctl("--json", "audit", "verify").stdout)
+        return result["whole"], result.get("undone", 0)
+
+    def take_over():
+        pg.execute("update history.streams set written_at = written_at - interval '1 minute'")
+        cluster.await_archived()
+
+    with Cluster(BUILD) as cluster:
+        cluster.register(pg.address)
+        enable(cluster, "history", "--keep-ms", "0")
+        cluster.run_saga(url, "first")
+        cluster.await_archived()
+        with pg.hold("lock history.meta in exclusive mode"):  # the backup has this row in its backlog
+            act("kept")
+            cluster.ctl("snapshot", "save", older, check=True)
+        cluster.ctl("snapshot", "save", newer, check=True)
+        cluster.nodes[0].stop()  # its elapsed time falls behind
+        cluster.start()
+        lost = [cluster.run_saga(url, xid) for xid in ("127.0.0.1:8091:7", "lost")]
+        times = [cluster.call("GET", f"/transaction/status/{xid}")["createdUs"] for xid in lost]
+        act("lost")
+        cluster.await_archived()
+    with Cluster(BUILD, backup=older, listeners=["seata"]) as cluster:
+        assert verify() == (True, 5)  # even before it may write: two backups, with two rows each, and one act
+        cluster.run_saga(url, "second")
+        take_over()
+        cluster.await_shrunk("second")
+        cluster.call("POST", "/transaction/begin", {"xid": "open"})
+        assert list_xids() == list_xids(order="oldest")[::-1] == ["open", "second", *lost[::-1], "first"]
+        assert list_xids(fromUs=times[0], toUs=times[1] + 1) == lost[::-1] and list_xids(fromUs=times[1], toUs=times[1]) == []
+        assert len(cluster.call("GET", "/transaction/second")["branches"]) == 2
+        assert ask_seata_status(cluster.nodes[0], lost[0]) == 9  # committed
+    with Cluster(BUILD, backup=newer) as cluster:
+        act("third")
+        take_over()
+        assert verify() == (True, 3)
+        cluster.ctl("archive", "disable", check=True)
+        enable(cluster, "history")
+        cluster.await_archived()
+        assert verify() == (True, 3)
+        pg.execute("""update history.audit set details = details || '{"by": "eve"}' where actor = 'kept'""")
+        assert verify() == (False, 3)
+
+
+def check_isolated_copy(pg, participant):
+    """A practice copy contacts nobody, also after a restart and from a node that joins.  Its backup comes from a follower."""
+    backup = str(pg.folder / "isolated")
+    unreachable = ["--http-advertise", f"127.0.0.1:{free_ports(1)[0]}"]
+    with socket.create_server(("127.0.0.1", 0)) as trap, Cluster(BUILD, 2, unreachable) as cluster:
+        cluster.register(pg.address)
+        enable(cluster, "isolated")
+        cluster.run_saga(participant.url, "done")
+        follower = next(node for node in cluster.nodes if node is not cluster.find_leader())
+        cluster.ctl("--endpoints", follower.url, "snapshot", "save", backup, check=True)
+        address = f"127.0.0.1:{trap.getsockname()[1]}"
+        options = ["--alert-url", f"http://{address}/", "--spans-url", f"http://{address}/", "--seata-nacos", f"http://{address}"]
+        copy = Cluster(BUILD, 1, options, listeners=["seata"])
+        copy.nodes[0].restore(backup, "--isolated")
+        with copy:
+            copy.register(address)
+            copy.call("POST", "/transaction/saga", {"xid": "held", "steps": [{"actionUrl": f"http://{address}/"}]})
+            copy.nodes[0].kill()
+            copy.start()
+            copy.peers += free_ports(1)
+            copy.nodes.append(joined := Node(copy, 2))
+            joined.joins = True
+            joined.start()
+            copy.ctl("member", "add", "2", f"127.0.0.1:{copy.peers[1]}", check=True)
+            for verb in "promote", "transfer":
+                until(lambda: copy.ctl("member", verb, "2").returncode == 0, verb)
+            copy.call("POST", "/transaction/saga", {"xid": "empty", "steps": [{}]})
+            copy.call("POST", "/transaction/held/pause", WHY)
+            assert "node 2: this cluster is an isolated copy" in copy.ctl("status").stderr
+            assert "isolated copy" in (lambda done: done.stdout + done.stderr)(copy.ctl("resource", "test", "history"))
+            assert "done" in copy.ctl("txn", "list", check=True).stdout
+            assert [ask_seata_status(node, "127.0.0.1:8091:7") for node in copy.nodes] == [None, None]
+        assert not select.select([trap], [], [], 0)[0], "the copy has connected"
+
+
 def check_decisions(pg, participant):
     """What the lost cluster decided and archived after the backup stays decided."""
     url, backup = participant.url, str(pg.folder / "decisions")
@@ -367,6 +478,8 @@ def check_decisions(pg, participant):
         assert [cluster.call("GET", f"/transaction/status/{xid}", None, "shop")["status"] for xid in ends] == [
             "COMMITTED", "ROLLED_BACK", "COMMITTED", "ROLLED_BACK"]
         assert resolve(xid="later", branch="never-registered") == "OPERATOR"
+    until(lambda: pg.execute("""select sum(idx_scan) > 0 from pg_stat_user_indexes where schemaname = 'decisions'
+                                and pg_get_indexdef(indexrelid) like '%incarnation%'""") == "t", "an index finds the incarnation")
 
 
 def check_retention(pg, participant):
@@ -398,6 +511,13 @@ def check_retention(pg, participant):
                    f"select insert_rows(1, 0, '[]', '[]', '[]', '{json.dumps(audit)}');"
                    "update partitions set newest_at = now() - interval '31 days' where week in ("
                    "select date_trunc('week', created_at at time zone 'UTC') from transactions where xid like 'old%')")
+        pg.execute("""create function public.keep() returns trigger language plpgsql as $$ begin raise 'legal hold'; end $$;
+                      create trigger hold before delete on weeks.partitions for each row execute function public.keep()""")
+        cluster.call("PUT", "/archive", {"resource": "history", "retentionDays": 29})
+        until(lambda: "legal hold" in cluster.read_status().get("retentionError", ""), "the failure is reported")
+        done = cluster.ctl("archive", "status")
+        assert done.returncode == 1 and "cannot be dropped" in done.stderr, done
+        pg.execute("drop function public.keep cascade")
         enable(cluster, "weeks", "--retention-days", "30")
         until(lambda: pg.execute("select sum(count) from weeks.keys where key = 7") == "2", "two weeks are dropped")
         assert {row["xid"] for row in pg.query("select xid from weeks.transactions")} == {xid, "ended late", "wrong clock"}

@@ -51,6 +51,7 @@ static const struct field archive_advance_fields[] = {
     [ARCHIVE_ADVANCE_POSITION] = UINT("position", 0, INT64_MAX),
     [ARCHIVE_ADVANCE_MISSING] = UINT("missing", 0, INT64_MAX),
     [ARCHIVE_ADVANCE_ERROR] = TEXT("error", 0, CALL_ERROR_BYTES_MAX),
+    [ARCHIVE_ADVANCE_RETENTION_ERROR] = TEXT("retentionError", SINCE(12), CALL_ERROR_BYTES_MAX),
     END,
 };
 static const struct field audit_fields[] = {

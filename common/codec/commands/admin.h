@@ -78,9 +78,10 @@ enum {
     ARCHIVE_ADVANCE_STREAM,
     ARCHIVE_ADVANCE_FIRST,
     ARCHIVE_ADVANCE_END,
-    ARCHIVE_ADVANCE_POSITION, /* the first record that the archive lacked before this batch */
-    ARCHIVE_ADVANCE_MISSING,  /* records that the archive has lost, in all */
-    ARCHIVE_ADVANCE_ERROR     /* the batch failed; the other fields are ignored */
+    ARCHIVE_ADVANCE_POSITION,       /* the first record that the archive lacked before this batch */
+    ARCHIVE_ADVANCE_MISSING,        /* records that the archive has lost, in all */
+    ARCHIVE_ADVANCE_ERROR,          /* the batch failed; the other fields are ignored */
+    ARCHIVE_ADVANCE_RETENTION_ERROR /* if present, the report is about retention alone; empty: it succeeded */
 };
 enum { TEST_POLLING_ON };
 enum { AUDIT_ACT, AUDIT_SUBJECT, AUDIT_BY, AUDIT_REASON };

@@ -1,10 +1,11 @@
-/* The audit row of a backup download. */
+/* The steps before a backup is downloaded: the node's own snapshot, and the audit row. */
 #include "node/api/http/backup_audit.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "node/api/http/local.h"
 #include "node/api/http/request_http.h"
 #include "node/replica/context.h"
 
@@ -31,7 +32,7 @@ static void on_closed(struct request *r)
     (void)r; /* the listener owns the file */
 }
 
-void backup_audit_begin(struct request *r)
+static void prepare_audit(struct request *r)
 {
     static const struct request_face face = {.ended = on_recorded, .closed = on_closed, .repeatable = true};
     char subject[128];
@@ -48,6 +49,41 @@ void backup_audit_begin(struct request *r)
     codec_writer_close(&args);
     r->special = SPECIAL_BACKUP_AUDIT;
     r->never_forward = false; /* the file is on this node, so a redirect would not lead to it */
+    r->member = 0;
+    r->face = &face;
+}
+
+void backup_audit_begin(struct request *r)
+{
+    prepare_audit(r);
+    request_begin(r);
+}
+
+static enum request_next on_taken(struct request *r, int code, const struct codec_node *data,
+                                  struct assent_bytes detail)
+{
+    if (code == ASSENT_OK)
+        local_open_backup(r->node, codec_as_uint(codec_get(data, "index")), &r->response);
+    else
+        response_error(&r->response, code, detail);
+    if (r->response.file == NULL)
+        return REQUEST_ANSWERED;
+    prepare_audit(r);
+    return REQUEST_AGAIN;
+}
+
+void backup_take_begin(struct request *r)
+{
+    static const struct request_face face = {.ended = on_taken, .closed = on_closed, .repeatable = true};
+    struct codec_writer args;
+    codec_writer_init(&args);
+    codec_list(&args, 1);
+    codec_uint(&args, r->captured);
+    if (request_step(r, ROUTE_LEADER, codec_written(&args)) != ASSENT_OK)
+        abort();
+    codec_writer_close(&args);
+    r->special = SPECIAL_OWN_SNAPSHOT;
+    r->member = r->node->config->id;
     r->face = &face;
     request_begin(r);
 }

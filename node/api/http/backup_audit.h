@@ -9,5 +9,7 @@ struct request;
 
 /* Takes the place of request_begin() for a request whose response holds the open backup. */
 void backup_audit_begin(struct request *r);
+/* Take a snapshot on this node unless one holds the entry `r->captured`, and continue as above. */
+void backup_take_begin(struct request *r);
 
 #endif /* NODE_BACKUP_AUDIT_H */

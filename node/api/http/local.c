@@ -108,6 +108,8 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
     struct archive_health archive = {.enabled = false};
     (void)archive_read_health(node, &archive);
     const char *const warnings[] = {
+        node_is_isolated(node) ? "this cluster is an isolated copy: it contacts no participant or database"
+                               : NULL,
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space ? "the disk has less free space than min-free-mb" : NULL,
         s->snapshot_failures > 0 ? "snapshots fail: the log grows" : NULL,
@@ -211,7 +213,7 @@ static void info(struct node *node, struct response *response)
 }
 
 /* A back-up: the answer is the cover, then the open file. */
-static void backup(struct node *node, uint64_t index, struct response *response)
+void local_open_backup(struct node *node, uint64_t index, struct response *response)
 {
     static const char gone[] = "this node has no such snapshot (any more); take a new one";
     struct raftlog_status status;
@@ -307,7 +309,7 @@ void local_answer(struct node *node, const struct local_pages *pages, const stru
         pages->write_dtm_openapi(&response->body, NODE_VERSION);
         return;
     case SPECIAL_BACKUP:
-        backup(node, number, response);
+        local_open_backup(node, number, response);
         return;
     default:
         assert(0 && "a local route without an answer");

@@ -24,4 +24,7 @@ void local_answer(struct node *node, const struct local_pages *pages, const stru
 /* Why the node is not ready, NULL when it is: a leader is known and this node is near it. */
 const char *local_not_ready(struct node *node);
 
+/* Respond with this node's snapshot at `index`, or with NOT_FOUND. */
+void local_open_backup(struct node *node, uint64_t index, struct response *response);
+
 #endif /* NODE_LOCAL_H */

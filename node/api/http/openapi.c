@@ -208,9 +208,9 @@ static const char *media_type(const struct route *route)
 {
     if (route_answer(route) != NULL || is_document(route))
         return "application/json";
-    return route->kind == ROUTE_STREAM     ? "text/event-stream"
-           : route->type == SPECIAL_BACKUP ? "application/octet-stream"
-                                           : "text/plain";
+    return route->kind == ROUTE_STREAM                                          ? "text/event-stream"
+           : route->type == SPECIAL_BACKUP || route->type == SPECIAL_NEW_BACKUP ? "application/octet-stream"
+                                                                                : "text/plain";
 }
 
 /* 200, and 503 of those that say so in their own words. */
@@ -226,7 +226,9 @@ static void put_answer(struct text *out, const struct route *route, int status)
         text_cstr(out, "{\"type\":\"object\",\"additionalProperties\":true}");
     else
         text_printf(out, "{\"type\":\"string\"%s}",
-                    route->type == SPECIAL_BACKUP ? ",\"format\":\"binary\"" : "");
+                    route->type == SPECIAL_BACKUP || route->type == SPECIAL_NEW_BACKUP
+                        ? ",\"format\":\"binary\""
+                        : "");
     text_cstr(out, "}}}");
 }
 

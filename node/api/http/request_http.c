@@ -85,6 +85,9 @@ static void request_decoded(struct request *r, int status, const char *why)
 {
     if (status != ASSENT_OK || r->answered) {
         /* the response is an error, or complete */
+    } else if (r->face == NULL && r->route->kind == ROUTE_LOCAL && r->route->type == SPECIAL_NEW_BACKUP) {
+        backup_take_begin(r);
+        return;
     } else if (r->face == NULL && (r->route->kind == ROUTE_LOCAL || r->route->kind == ROUTE_PLAIN)) {
         local_answer(r->node, &r->node->http_requests->pages, r->route, r->captured, &r->principal,
                      &r->response);

@@ -96,6 +96,7 @@ const struct field *route_special_fields(uint32_t special)
     case SPECIAL_FAULTS_PUT:
         return faults_put_fields;
     case SPECIAL_BACKUP:
+    case SPECIAL_NEW_BACKUP:
         return backup_fields;
     case SPECIAL_EVENTS:
         return stream_fields;

@@ -174,11 +174,12 @@ SHAPE(call_limits, "CallLimits", LIST("limits", call_limit));
 SHAPE(archive_key, "ArchiveKey", UINT("key"), UINT("texts"));
 SHAPE(archive, "Archive", BOOL("enabled"), TEXT("resource"), TEXT("schema"), UINT("retentionDays"),
       UINT("keepMs"), UINT("backlog"), TIME("oldestUs"), UINT("lagMs"), BOOL("backfilling"), UINT("written"),
-      UINT("missing"), TEXT("lastError"), {"keys", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &archive_key});
+      UINT("missing"), TEXT("lastError"), MAYBE(TEXT, "retentionError"),
+      {"keys", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &archive_key});
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
       TEXT("subject"), WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), UINT("position"),
       UINT("link"), TEXT("previous"), TEXT("hash"), MAYBE(BOOL, "hidden"), ARCHIVED);
-SHAPE(acts, "ActPage", LIST("acts", act), NEXT, ARCHIVE_MISSING);
+SHAPE(acts, "ActPage", LIST("acts", act), NEXT, ARCHIVE_MISSING, MAYBE(UINT, "archiveUndone"));
 
 SHAPE(topic_changed, "TopicChanged", TEXT("topic"), UINT("version"), UINT("urlCount"));
 SHAPE(topic_removed, "TopicRemoved", TEXT("topic"));
@@ -626,6 +627,9 @@ const struct route routes[] = {
      "Take a snapshot on the leader now."},
     {"GET", "/cluster/snapshot/{index}", ROUTE_LOCAL, SPECIAL_BACKUP, NULL,
      "Download this node's snapshot at that index as a backup file.", FOR_ALL(OPERATOR)},
+    {"GET", "/cluster/backup/{index}", ROUTE_LOCAL, SPECIAL_NEW_BACKUP, NULL,
+     "Download a backup that holds at least that entry, from any node; 0 asks for a current one.",
+     FOR_ALL(OPERATOR)},
 
     /* this node */
     {"GET", "/livez", ROUTE_PLAIN, SPECIAL_LIVEZ, NULL, "Liveness probe.", .root = true, EVERYBODY},

@@ -31,6 +31,7 @@ enum special_local {
     SPECIAL_EVENTS,
     SPECIAL_WHOAMI,
     SPECIAL_WARNINGS,
+    SPECIAL_NEW_BACKUP,
 };
 
 struct answer;

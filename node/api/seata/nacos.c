@@ -260,7 +260,7 @@ static void on_poll(uv_timer_t *timer)
     const uint64_t now_ms = uv_now(n->node->loop);
     struct seata_members members;
     enum action action;
-    if (n->node->log == NULL || n->node->state >= NODE_CLOSING)
+    if (n->node->log == NULL || n->node->state >= NODE_CLOSING || node_is_isolated(n->node))
         return;
     seata_members_get(n->seata, NULL, &members);
     update_peers(n, &members);

@@ -117,6 +117,10 @@ static size_t take(struct tcp_connection *link, struct assent_bytes in)
     c->heard_ms = uv_now(c->seata->node->loop);
     if (c->watching)
         return in.size;
+    if (!c->registered && node_is_isolated(c->seata->node)) {
+        seata_refuse(c, "this cluster is an isolated copy");
+        return in.size;
+    }
     if (!c->registered && !c->registering && !c->unpacking) {
         uint64_t term;
         const enum seata_http_request request = seata_http_read(in, &term);

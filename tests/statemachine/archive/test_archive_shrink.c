@@ -60,6 +60,28 @@ static void finish_submission(struct sm_harness *h, const struct submission *s)
     finish_calls(h);
 }
 
+/* The other commands that name a transaction.  The reason of a refusal may change with shrinking. */
+static const struct {
+    uint32_t type;
+    const char *fields;
+} later[] = {
+    {COMMAND_TXN_COMMIT, ""},
+    {COMMAND_TXN_ROLLBACK, ""},
+    {COMMAND_TXN_FINISHED, ""},
+    {COMMAND_MESSAGE_SUBMIT, ""},
+    {COMMAND_TXN_RESOLVE, ",'branch':'b'"},
+    {COMMAND_TXN_BRANCH, ",'branch':'b','confirmUrl':'http://p/c','cancelUrl':'http://p/x','payload':[1]"},
+    {COMMAND_BRANCH_CHANGE, ",'branch':'b','payload':[2]"},
+    {COMMAND_BRANCH_REPORT, ",'branch':'b','op':1,'attempt':0,'success':true"},
+    {COMMAND_TXN_ACT, ",'act':'retry','by':'a','reason':'r'"},
+    {COMMAND_TXN_RESUME, ",'move':'retry','by':'a','reason':'r'"},
+    {COMMAND_TXN_CORRECT, ",'branch':'01','payload':[2],'by':'a','reason':'r'"},
+    {COMMAND_WORKFLOW_STEP, ",'branch':'01','op':'a','status':'SUCCEEDED','data':[3]"},
+    {COMMAND_WORKFLOW_END, ",'status':'SUCCEEDED','result':[4]"},
+    {COMMAND_FREEZE, ",'resource':'r'"},
+    {COMMAND_UNFREEZE, ",'resource':'r'"},
+};
+
 /* Everything that a client or the recovery can learn about "t" without the archive. */
 static void describe_outcome(struct sm_harness *h, const struct submission *s, char *text, size_t size)
 {
@@ -72,12 +94,12 @@ static void describe_outcome(struct sm_harness *h, const struct submission *s, c
     fprintf(out, "%s\n", sm_json(h));
     run_command(h, s->type, "{'xid':'t',%s}", s->content);
     assert_false(sm_bool(h, "created"));
-    fprintf(out, "%s\n", s->type == COMMAND_WORKFLOW_PREPARE ? sm_text(h, "result") : sm_json(h));
+    fprintf(out, "%s\n", sm_json(h));
     assert_int_equal(try_command(h, s->type, "{'xid':'t',%s}", s->other), ASSENT_EXISTS);
-    fprintf(out, "%d ", try_command(h, COMMAND_TXN_COMMIT, "{'xid':'t'}"));
-    fprintf(out, "%d ", try_command(h, COMMAND_TXN_ROLLBACK, "{'xid':'t'}"));
-    fprintf(out, "%d ", try_command(h, COMMAND_TXN_FINISHED, "{'xid':'t'}"));
-    fprintf(out, "%d ", try_command(h, COMMAND_TXN_ACT, "{'xid':'t','act':'retry','by':'a','reason':'r'}"));
+    for (size_t i = 0; i < sizeof later / sizeof later[0]; i++) {
+        const int code = try_command(h, later[i].type, "{'xid':'t'%s}", later[i].fields);
+        fprintf(out, "%u: %s\n", later[i].type, code == ASSENT_OK ? sm_json(h) : "refused");
+    }
     for (size_t i = 0; i < sizeof branches / sizeof branches[0]; i++)
         fprintf(out, "%s ",
                 sm_fate_name(sm_fate(h->sm, bytes_of("t"), (struct incarnation){0, 0}, bytes_of(branches[i]),
@@ -88,7 +110,7 @@ static void describe_outcome(struct sm_harness *h, const struct submission *s, c
 static void every_mode_answers_as_before(void **state)
 {
     struct sm_harness *h = *state;
-    char before[4096], after[4096];
+    char before[16384], after[16384];
     enable_archive(h, 0);
     run_command(h, COMMAND_BUSINESS_PUT,
                 "{'businessType':'pay','mode':'XA','branches':[{'branch':'b','resource':'pg','statements':[{'"
@@ -133,6 +155,79 @@ static void a_repeated_acknowledgement_gets_the_same_response(void **state)
     assert_int_equal(
         try_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'02','outcome':'success'}"),
         ASSENT_BRANCH_NOT_FOUND);
+}
+
+static void so_does_one_after_a_rollback(void **state)
+{
+    static const char *const words[] = {"'branch':'01','outcome':'success'",
+                                        "'branch':'02','outcome':'failure'"};
+    struct sm_harness *h = *state;
+    char before[2][256];
+    enable_archive(h, 0);
+    run_command(
+        h, COMMAND_SAGA_SUBMIT,
+        "{'xid':'t','onFailure':'compensate','steps':[{'actionUrl':'http://p/a','acknowledgeMs':1000},"
+        "{'actionUrl':'http://p/a','acknowledgeMs':1000},{'actionUrl':'http://p/a','acknowledgeMs':1000}]}");
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < 2; i++) {
+            run_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t',%s}", words[i]);
+            snprintf(before[i], sizeof before[i], "%s", sm_json(h));
+        }
+        finish_calls(h);
+    }
+    drain_queue(h);
+    assert_string_equal(find_row("txn t"), "ROLLED_BACK");
+    assert_string_equal(find_form(h, "t"), "shrunk");
+    for (int i = 0; i < 2; i++) {
+        run_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t',%s}", words[i]);
+        assert_string_equal(sm_json(h), before[i]);
+    }
+    assert_int_equal(
+        try_command(h, COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'t','branch':'03','outcome':'success'}"),
+        ASSENT_TXN_DECIDED);
+    sm_advance(h, 8 * DAY_MS);
+    fire_timers(h);
+    assert_int_equal(store_count(sm_read(h->sm), STORE_BRANCHES), 0);
+}
+
+static void a_corrected_submission_is_still_recognised(void **state)
+{
+    static const char content[] = "{'xid':'%s','steps':[{'actionUrl':'http://p/a','payload':{'n':%d}}]}";
+    static const uint32_t types[] = {COMMAND_SAGA_SUBMIT, COMMAND_MESSAGE_SUBMIT};
+    struct sm_harness *h = *state;
+    enable_archive(h, 0);
+    for (size_t i = 0; i < 2; i++) {
+        const char *xid = i == 0 ? "saga" : "message";
+        run_command(h, types[i], content, xid, 1);
+        for (int n = 2; n <= 3; n++)
+            run_command(h, COMMAND_TXN_CORRECT,
+                        "{'xid':'%s','branch':'01','url':'http://p/b','payload':[%d],'by':'a','reason':'r'}",
+                        xid, n);
+        for (int shrunk = 0; shrunk <= 1; shrunk++) {
+            assert_string_equal(find_form(h, xid), shrunk ? "shrunk" : "whole");
+            run_command(h, types[i], content, xid, 1);
+            assert_int_equal(try_command(h, types[i], content, xid, 9), ASSENT_EXISTS);
+            finish_calls(h);
+            drain_queue(h);
+        }
+    }
+    assert_int_equal(store_count(sm_read(h->sm), STORE_TXNS), 2);
+}
+
+static void a_shorter_retention_spares_what_ended_earlier(void **state)
+{
+    struct sm_harness *h = *state;
+    run_saga(h, "earlier");
+    run_command(h, COMMAND_SETTINGS_PUT, "{'retentionMs':60000,'by':'a','reason':'r'}");
+    enable_archive(h, 0);
+    run_saga(h, "later");
+    sm_advance(h, DAY_MS);
+    drain_queue(h);
+    assert_string_equal(find_form(h, "earlier"), "shrunk");
+    assert_string_equal(find_form(h, "later"), "gone");
+    sm_advance(h, 7 * DAY_MS);
+    fire_timers(h);
+    assert_string_equal(find_form(h, "earlier"), "gone");
 }
 
 static void the_outcome_row_is_small(void **state)
@@ -221,9 +316,15 @@ int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_archive, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
-        CASE(every_mode_answers_as_before),      CASE(a_repeated_acknowledgement_gets_the_same_response),
-        CASE(the_outcome_row_is_small),          CASE(every_branch_precedes_its_transaction),
-        CASE(a_nested_saga_can_still_turn_back), CASE(what_needs_an_operator_stays_whole),
+        CASE(every_mode_answers_as_before),
+        CASE(a_corrected_submission_is_still_recognised),
+        CASE(a_shorter_retention_spares_what_ended_earlier),
+        CASE(a_repeated_acknowledgement_gets_the_same_response),
+        CASE(so_does_one_after_a_rollback),
+        CASE(the_outcome_row_is_small),
+        CASE(every_branch_precedes_its_transaction),
+        CASE(a_nested_saga_can_still_turn_back),
+        CASE(what_needs_an_operator_stays_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

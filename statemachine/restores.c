@@ -1,0 +1,109 @@
+/* Records restores, and converts between elapsed time and places in listings. */
+#include "statemachine/restores.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "statemachine/lookup.h"
+#include "statemachine/store/row.h"
+
+#define RESTORE_BYTES 40
+
+static const char restores_key[] = "restores";
+
+struct restore {
+    int64_t backup_us, restored_us;           /* elapsed time */
+    int64_t backup_wall_us, restored_wall_us; /* the history between them was lost */
+    uint64_t incarnation;                     /* before it; above 1: that cluster was restored too */
+};
+
+static struct assent_bytes load_row(struct store_txn *store)
+{
+    struct assent_bytes row;
+    return store_get(store, STORE_META, bytes_of(restores_key), &row) ? row : bytes_of("");
+}
+
+static bool take_restore(struct assent_bytes *row, struct restore *r)
+{
+    if (row->size == 0)
+        return false;
+    r->backup_us = (int64_t)row_take_u64(row);
+    r->restored_us = (int64_t)row_take_u64(row);
+    r->backup_wall_us = (int64_t)row_take_u64(row);
+    r->restored_wall_us = (int64_t)row_take_u64(row);
+    r->incarnation = row_take_u64(row);
+    return true;
+}
+
+/* The wall time that passed without being counted as elapsed. */
+static int64_t measure_skip(const struct restore *r)
+{
+    return MAX(0, (r->restored_wall_us - r->backup_wall_us) - (r->restored_us - r->backup_us));
+}
+
+void restores_record(struct apply *a, int64_t backup_us, uint64_t incarnation)
+{
+    if (a->level < LEVEL_RESTORES)
+        return;
+    const struct assent_bytes old = load_row(a->txn);
+    struct row_writer w = {malloc(old.size + RESTORE_BYTES), 0, old.size + RESTORE_BYTES};
+    assert(w.base != NULL);
+    row_put(&w, old.base, old.size);
+    row_put_u64(&w, (uint64_t)backup_us);
+    row_put_u64(&w, (uint64_t)a->now_us);
+    row_put_u64(&w, (uint64_t)wall_of(a->wall, backup_us));
+    row_put_u64(&w, (uint64_t)wall_of(a->wall, a->now_us));
+    row_put_u64(&w, incarnation);
+    store_put(a->txn, STORE_META, bytes_of(restores_key), row_written(&w));
+    free(w.base);
+}
+
+int64_t restores_find_place(struct store_txn *store, int64_t elapsed_us)
+{
+    struct assent_bytes row = load_row(store);
+    int64_t skipped_us = 0;
+    for (struct restore r; take_restore(&row, &r) && elapsed_us > r.restored_us;)
+        skipped_us += measure_skip(&r);
+    return elapsed_us > INT64_MAX - skipped_us ? INT64_MAX : elapsed_us + skipped_us;
+}
+
+int64_t restores_find_elapsed(struct store_txn *store, int64_t place)
+{
+    struct assent_bytes row = load_row(store);
+    for (struct restore r; take_restore(&row, &r) && place > r.restored_us;)
+        place = MAX(r.restored_us, place - measure_skip(&r));
+    return place;
+}
+
+/* The lost cluster's elapsed time may have fallen behind its wall time by any amount. */
+void restores_widen_lookup(struct store_txn *store, int64_t from_us, int64_t to_us, struct sm_lookup *lookup)
+{
+    struct assent_bytes row = load_row(store);
+    int64_t skipped_us = 0;
+    for (struct restore r; take_restore(&row, &r); skipped_us += measure_skip(&r)) {
+        if (from_us >= r.restored_wall_us || to_us <= r.backup_wall_us)
+            continue;
+        const int64_t first = r.backup_us + skipped_us;
+        const int64_t length_us = MIN(to_us, r.restored_wall_us) - r.backup_wall_us + WALL_BEHIND_US;
+        lookup->first = MIN(lookup->first, first);
+        lookup->end = MAX(lookup->end, first + length_us);
+    }
+}
+
+void restores_list_losses(struct store_txn *store, struct sm_lookup *lookup)
+{
+    struct assent_bytes row = load_row(store);
+    bool complete = true;
+    uint32_t n = 0;
+    for (struct restore r; take_restore(&row, &r); n++) {
+        complete = complete && n < SM_LOSSES_MAX && (n > 0 || r.incarnation <= 1);
+        lookup->lost[n % SM_LOSSES_MAX] = (struct sm_period){r.backup_wall_us, r.restored_wall_us};
+        lookup->forks_from_us = complete ? r.backup_wall_us : 0;
+    }
+    lookup->losses = MIN(n, SM_LOSSES_MAX);
+}
+
+bool restores_has_any(struct store_txn *store)
+{
+    return load_row(store).size > 0;
+}
