@@ -125,6 +125,8 @@ spec:
             - sh
             - -c
             - |
+              trap exit TERM
+              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/how-to/restore-kubernetes.md
               flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
               case ",$ASSENT_CLUSTER" in
               *",$ASSENT_ID="*) ;;

@@ -13,6 +13,10 @@ assent_deploy_test(deploy_participant_dies participant_dies.py LABELS integratio
 assent_deploy_test(deploy_pods pods.py TIMEOUT 600 COST 40)
 assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40 LABELS integration)
 
+add_test(NAME deploy_pods_mutual
+    COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/pods.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} mutual)
+set_tests_properties(deploy_pods_mutual PROPERTIES LABELS integration TIMEOUT 600 SKIP_RETURN_CODE 77)
+
 add_test(NAME deploy_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.sh ${CMAKE_SOURCE_DIR})
 
 add_test(NAME deploy_alerts COMMAND sh -c

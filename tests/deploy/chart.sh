@@ -60,8 +60,9 @@ installed:
   spec: {replicas: $1, template: {spec: {containers: [{env: [{name: ASSENT_CLUSTER, value: "1=a,2=b,3=c"}]}]}}}
   status: {readyReplicas: $2}
 EOF
-    helm template assent "$work/chart" -f "$work/installed.yaml" --set "$3" 2>"$out"
+    helm template assent "$work/chart" -f "$work/installed.yaml" --set "$3" "${4:---no-hooks}" 2>"$out"
 }
+upgrade 3 3 replicas=3 --show-only=templates/rollback.yaml | grep -q 'helm.sh/hook: pre-rollback'
 upgrade 3 3 replicas=5 | diff -u "$work/five" -
 upgrade 5 5 replicas=5 | diff -u "$work/five" -
 upgrade 3 2 upgradeWhileUnready=true | diff -u "$work/three" -

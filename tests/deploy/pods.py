@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 """The pods of deploy/kubernetes/ as processes: their commands, options, files and hooks, each in a network of its own.
 
-    pods.py SOURCES BUILD        exit status 77: it needs root, and python3-yaml
+    pods.py SOURCES BUILD [mutual]       exit status 77: it needs root, and python3-yaml
+
+With `mutual`, helm renders the chart with mutual TLS, and the probes and hooks are run.
 
 A pod finds the others by name and has another address after each start, as in Kubernetes.  One after the other is stopped as
 there: the hook first, then SIGTERM.  One loses its volume and rejoins, is then replaced, and the set grows to five.  Networks,
 mounts and users are those of this test alone: it runs in namespaces that end with it."""
 import json
 import os
+import re
 import shutil
 import signal
 import ssl
@@ -31,6 +34,7 @@ INSIDE = "ASSENT_TEST_PODS"  # set in the namespaces of the test
 DOMAIN = "assent-nodes.default.svc"
 # As docs/how-to/kubernetes.md has them.
 NAMES = f"assent,assent.default,assent.default.svc,assent.default.svc.cluster.local,*.{DOMAIN}"
+MUTUAL = sys.argv[3:] == ["mutual"]
 
 
 def sh(*command: str) -> str:
@@ -39,6 +43,14 @@ def sh(*command: str) -> str:
 
 def find(objects: List[Any], kind: str) -> Any:
     return next(o for o in objects if o["kind"] == kind)
+
+
+def render_mutual(sources: str, folder: str) -> str:
+    """The chart as it is rendered when an API server responds."""
+    shutil.copytree(f"{sources}/deploy/helm/assent", f"{folder}/chart")
+    sh("sed", "-i", 's/if lookup "apps[^|]*|/if true |/', f"{folder}/chart/templates/_helpers.tpl")
+    return sh("helm", "template", "assent", f"{folder}/chart", "--namespace", "default",
+              "--set", "options.tls-client-ca-file=/etc/assent/ca.pem")
 
 
 class Pod:
@@ -90,14 +102,14 @@ class Pod:
             found[row["name"]] = value
         return found
 
-    def run(self, command: List[str]) -> "subprocess.Popen[Any]":
+    def run(self, command: List[str], stdin: Any = None) -> "subprocess.Popen[Any]":
         """In the pod: its network, its volumes, its user."""
         mounts = " && ".join(f"mount --bind {self.dir}{m['mountPath']} {m['mountPath']}" for m in self.spec["volumeMounts"])
         user = str(self.world.set["spec"]["template"]["spec"]["securityContext"]["runAsUser"])
         return subprocess.Popen(
             ["ip", "netns", "exec", self.name, "sh", "-c", f'{mounts} && exec setpriv --reuid {user} --regid {user} '
              '--clear-groups --no-new-privs --bounding-set=-all "$@"', "sh", *command], env=self.env(),
-            stderr=open(f"{self.dir}/log", "a", encoding="utf-8"))
+            stdin=stdin, stderr=open(f"{self.dir}/log", "a", encoding="utf-8"))
 
     def start(self) -> None:
         self.starts += 1
@@ -111,6 +123,8 @@ class Pod:
 
     def probe(self, kind: str) -> bool:
         """As the kubelet does: it takes every certificate."""
+        if "exec" in self.spec[kind]:
+            return self.run(self.spec[kind]["exec"]["command"]).wait(PATIENCE_S) == 0
         get = self.spec[kind]["httpGet"]
         port = next(p["containerPort"] for p in self.spec["ports"] if p["name"] == get["port"])
         anybody = ssl._create_unverified_context()
@@ -135,11 +149,13 @@ class World:
     """Names, secrets and pods."""
 
     def __init__(self, sources: str, build: str) -> None:
-        self.build = build
+        self.build, self.sources = build, sources
         self.dir = tempfile.mkdtemp(prefix="assent-pods-")
         os.chmod(self.dir, 0o755)
         with open(f"{sources}/deploy/kubernetes/assent.yaml", encoding="utf-8") as file:
             text = file.read()
+        if MUTUAL:
+            text = render_mutual(sources, self.dir)
         # services learn in no time here
         self.objects = list(yaml.safe_load_all(text.replace("stop-delay-ms: 5000", "stop-delay-ms: 100")))
         self.set = find(self.objects, "StatefulSet")
@@ -166,6 +182,9 @@ class World:
         with open(f"{self.dir}/token", "w", encoding="utf-8") as file:
             file.write(self.secrets["assent-token"]["admin-token"])
         endpoints = ",".join(f"https://{pod.name}.{DOMAIN}:8080" for pod in self.pods)
+        if MUTUAL:
+            arguments = ("--cert-file", f"{self.dir}/certs/client.pem", "--key-file", f"{self.dir}/certs/client-key.pem",
+                         *arguments)
         return sh(f"{self.build}/client/ctl/assentctl", "--endpoints", endpoints, "--ca-file", f"{self.dir}/certs/ca.pem",
                   "--token-file", f"{self.dir}/token", *arguments)
 
@@ -226,6 +245,46 @@ def grow_to_five(world: World) -> None:
     print("five nodes serve, also while two are down")
 
 
+def restore_a_backup(world: World) -> None:
+    """Runs the script of docs/how-to/restore-kubernetes.md in each pod."""
+    with open(f"{world.sources}/docs/how-to/restore-kubernetes.md", encoding="utf-8") as page:
+        script = re.findall(r"sh -ec '([^']*)'", page.read())[0]
+    value = json.loads(world.ctl("--json", "clock", "tick"))["value"]
+    world.ctl("snapshot", "save", f"{world.dir}/assent.snap")
+    world.ctl("clock", "tick")
+    for pod in world.pods:
+        assert pod.process is not None
+        pod.process.kill()
+        pod.process.wait()
+        sh("touch", f"{pod.dir}/etc/assent-replaced/hold")
+        pod.start()
+        with open(f"{world.dir}/assent.snap", "rb") as backup:
+            assert pod.run(["sh", "-ec", script], backup).wait(PATIENCE_S) == 0, "the restore failed"
+    for pod in world.pods:
+        os.remove(f"{pod.dir}/etc/assent-replaced/hold")
+    world.settles()
+    assert json.loads(world.ctl("--json", "clock", "tick"))["value"] == value + 1
+
+
+def play_mutual(world: World) -> None:
+    first = world.pods[0]
+    hook = find(world.objects, "Job")["spec"]["template"]["spec"]["containers"][0]["command"]
+
+    def check_rollback(replicas: int) -> int:
+        return first.run(["env", f"REPLICAS={replicas}", *hook]).wait(PATIENCE_S)
+
+    assert not first.probe("livenessProbe") and check_rollback(3) == 1
+    first.start()
+    until(lambda: first.probe("startupProbe"), "it runs")
+    assert first.probe("livenessProbe") and not first.probe("readinessProbe")
+    for pod in world.pods[1:]:
+        pod.start()
+    world.settles()
+    assert (check_rollback(3), check_rollback(1)) == (0, 1)
+    restore_a_backup(world)
+    world.pods[world.leader() - 1].stop()
+
+
 def play(world: World) -> None:
     for pod in world.pods:
         pod.start()
@@ -263,7 +322,7 @@ def inside(sources: str, build: str) -> int:
         sh(*command.split())
     world = World(sources, build)
     try:
-        play(world)
+        (play_mutual if MUTUAL else play)(world)
     except BaseException:
         for pod in world.pods:
             print(f"== {pod.name}\n" + world.read(f"{pod.name}/log")[-3000:])
@@ -284,6 +343,9 @@ def main(sources: str, build: str) -> int:
     if yaml is None or shutil.which("ip") is None:
         print("SKIPPED: needs the packages python3-yaml and iproute2")
         return 77
+    if MUTUAL and shutil.which("helm") is None:
+        print("SKIPPED: helm is not installed (conda-forge: kubernetes-helm)")
+        return 77
     if INSIDE in os.environ:
         return inside(sources, build)
     alone = ["unshare", "--mount", "--net", "--propagation", "private"]
@@ -294,4 +356,4 @@ def main(sources: str, build: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(main(*sys.argv[1:3]))

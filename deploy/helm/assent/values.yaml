@@ -19,6 +19,8 @@ imagePullSecrets: []
 # Secrets in the namespace of the release.  docs/how-to/kubernetes.md makes them.
 tls:
   secret: assent-tls  # tls.crt, tls.key, ca.crt
+  # With options.tls-client-ca-file: tls.crt and tls.key for probes, hooks and Prometheus.  Default: the node's.
+  clientSecret: ""
 token:
   secret: assent-token  # admin-token
   # The secret with the key `token` that Prometheus uses; the role viewer is enough.  Default: the admin token.

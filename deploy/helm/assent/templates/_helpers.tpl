@@ -27,6 +27,21 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
+{{- /* Not empty: an API server is there, so this is no `helm template`, whose output would run a hook at once. */}}
+{{- define "assent.connected" -}}
+{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" | empty | not }}true{{ end }}
+{{- end }}
+
+{{- /* Not empty: clients need a certificate. */}}
+{{- define "assent.mutual" -}}
+{{ if index .Values.options "tls-client-ca-file" }}true{{ end }}
+{{- end }}
+
+{{- /* The kubelet has no client certificate. */}}
 {{- define "assent.probe" -}}
+{{- if .mutual -}}
+exec: {command: [assentctl, ready, {{ eq .path "/livez" | ternary "--live" "--probe" }}]}
+{{- else -}}
 httpGet: {path: {{ .path }}, port: http, scheme: {{ .insecure | ternary "HTTP" "HTTPS" }}}
+{{- end }}
 {{- end }}

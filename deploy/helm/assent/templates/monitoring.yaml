@@ -16,6 +16,10 @@ spec:
       tlsConfig:
         serverName: {{ .Release.Name }}
         ca: {secret: {name: {{ .Values.tls.secret }}, key: ca.crt}}
+        {{- if include "assent.mutual" . }}
+        cert: {secret: {name: {{ .Values.tls.clientSecret | default .Values.tls.secret }}, key: tls.crt}}
+        keySecret: {name: {{ .Values.tls.clientSecret | default .Values.tls.secret }}, key: tls.key}
+        {{- end }}
       authorization:
         {{- with .Values.token.monitoringSecret }}
         credentials: {name: {{ . }}, key: token}

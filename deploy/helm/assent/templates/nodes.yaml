@@ -1,4 +1,5 @@
 {{- $insecure := .Values.insecure }}
+{{- $mutual := include "assent.mutual" . }}
 {{- $installed := include "assent.installed" . | fromJson }}
 {{- $before := int (dig "spec" "replicas" 0 $installed) }}
 {{- if and (ne (mod .Values.replicas 2) 1) (ne (int .Values.replicas) $before) }}
@@ -84,6 +85,8 @@ spec:
             - sh
             - -c
             - |
+              trap exit TERM
+              while [ -e /etc/assent-replaced/hold ]; do sleep 1; done # docs/how-to/restore-kubernetes.md
               flags=$(cat "/etc/assent-replaced/$POD_NAME" 2>/dev/null)
               case ",$ASSENT_CLUSTER" in
               *",$ASSENT_ID="*) ;;
@@ -106,6 +109,10 @@ spec:
             {{- if not $insecure }}
             - {name: ASSENT_CA_FILE, value: /etc/assent/ca.pem}
             {{- end }}
+            {{- if $mutual }}
+            - {name: ASSENT_CERT_FILE, value: /etc/assent/client.pem}
+            - {name: ASSENT_KEY_FILE, value: /etc/assent/client-key.pem}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -118,14 +125,17 @@ spec:
             - {name: raft, containerPort: 9081}
           # After a crash a node first checks its whole state: about a second per GB.
           startupProbe:
-            {{- include "assent.probe" (dict "path" "/livez" "insecure" $insecure) | nindent 12 }}
+            {{- include "assent.probe" (dict "path" "/livez" "insecure" $insecure "mutual" $mutual) | nindent 12 }}
             periodSeconds: 2
             failureThreshold: 1800
+            {{- if $mutual }}
+            timeoutSeconds: 5
+            {{- end }}
           livenessProbe:
-            {{- include "assent.probe" (dict "path" "/livez" "insecure" $insecure) | nindent 12 }}
+            {{- include "assent.probe" (dict "path" "/livez" "insecure" $insecure "mutual" $mutual) | nindent 12 }}
             timeoutSeconds: 5
           readinessProbe:
-            {{- include "assent.probe" (dict "path" "/readyz" "insecure" $insecure) | nindent 12 }}
+            {{- include "assent.probe" (dict "path" "/readyz" "insecure" $insecure "mutual" $mutual) | nindent 12 }}
             periodSeconds: 2
             timeoutSeconds: 5
           lifecycle:
@@ -166,6 +176,11 @@ spec:
               - secret:
                   name: {{ .Values.token.secret }}
                   items: [{key: admin-token, path: admin-token}]
+              {{- end }}
+              {{- if $mutual }}
+              - secret:
+                  name: {{ .Values.tls.clientSecret | default .Values.tls.secret }}
+                  items: [{key: tls.crt, path: client.pem}, {key: tls.key, path: client-key.pem}]
               {{- end }}
   volumeClaimTemplates:
     - metadata:
