@@ -75,8 +75,9 @@ static void help(FILE *out)
           "--cluster-name. Then start the nodes with these options. FILE comes from\n"
           "'assentctl snapshot save' or from a lost node's DATA/snapshots. The cluster gets\n"
           "a new id, so its nodes and those of the old cluster reject each other.\n\n"
-          "With --isolated the cluster is a practice copy for good: it contacts no participant,\n"
-          "database, archive, registry or receiver of alerts, and refuses Seata's clients.\n",
+          "With --isolated the cluster is a practice copy for good: it contacts no\n"
+          "participant, database, archive, registry or receiver of alerts, and refuses\n"
+          "Seata's clients.\n",
           out);
 }
 
