@@ -216,7 +216,7 @@ def the_cluster(c, spare):
     c.getClusterWarnings()
     index = c.postClusterSnapshot().data["index"]
     c.getClusterSnapshotIndex(index=index)
-    c.getClusterBackupIndex(index=0)
+    c.getClusterBackupIndex(index=index)
     c.postClusterTransfer(expect=(400,))  # there is nobody else
     c.postClusterMembersIdPromote(id=9, expect=(404,))
     c.postClusterMembersIdDemote(id=9, expect=(404,))

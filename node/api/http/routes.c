@@ -628,8 +628,7 @@ const struct route routes[] = {
     {"GET", "/cluster/snapshot/{index}", ROUTE_LOCAL, SPECIAL_BACKUP, NULL,
      "Download this node's snapshot at that index as a backup file.", FOR_ALL(OPERATOR)},
     {"GET", "/cluster/backup/{index}", ROUTE_LOCAL, SPECIAL_NEW_BACKUP, NULL,
-     "Download a backup that holds at least that entry, from any node; 0 asks for a current one.",
-     FOR_ALL(OPERATOR)},
+     "Download a backup that holds at least that entry, from any node.", FOR_ALL(OPERATOR)},
 
     /* this node */
     {"GET", "/livez", ROUTE_PLAIN, SPECIAL_LIVEZ, NULL, "Liveness probe.", .root = true, EVERYBODY},

@@ -145,6 +145,7 @@ static const struct {
      "{'resource':'r','schema':'s','retentionDays':400,'keepMs':5,'by':'ann','reason':'r'}"},
     {COMMAND_ARCHIVE_REMOVE, "{'by':'ann','reason':'r'}"},
     {COMMAND_ARCHIVE_ADVANCE, "{'stream':1,'first':2,'end':3,'position':4,'missing':5,'error':'e'}"},
+    {COMMAND_ARCHIVE_ADVANCE, "{'retentionError':'e'}"},
     {COMMAND_TEST_WIPE, "{}"},
     {COMMAND_TEST_POLLING, "{'on':false}"},
     {COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://h/a','remark':'r'}"},
