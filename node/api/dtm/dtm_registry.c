@@ -109,7 +109,7 @@ static void on_poll(uv_timer_t *timer)
 {
     struct dtm_registry *r = timer->data;
     const struct node *node = r->node;
-    if (node->log == NULL || r->request.running)
+    if (node->log == NULL || r->request.running || node_is_isolated(node))
         return;
     if (node_stops(node) || raftlog_removed(node->log)) {
         if (r->lease != 0)
