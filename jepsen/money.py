@@ -122,8 +122,8 @@ def main() -> int:
     parser.add_argument("--transfers", type=int, default=100000, help="at least so many (%(default)s)")
     parser.add_argument("--environments", nargs="+", choices=ENVIRONMENTS, default=list(ENVIRONMENTS),
                         metavar="NAME", help=", ".join(ENVIRONMENTS))
-    parser.add_argument("--seconds", type=int, default=60, help="of each run (%(default)s)")
-    parser.add_argument("--jobs", type=int, default=2, help="runs at a time (%(default)s)")
+    parser.add_argument("--seconds", type=int, default=200, help="of each run (%(default)s)")
+    parser.add_argument("--jobs", type=int, default=4, help="runs at a time (%(default)s)")
     parser.add_argument("--workers", type=int, default=24, help="clients of each run (%(default)s)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--out", default="jepsen-runs", help="folder for the runs (%(default)s)")
