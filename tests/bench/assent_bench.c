@@ -144,7 +144,7 @@ static const char usage[] =
     "  --warmup S         seconds before that, default 1\n"
     "  --transactions N   backlog, growth 100000, listing 1000000; txn: end after so many\n"
     "                     steady: stored for snapshots, archived for lookups; 3000000\n"
-    "  --part LIST        steady: some of load,cpu,lookups,snapshots; default all\n"
+    "  --part LIST        steady: some of load,cpu,lookups,snapshots (the default), and state\n"
     "  --rate N           steady: sagas per second; default 1200\n"
     "  --payload BYTES    steady: of each of the two steps; default 1024\n"
     "  --retention S      steady: of finished transactions; default 60\n"

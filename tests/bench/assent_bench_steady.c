@@ -14,10 +14,10 @@
 #define OUTAGE_S_MAX  60
 #define CPU_WINDOW_S  50
 #define LOOKUP_LOAD_S 10 /* of real sagas, if no other part has left an archive */
-#define ROWS_MAX      48
+#define ROWS_MAX      64
 #define NO_TARGET     NAN
 
-enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_SNAPSHOTS, PART_NR };
+enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_SNAPSHOTS, PART_STATE, PART_NR };
 
 /* ---- the table ---- */
 
@@ -256,20 +256,40 @@ static void measure_snapshot(const struct bench_options *o, uint32_t stored)
     add_row("  size of that snapshot", snapshot.bytes / 1e6, "MB", NO_TARGET);
 }
 
+/* ---- state ---- */
+
+/* Without an archive every saga keeps its full size until the retention ends. */
+static void measure_state(const struct bench_options *o)
+{
+    struct steady_run run = {.seconds = o->seconds, .keys = true};
+    bench_cluster_stop(steady_run_execute(o, &run));
+    const struct steady_sample *first = &run.samples[0], *last = &run.samples[run.samples_n - 1];
+    const double sagas = last->acknowledged - first->acknowledged;
+    add_row("no archive: sagas acknowledged", (double)run.load->acknowledged, "", NO_TARGET);
+    add_row("rate achieved", sagas / (last->at_s - first->at_s), "/s", NO_TARGET);
+    add_latency_rows(&run);
+    add_row("per saga and node: written, with the log", (last->written_bytes - first->written_bytes) / sagas,
+            "bytes", NO_TARGET);
+    add_row("per stored saga: files of the state", last->state_file_bytes / last->stored, "bytes", NO_TARGET);
+    add_row("memory without mapped files, peak", FIND_PEAK(&run, anonymous_bytes, 0, INFINITY) / 1e6, "MB",
+            400);
+    steady_run_free(&run);
+}
+
 /* ---- the parts together ---- */
 
 static void parse_parts(const char *list, bool parts[PART_NR])
 {
-    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "snapshots"};
+    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "snapshots", "state"};
     for (int i = 0; i < PART_NR; i++)
-        parts[i] = list == NULL;
+        parts[i] = list == NULL && i != PART_STATE;
     while (list != NULL) {
         const size_t size = strcspn(list, ",");
         int i = 0;
         while (i < PART_NR && (strlen(names[i]) != size || strncmp(names[i], list, size) != 0))
             i++;
         if (i == PART_NR)
-            bench_die("--part takes load, cpu, lookups and snapshots, not '%.*s'", (int)size, list);
+            bench_die("--part takes load, cpu, lookups, snapshots and state, not '%.*s'", (int)size, list);
         parts[i] = true;
         list = list[size] == ',' ? list + size + 1 : NULL;
     }
@@ -286,7 +306,12 @@ static void check_disk_space(const struct bench_options *o, const bool parts[PAR
     const double stored = MIN(sagas, (double)o->rate * (o->retention_seconds + OUTAGE_S_MAX));
     const double nodes_bytes = BENCH_NODES * (1.5 * stored * saga_bytes + 1e8);
     const double with_archive = archived_bytes + MIN(archived_bytes, 4.3e9) /* WAL */ + nodes_bytes;
-    const double needed = MAX(with_archive, parts[PART_SNAPSHOTS] ? o->transactions * 3000.0 : 0);
+    /* Stored responses outlast the retention. */
+    const double state_bytes =
+        o->rate * (MIN(o->seconds, o->retention_seconds) * saga_bytes + o->seconds * 1000);
+    const double without_archive = parts[PART_STATE] ? BENCH_NODES * (1.5 * state_bytes + 1e8) : 0;
+    const double needed =
+        MAX(MAX(with_archive, without_archive), parts[PART_SNAPSHOTS] ? o->transactions * 3000.0 : 0);
     struct statvfs disk;
     if (statvfs(dir, &disk) != 0)
         bench_die("%s: no such directory", dir);
@@ -354,6 +379,8 @@ bool bench_steady(const struct bench_options *options)
     atexit(print_table);
     if (archive_s > 0)
         measure_with_archive(o, parts, archive_s);
+    if (parts[PART_STATE])
+        measure_state(o);
     if (parts[PART_SNAPSHOTS]) {
         measure_snapshot(o, o->transactions / 10);
         measure_snapshot(o, o->transactions);

@@ -25,6 +25,7 @@ struct steady_load_options {
     uint64_t count;
     uint32_t rate;          /* per second, regardless of responses; 0: as fast as the cluster responds */
     uint32_t payload_bytes; /* of each step; a payload has at least an account and an amount */
+    bool keys;              /* each saga has a random Idempotency-Key */
 };
 
 /* A saga is submitted until the response says COMMITTED.  Its latency counts from its scheduled time. */
@@ -67,11 +68,12 @@ struct steady_sample {
     double anonymous_bytes, mapped_bytes;            /* the most of any node */
     double leader_us, follower_us, postgresql_us;
     double term;
+    double written_bytes; /* by the average node, as the kernel counts them; NAN: it does not */
 };
 
 struct steady_run {
     double seconds;
-    bool archive;
+    bool archive, keys;
     double outage_from_s, outage_to_s; /* both 0: none */
     /* results */
     struct steady_load *load;

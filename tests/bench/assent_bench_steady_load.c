@@ -134,11 +134,14 @@ static void disconnect_client(struct generator *g, struct client *c)
 static void submit_saga(struct generator *g, struct client *c)
 {
     static char body[BODY_BYTES_MAX], request[BODY_BYTES_MAX + 1024];
+    char key[64] = "";
+    if (g->options.keys) /* random, and unrelated to the xid */
+        snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~c->saga).xid);
     write_saga(body, &g->options, c->saga);
     const int size = snprintf(request, sizeof request,
                               "POST /api/v1/transaction/saga?waitMs=60000 HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-                              "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
-                              strlen(body), body);
+                              "%sContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
+                              key, strlen(body), body);
     c->have = 0;
     c->retry_ns = 0;
     if (c->fd < 0) {

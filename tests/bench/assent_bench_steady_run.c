@@ -2,6 +2,7 @@
 #include "assent_bench_steady.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,22 @@ void steady_report_progress(const char *format, ...)
     va_end(args);
 }
 
+static double read_written_bytes(pid_t pid)
+{
+    static const char name[] = "write_bytes:";
+    char path[64], line[128];
+    double bytes = NAN;
+    snprintf(path, sizeof path, "/proc/%d/io", (int)pid);
+    FILE *f = fopen(path, "re");
+    if (f == NULL)
+        return NAN;
+    while (fgets(line, sizeof line, f) != NULL)
+        if (strncmp(line, name, sizeof name - 1) == 0)
+            bytes = strtod(line + sizeof name - 1, NULL);
+    fclose(f);
+    return bytes;
+}
+
 static struct steady_sample take_sample(struct bench_cluster *c, int leader, const struct steady_run *run)
 {
     const char *page = bench_fetch_metrics(c->nodes[leader].http.text);
@@ -38,6 +55,7 @@ static struct steady_sample take_sample(struct bench_cluster *c, int leader, con
             bench_die("node %d has ended; --keep keeps its log", i + 1);
         s.anonymous_bytes = MAX(s.anonymous_bytes, (double)anonymous);
         s.mapped_bytes = MAX(s.mapped_bytes, (double)(resident - anonymous));
+        s.written_bytes += read_written_bytes(c->cluster.nodes[i].pid) / BENCH_NODES;
         if (i == leader)
             s.leader_us = bench_used_us(c->cluster.nodes[i].pid);
         else
@@ -159,6 +177,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
                                                                 .participant = participant_address(p),
                                                                 .count = (uint64_t)(run->seconds * o->rate),
                                                                 .rate = o->rate,
+                                                                .keys = run->keys,
                                                                 .payload_bytes = o->payload_bytes});
     sample_load(c, leader, run);
     participant_free(p);

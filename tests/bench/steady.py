@@ -24,8 +24,8 @@ def main(build):
             done = run_bench(build, folder, *arguments)
             assert done.returncode == 1 and why in done.stderr and not done.stdout, done
 
-        done = run_bench(build, folder, "--part", "load,lookups,snapshots", "--duration", "2.5", "--rate", "40",
-                         "--transactions", "300")
+        done = run_bench(build, folder, "--part", "load,lookups,snapshots,state", "--duration", "2.5",
+                         "--rate", "40", "--transactions", "300")
         if done.returncode == 77:
             print(done.stderr)
             sys.exit(77)
@@ -34,6 +34,8 @@ def main(build):
         said = done.stdout + done.stderr
         assert sum(row["figure"].startswith("snapshot per log byte") for row in rows) == 2, said
         assert measured["sagas acknowledged"] == 100, said
+        assert measured["no archive: sagas acknowledged"] == 100, said
+        assert measured["per stored saga: files of the state"] > 0, said
         assert measured["not in the archive exactly once"] == 0, said
         assert measured["of them SQL copies without payloads"] == 200, said
         assert measured["lookups that failed"] == 0, said
