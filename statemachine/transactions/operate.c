@@ -29,6 +29,10 @@
 
 #define BIT(n) (1u << (n))
 
+/* From this level on, a page also ends when the filter has passed, or the actions have covered, so many bytes of
+ * branches. */
+#define LEVEL_ACT_BYTES 12
+#define ACT_BYTES_MAX   (UINT64_C(64) << 20)
 /* One command writes about so many rows at most; a page of larger transactions ends earlier. */
 #ifndef ACT_BRANCHES_MAX
 #define ACT_BRANCHES_MAX 50000u
@@ -405,6 +409,15 @@ static void place_of(struct assent_bytes xid, const struct txn *t, struct txn_pl
     key_tail(&place->name, scoped_name(xid, NULL));
 }
 
+static uint64_t measure_branches(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++)
+        bytes += plan.row_size;
+    return bytes;
+}
+
 /* The same act to a page of unfinished transactions, each as if it were alone: one that refuses
  * is counted and passed over.  Answers how many, and where the next page begins; nil: that
  * was all. */
@@ -431,22 +444,26 @@ int txn_act_many(struct apply *a)
         f.range.statuses &= txn_unfinished();
     else if (f.range.outcomes == 0)
         f.range.outcomes = doubt_outcomes(doubt_find_decision(o.decision));
+    if (a->level >= LEVEL_ACT_BYTES)
+        f.branch_bytes_max = ACT_BYTES_MAX;
     struct herd herd = {.xids = calloc(f.limit, sizeof(*herd.xids))};
     assert(herd.xids != NULL);
     bool more = txn_page(a->txn, &f, herd_add, &herd, &next);
-    uint64_t acted = 0, refused = 0, branches = 0;
+    uint64_t acted = 0, refused = 0, branches = 0, bytes = 0;
     for (uint32_t i = 0; i < herd.n; i++) {
         struct txn t;
         bool there = txn_load(a->txn, key_bytes(&herd.xids[i]), &t);
         assert(there); /* an act removes nothing */
         branches += t.branches;
+        if (a->level >= LEVEL_ACT_BYTES)
+            bytes += measure_branches(a->txn, key_bytes(&herd.xids[i]), &t);
         if (act_one(a, key_bytes(&herd.xids[i]), &t, &o) == ASSENT_OK)
             acted++;
         else
             refused++;
         if (o.act == ACT_SETTLE) /* a parent further down the page may be waiting for this one */
             nest_settle(a);
-        if (branches >= ACT_BRANCHES_MAX && i + 1 < herd.n) {
+        if ((branches >= ACT_BRANCHES_MAX || bytes >= ACT_BYTES_MAX) && i + 1 < herd.n) {
             place_of(key_bytes(&herd.xids[i]), &t, &next);
             more = true;
             break;

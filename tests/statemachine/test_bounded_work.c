@@ -114,16 +114,23 @@ static void urls_of_any_length_are_loaded(void **state)
     }
 }
 
-static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void **state)
+enum { MESSAGES = 18, SUBSCRIBERS = 16 };
+
+/* Each has 8 MiB of branches, and is due in an hour. */
+static void submit_large_messages(struct sm_harness *h)
 {
-    enum { MESSAGES = 18, SUBSCRIBERS = 16 }; /* 8 MiB of branches per message */
-    struct sm_harness *h = *state;
-    char args[200];
     for (int i = 0; i < SUBSCRIBERS; i++)
         run(h, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://p/%d'}", i);
     for (int i = 0; i < MESSAGES; i++)
         run(h, COMMAND_MESSAGE_SUBMIT,
             "{'delayMs':3600000,'steps':[{'actionUrl':'topic://t','payload':'%0*d'}]}", 512 * 1024, i);
+}
+
+static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[200];
+    submit_large_messages(h);
     decompressions = 0;
     assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'nextAfterMs':60000}"), ASSENT_OK);
     assert_int_equal(sm_count(h, "transactions"), 16);
@@ -132,6 +139,20 @@ static void a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes(void 
     assert_int_equal(sm_count(h, "transactions"), MESSAGES - 16);
     assert_string_equal(sm_text(h, "next"), "");
     assert_int_equal(decompressions, 0);
+}
+
+static void pages_of_a_bulk_action_are_bounded_in_bytes(void **state)
+{
+    struct sm_harness *h = *state;
+    char after[200] = "";
+    submit_large_messages(h);
+    for (unsigned left = MESSAGES; left > 0; left -= (unsigned)sm_uint(h, "acted")) {
+        run(h, COMMAND_TXN_ACT_MANY, "{'act':'force','by':'ann','reason':'r','mode':'MESSAGE'%s}", after);
+        assert_int_equal(sm_uint(h, "acted"), left > 8 ? 8 : left);
+        if (left > 8)
+            snprintf(after, sizeof after, ",'after':'%s'", sm_text(h, "next"));
+    }
+    assert_int_equal(codec_kind(sm_node(h, "next")), CODEC_NIL);
 }
 
 static void reading_a_vector_clock_reads_each_member_at_most_twice(void **state)
@@ -159,6 +180,7 @@ int main(void)
         CASE(only_a_call_decompresses_its_payload),
         CASE(urls_of_any_length_are_loaded),
         CASE(a_list_decompresses_nothing_and_its_pages_are_bounded_in_bytes),
+        CASE(pages_of_a_bulk_action_are_bounded_in_bytes),
         CASE(reading_a_vector_clock_reads_each_member_at_most_twice),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
