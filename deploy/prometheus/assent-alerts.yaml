@@ -96,6 +96,26 @@ groups:
           description: >-
             Clients and peers will then reject it. Replace the files; the node reloads them within seconds.
           runbook: docs/how-to/alerts.md#assentcertificateexpires
+      - alert: AssentOtherDtmCoordinator
+        expr: max by (job, namespace) (assent_dtm_other_coordinators) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Other coordinators that etcd lists under this cluster's key: {{ $value }}."
+          description: >-
+            Clients may send parts of one transaction to each. The log event etcd_other_coordinator names the entry.
+            Stop that server, unless you are in the middle of a switch from DTM.
+          runbook: docs/how-to/alerts.md#assentotherdtmcoordinator
+      - alert: AssentOtherSeataCoordinator
+        expr: max by (job, namespace) (assent_seata_other_coordinators) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Other coordinators that Nacos lists under this cluster's service name: {{ $value }}."
+          description: >-
+            Two AT transactions may lock the same row. The log event nacos_other_coordinator names the instance.
+            Stop that server, unless you are in the middle of a switch from Seata.
+          runbook: docs/how-to/alerts.md#assentotherseatacoordinator
 
   - name: assent-transactions
     rules:
@@ -117,7 +137,8 @@ groups:
         annotations:
           summary: "{{ humanizePercentage $value }} of participant calls fail, not counting refusals."
           description: >-
-            `assentctl txn list -A failing=true` shows the transactions, `assentctl events --type call` the errors.
+            `assentctl txn list -A failing=true` shows the transactions, and
+            `assentctl --namespace NAMESPACE events --type call` the errors in one namespace.
           runbook: docs/how-to/alerts.md#assentcallsfail
       - alert: AssentTransactionsFail
         expr: >-
@@ -155,7 +176,8 @@ groups:
           summary: "Transactions with the outcome {{ $labels.outcome }}: {{ $value }}."
           description: >-
             Their data may disagree with their status. Check those of `assentctl txn list -A
-            outcome={{ $labels.outcome }}`, then run `assentctl txn settle XID --decision reviewed`.
+            outcome={{ $labels.outcome }}`, then run `assentctl --namespace NAMESPACE txn settle XID --decision reviewed
+            --by WHO --reason WHY`.
           runbook: docs/how-to/alerts.md#assentoutcomesnotreviewed
       - alert: AssentTransactionHangs
         expr: max by (job, namespace) (assent_transaction_oldest_unfinished_seconds) > 3600

@@ -87,6 +87,24 @@ tests:
       - {expr: *firing, eval_time: 1m}
       - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentCertificateExpires"}', value: 1}]}
       - {expr: *firing, eval_time: 24m}
+  - name: DTM returns to etcd
+    interval: 1m
+    input_series:
+      - {series: 'assent_dtm_other_coordinators{job="assent", instance="a"}', values: 0x5 1x5 0x12}
+      - {series: 'assent_dtm_other_coordinators{job="assent", instance="b"}', values: 0x5 1x5 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="AssentOtherDtmCoordinator"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m}
+  - name: Seata's server returns to Nacos
+    interval: 1m
+    input_series:
+      - {series: 'assent_seata_other_coordinators{job="assent", instance="a"}', values: 0x5 1x5 0x12}
+      - {series: 'assent_seata_other_coordinators{job="assent", instance="b"}', values: 0x5 1x5 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="AssentOtherSeataCoordinator"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m}
   - name: a participant dies
     interval: 1m
     input_series:
@@ -176,6 +194,25 @@ tests:
       - {expr: *firing, eval_time: 5m}
       - {expr: *critical, eval_time: 7m, exp_samples: [{labels: '{alertname="AssentHeuristicOutcome"}', value: 1}]}
       - {expr: *firing, eval_time: 24m}
+  - name: an unverified outcome is critical for an hour, and then a warning
+    interval: 1m
+    input_series:
+      - {series: 'assent_transactions_unresolved{job="assent", instance="a", outcome="UNVERIFIED"}', values: 0x5 1x64 0x2}
+      - {series: 'assent_database_heuristics_total{job="assent", instance="a"}', values: 0x5 1x67}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *critical, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentHeuristicOutcome"}', value: 1}]}
+      - {expr: *critical, eval_time: 60m, exp_samples: [{labels: '{alertname="AssentHeuristicOutcome"}', value: 1}]}
+      - {expr: *firing, eval_time: 67m, exp_samples: [{labels: '{alertname="AssentOutcomesNotReviewed"}', value: 1}]}
+      - {expr: *firing, eval_time: 72m}
+  - name: an unverified outcome is reviewed within the hour
+    interval: 1m
+    input_series:
+      - {series: 'assent_transactions_unresolved{job="assent", instance="a", outcome="UNVERIFIED"}', values: 0x5 1x5 0x2}
+      - {series: 'assent_database_heuristics_total{job="assent", instance="a"}', values: 0x5 1x8}
+    promql_expr_test:
+      - {expr: *critical, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentHeuristicOutcome"}', value: 1}]}
+      - {expr: *firing, eval_time: 12m}
   - name: requests get errors; those of health checks do not count
     interval: 1m
     input_series:

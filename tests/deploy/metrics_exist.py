@@ -3,15 +3,16 @@
 
     metrics_exist.py SOURCES BUILD
 
-One node runs with TLS, so that every metric is there, and its page is also held against the rules of histograms: no
-bucket holds less than the one before it, and none more than all.  The alerts name sections of the manual, which must
-exist too."""
+Three nodes run with TLS, so that every metric is there, and the leader's page is also held against the rules of
+histograms: no bucket holds less than the one before it, and none more than all.  The alerts name sections of the manual,
+which must exist too, and every command that alerts and runbooks suggest is run."""
 import os
 import re
 import sys
 from typing import Dict, List, Set
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from databases import Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import free_ports, until  # noqa: E402
 
@@ -79,24 +80,80 @@ def runbooks(sources: str) -> List[str]:
     return wrong
 
 
+def read_metrics(cluster: Cluster) -> str:
+    return str(cluster.find_leader().request("GET", "/metrics")[1])
+
+
 def bound_label_sets(cluster: Cluster) -> None:
     for i in range(210):
         cluster.call("POST", "/transaction/saga", {"businessType": f"type-{i}", "steps": [{}]}, "many")
     counts = re.findall(r'^assent_business_transactions_total{txn_namespace="many",business_type="(.*?)".*"committed"} (.*)',
-                        cluster.send("GET", "/metrics")[1], re.MULTILINE)
+                        read_metrics(cluster), re.MULTILINE)
     assert len(counts) == 200 and counts[-1] == ("*", "11"), counts
 
 
-def run_suggested_commands(sources: str, cluster: Cluster) -> None:
-    """Those of the rules and runbooks that need no placeholder, stream, database or second node."""
+def leave_unverified(cluster: Cluster, xid: str) -> None:
+    cluster.call("POST", "/transaction/begin", {"xid": xid, "mode": "XA", "branches": [{"branch": "b", "resource": "mail"}]},
+                 "shop")
+    cluster.call("POST", "/transaction/commit", {"xid": xid, "prepared": True}, "shop")
+    cluster.call("POST", "/transaction/finished", {"xid": xid, "branch": "b", "outcome": "UNVERIFIED"}, "shop")
+    until(lambda: cluster.call("GET", f"/transaction/{xid}", namespace="shop")["status"] == "COMMITTED", f"{xid} ends")
+
+
+def watch_failed_call(cluster: Cluster, words: List[str]) -> None:
+    """The saga `s` is in the namespace shop, which the command must cover."""
+    output = cluster.folder / "events"
+    with open(output, "w", encoding="utf-8") as file:
+        stream = cluster.spawn(f"{cluster.build}/client/ctl/assentctl", "--endpoints", cluster.nodes[0].url, *words, stdout=file,
+                               env=os.environ | {"ASSENT_CA_FILE": str(cluster.ca), "ASSENT_TOKEN": str(cluster.token)})
+
+    def has_event() -> bool:
+        assert stream.poll() is None, words
+        cluster.ctl("--namespace", "shop", "txn", "retry", "s", "--by", "ann", "--reason", "a test", check=True)
+        return "call" in output.read_text(encoding="utf-8")
+
+    until(has_event, f"{words} shows a failed call")
+    stream.terminate()
+
+
+def run_suggested_command(cluster: Cluster, command: str) -> None:
+    """Fills in the placeholders, and checks the effect of a command that has one."""
+    xid = "unverified" if "txn settle" in command else "undecided" if "txn back" in command else "s"
+    values = {"NAMESPACE": "shop", "XID": xid, "NAME": "bank", "WHO": "ann", "WHY": "a test"}
+    words = [values.get(word, word) for word in command.split()]
+    if "events" in words:
+        watch_failed_call(cluster, words)
+        return
+    leader = cluster.find_leader()
+    shown = cluster.ctl(*words, check=True).stdout
+    if "failing=true" in words or "outcome=HEURISTIC,UNVERIFIED" in words:
+        assert "shop" in shown, shown
+    elif "prepared" in words:
+        assert "undecided" in shown, shown
+    elif "settle" in words:
+        assert cluster.ctl("txn", "list", "-A", "outcome=UNVERIFIED", check=True).stdout == "none\n"
+    elif "back" in words:
+        until(lambda: cluster.call("GET", f"/transaction/{xid}", namespace="shop")["status"] == "ROLLED_BACK", f"{xid} ends")
+    elif "transfer" in words:
+        until(lambda: cluster.find_leader() is not leader, "another node leads")
+
+
+def run_suggested_commands(sources: str, cluster: Cluster, pg: Postgres) -> None:
+    cluster.call("PUT", "/resource/bank", pg.resource)
+    cluster.call("PUT", "/resource/mail", {"kind": "application"})
+    leave_unverified(cluster, "unverified")
+    begun = cluster.call("POST", "/transaction/begin", {"xid": "undecided", "mode": "XA", "timeoutMs": 0, "branches": [
+        {"branch": "b", "resource": "bank"}]}, "shop")
+    pg.execute(f"begin; prepare transaction '{begun['preparedIds']['b']}'")
     texts = []
     for file in FILES[0], "docs/how-to/alerts.md":
         with open(os.path.join(sources, file), encoding="utf-8") as text:
             texts.append(" ".join(text.read().split()).replace("{{ $labels.outcome }}", "HEURISTIC"))
-    for command in set(re.findall(r"`assentctl ([^`]*)`", " ".join(texts))):
-        if not re.search("NAME|XID|^events|^member transfer", command):
-            shown = cluster.ctl(*command.split(), check=True).stdout
-            assert "failing=true" not in command or "shop" in shown, shown
+    commands = set(re.findall(r"`assentctl ([^`]*)`", " ".join(texts)))
+    # The commands that change something come last, because the others must still find it.
+    for command in sorted(commands, key=lambda command: ("--by" in command or "transfer" in command, command)):
+        print("assentctl", command, flush=True)
+        run_suggested_command(cluster, command)
     assert "shop" in cluster.ctl("txn", "list", "-A", "prefix=s", check=True).stdout
     assert cluster.ctl("txn", "force", "--all", "status=RUNNING", "prefix=x", "--by", "a", "--reason", "r").returncode != 0
     cluster.ctl("--namespace", "shop", "txn", "pause", "s", "--by", "ann", "--reason", "a test", check=True)
@@ -104,7 +161,7 @@ def run_suggested_commands(sources: str, cluster: Cluster) -> None:
 
 
 def main(sources: str, build: str) -> int:
-    with Cluster(build, secure=True) as cluster:
+    with Postgres() as pg, Cluster(build, 3, secure=True) as cluster:
         for i in range(20):
             cluster.call("POST", "/transaction/begin", {"xid": f"t{i}"})
             cluster.call("POST", "/transaction/commit", {"xid": f"t{i}"})
@@ -112,11 +169,11 @@ def main(sources: str, build: str) -> int:
         cluster.call("POST", "/transaction/saga", {"xid": "s", "businessType": 'a"b', "steps": [
             {"actionUrl": f"http://127.0.0.1:{port}/a"}]}, "shop")
         until(lambda: cluster.call("GET", "/transaction/s", namespace="shop")["failures"], "a call fails")
-        page = cluster.send("GET", "/metrics")[1]
+        page = read_metrics(cluster)
         labels = rf'txn_namespace="shop",business_type="a\"b",participant="http://127.0.0.1:{port}"'
         assert f'assent_participant_calls_total{{{labels},outcome="success"}} 0' in page
         bound_label_sets(cluster)
-        run_suggested_commands(sources, cluster)
+        run_suggested_commands(sources, cluster, pg)
     there = exposed(page)
     wrong = histograms(page) + runbooks(sources) + [w for file in FILES for w in uses(sources, file, there)]
     ended = 'assent_transactions_ended_total{outcome="committed"} 20'
