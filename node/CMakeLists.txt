@@ -74,6 +74,7 @@ target_link_libraries(assent_grpc_wire PUBLIC assent_headers)
 add_library(assent_executor STATIC
     base/range.c
     executor/call_limit.c
+    executor/pause.c
     executor/executor.c
     executor/executor_call.c
     executor/executor_database.c
@@ -251,6 +252,7 @@ add_library(assent_node STATIC
     telemetry/alert.c
     telemetry/breakdown.c
     telemetry/outcomes.c
+    telemetry/quota_metrics.c
     telemetry/spans.c)
 
 option(ASSENT_TEST_HOOKS "Let DTM's test suite poll (never in a release)" OFF)

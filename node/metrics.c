@@ -29,6 +29,7 @@
 #include "node/security/clients.h"
 #include "node/telemetry/alert.h"
 #include "node/telemetry/outcomes.h"
+#include "node/telemetry/quota_metrics.h"
 #include "node/telemetry/spans.h"
 
 /* ---- lines ---- */
@@ -572,6 +573,7 @@ void metrics_page(struct node *node, struct text *out)
     put_executor(node, out);
     put_databases(node, out);
     put_archive(node, out);
+    quota_metrics_put(node, out);
     dtm_metrics_put(node->dtm, out);
     if (node->log != NULL) {
         put_raft(node, out);

@@ -12,10 +12,13 @@ add_library(assent_statemachine STATIC
     sm.c
     timer.c
     txn_status.c
+    usage.c
     wall.c
     admin/call_limits.c
     admin/hooks.c
     admin/level.c
+    admin/pauses.c
+    admin/quota.c
     admin/resource_bind.c
     admin/resource_remove.c
     admin/settings_command.c

@@ -11,6 +11,7 @@
 #include "statemachine/archive_queue.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
+#include "statemachine/usage.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 /* Rows were written without subjects first, then without a place in the chain. */
@@ -189,7 +190,7 @@ void audit_put(struct apply *a, const struct audit *e)
     if (r.link > 0)
         head_put(a, &r);
     struct store_key k = row_key(at);
-    store_put(a->txn, STORE_AUDIT, key_bytes(&k), row_written(&w));
+    usage_put(a->txn, STORE_AUDIT, key_bytes(&k), row_written(&w));
     archive_queue_row(a, ARCHIVE_AUDIT, key_bytes(&k));
     if (r.xid.size > 0) {
         k = index_prefix(AUDIT_KEY_TXN, r.xid);
@@ -269,7 +270,7 @@ static void row_remove(struct apply *a, struct at at, const struct row *r)
     bool of_txn = r->xid.size > 0;
     key_at(&by_ns, at);
     key_at(&by_txn, at);
-    store_del(a->txn, STORE_AUDIT, key_bytes(&row));
+    usage_del(a->txn, STORE_AUDIT, key_bytes(&row));
     store_del(a->txn, STORE_AUDIT, key_bytes(&by_ns));
     if (of_txn)
         store_del(a->txn, STORE_AUDIT, key_bytes(&by_txn));

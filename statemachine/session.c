@@ -8,7 +8,7 @@
  *   SESSIONS  (0, client)          head
  *             (1, armed, client)   nothing: sessions by the time their timer was set, the oldest first
  *             (2, client)          who opened it, by a login; without one there is no row
- *   REPLIES   (0, client, seq)     reply
+ *   REPLIES   (0, client, seq)     reply; outside the default namespace, after USAGE_REPLY_MARK and its name
  *             (1, key)             fingerprint, time, reply
  *             (2, time)            key: remembered keys, the oldest first
  * TIMERS hold one TIMER_SESSION per session (id: client) and one TIMER_REPLY for the
@@ -26,6 +26,7 @@
 #include "statemachine/sm.h"
 #include "statemachine/store/row.h"
 #include "statemachine/timer.h"
+#include "statemachine/usage.h"
 
 #define HEAD_FORMAT 1
 #define HEAD_SIZE   (1 + 7 * 8)
@@ -229,7 +230,7 @@ static uint64_t replies_sweep(struct apply *a, uint64_t client, uint64_t first, 
     while (more && key.size == to.size && memcmp(key.base, to.bytes, to.size) <= 0) {
         struct store_key gone = {.size = 0};
         key_tail(&gone, key);
-        dropped += store_del(a->txn, STORE_REPLIES, key_bytes(&gone));
+        dropped += usage_del(a->txn, STORE_REPLIES, key_bytes(&gone));
         more = store_cursor_next(&c, &key, &value);
     }
     store_cursor_close(&c);
@@ -244,7 +245,7 @@ static uint64_t replies_drop(struct apply *a, uint64_t client, uint64_t first, u
     uint64_t dropped = 0;
     for (uint64_t s = first; s <= last; s++) {
         struct store_key k = reply_key(client, s);
-        dropped += store_del(a->txn, STORE_REPLIES, key_bytes(&k));
+        dropped += usage_del(a->txn, STORE_REPLIES, key_bytes(&k));
     }
     return dropped;
 }
@@ -292,18 +293,33 @@ static void session_end(struct apply *a, struct head *h)
         replies_drop(a, h->client, h->acknowledged + 1, h->highest);
     store_del_noted(a->txn, STORE_SESSIONS, key_bytes(&k));
     k = owner_key(h->client);
-    store_del(a->txn, STORE_SESSIONS, key_bytes(&k));
+    usage_del(a->txn, STORE_SESSIONS, key_bytes(&k));
     assert(a->sessions->sessions > 0);
     a->sessions->sessions--;
     *h = (struct head){.client = 0};
 }
 
+/* Has this identity so few sessions that it may use the reserve?  Empty: nobody has logged in. */
+static bool is_within_share(struct apply *a, struct assent_bytes owner)
+{
+    return owner.size > 0 && usage_admits(a->txn, USAGE_SESSIONS, owner, SESSIONS_MAX, a->sessions->sessions);
+}
+
+static bool is_protected(struct apply *a, uint64_t client)
+{
+    const struct store_key k = owner_key(client);
+    struct assent_bytes owner;
+    return store_get(a->txn, STORE_SESSIONS, key_bytes(&k), &owner) && is_within_share(a, owner);
+}
+
 /* At the limit: end the session that has been idle since its timer was set longest ago.  One
  * that was used since is armed anew instead (second chance), so that whoever works is never
- * the victim. */
+ * the victim.  Neither is an identity with few sessions. */
 static bool make_room(struct apply *a)
 {
-    for (int i = 0; i < ROOM_TRIES && a->sessions->sessions >= SESSIONS_MAX; i++) {
+    if (a->sessions->sessions < SESSIONS_MAX || is_within_share(a, arg_bytes(a->command, SESSION_OPEN_BY)))
+        return true;
+    for (int i = 0; i < ROOM_TRIES; i++) {
         struct store_cursor c;
         struct assent_bytes key, value;
         struct store_key from;
@@ -322,11 +338,16 @@ static bool make_room(struct apply *a)
             disarm(a, h);
             arm(a, h, h->used_us);
             head_changed(a, h);
+        } else if (is_protected(a, client)) {
+            disarm(a, h);
+            arm(a, h, a->now_us);
+            head_changed(a, h);
         } else {
             session_end(a, h);
+            return true;
         }
     }
-    return a->sessions->sessions < SESSIONS_MAX;
+    return false;
 }
 
 int session_open(struct apply *a)
@@ -344,7 +365,7 @@ int session_open(struct apply *a)
     head_changed(a, h);
     if (arg_present(a->command, SESSION_OPEN_BY)) {
         struct store_key k = owner_key(h->client);
-        store_put(a->txn, STORE_SESSIONS, key_bytes(&k), arg_bytes(a->command, SESSION_OPEN_BY));
+        usage_put(a->txn, STORE_SESSIONS, key_bytes(&k), arg_bytes(a->command, SESSION_OPEN_BY));
     }
     codec_map(a->out, 2);
     codec_pair_uint(a->out, "client", h->client);
@@ -461,8 +482,8 @@ static void forget(struct apply *a, int64_t time_us, struct assent_bytes name)
     assert(there && a->sessions->keys > 0 && a->sessions->key_bytes >= row.size + k.size);
     a->sessions->keys--;
     a->sessions->key_bytes -= row.size + k.size;
-    store_del(a->txn, STORE_REPLIES, key_bytes(&k));
-    store_del(a->txn, STORE_REPLIES, key_bytes(&t));
+    usage_del(a->txn, STORE_REPLIES, key_bytes(&k));
+    usage_del(a->txn, STORE_REPLIES, key_bytes(&t));
 }
 
 /* One timer serves all keys: they end in the order in which they came.  Its id says nothing. */
@@ -497,12 +518,12 @@ static void key_store(struct apply *a, struct assent_bytes reply)
     row_put_u64(&w, fingerprint(a->command));
     row_put_u64(&w, (uint64_t)a->now_us);
     memcpy(w.base + w.size, reply.base, reply.size);
-    store_put(a->txn, STORE_REPLIES, key_bytes(&k), (struct assent_bytes){room, size});
+    usage_put(a->txn, STORE_REPLIES, key_bytes(&k), (struct assent_bytes){room, size});
     if (room != small)
         free(room);
     if (book->keys == 0)
         timer_set_removal(a, a->now_us + REPLY_TTL_US, TIMER_REPLY, keys_id);
-    store_put(a->txn, STORE_REPLIES, key_bytes(&t), a->command->session.key);
+    usage_put(a->txn, STORE_REPLIES, key_bytes(&t), a->command->session.key);
     book->keys++;
     book->key_bytes += size + k.size;
     if (a->level >= LEVEL_KEYS_KEPT)
@@ -553,14 +574,45 @@ enum session_verdict session_check(struct apply *a, struct assent_bytes *reply, 
         return refused(code, ASSENT_SESSION_EXPIRED);
     }
     struct store_key k = reply_key(s->client, s->sequence);
-    if (s->sequence <= h->highest && store_get(a->txn, STORE_REPLIES, key_bytes(&k), reply))
+    if (s->sequence <= h->highest && store_get(a->txn, STORE_REPLIES, key_bytes(&k), reply)) {
+        if (reply->base[0] == USAGE_REPLY_MARK)
+            (void)row_take(reply, 2u + reply->base[1]);
         return SESSION_REPEAT;
+    }
     if (h->stored >= SESSION_REPLIES_MAX) {
         snprintf(a->detail, sizeof a->detail, "%d replies are not acknowledged; nothing was done",
                  SESSION_REPLIES_MAX);
         return refused(code, ASSENT_LIMIT);
     }
     return SESSION_EXECUTE;
+}
+
+bool session_has_reply(struct store_txn *txn, const struct command_session *s)
+{
+    struct assent_bytes reply;
+    if (s->kind == SESSION_NONE)
+        return false;
+    const struct store_key k =
+        s->kind == SESSION_KEY ? remembered_key(s->key) : reply_key(s->client, s->sequence);
+    return store_get(txn, STORE_REPLIES, key_bytes(&k), &reply);
+}
+
+static void put_reply(struct apply *a, const struct store_key *k, struct assent_bytes reply)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    if (ns.size == 0 || a->level < LEVEL_USAGE) {
+        usage_put(a->txn, STORE_REPLIES, key_bytes(k), reply);
+        return;
+    }
+    const size_t size = 2 + ns.size + reply.size;
+    struct row_writer w = {malloc(size), 0, size};
+    assert(w.base != NULL);
+    row_put_u8(&w, USAGE_REPLY_MARK);
+    row_put_u8(&w, (uint8_t)ns.size);
+    row_put(&w, ns.base, ns.size);
+    row_put(&w, reply.base, reply.size);
+    usage_put(a->txn, STORE_REPLIES, key_bytes(k), row_written(&w));
+    free(w.base);
 }
 
 void session_store(struct apply *a, struct assent_bytes reply)
@@ -573,7 +625,7 @@ void session_store(struct apply *a, struct assent_bytes reply)
     struct head *h = head_find(a, s->client);
     assert(h != NULL); /* session_check() saw it, and SESSION_CLOSE does not come here */
     struct store_key k = reply_key(s->client, s->sequence);
-    store_put(a->txn, STORE_REPLIES, key_bytes(&k), reply);
+    put_reply(a, &k, reply);
     h->stored++;
     if (s->sequence > h->highest)
         h->highest = s->sequence;

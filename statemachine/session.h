@@ -47,6 +47,8 @@ enum session_verdict {
  *   LIMIT            too many unacknowledged replies; nothing happened, the sequence stays unused
  *   KEY_REUSED       the key named another request */
 enum session_verdict session_check(struct apply *a, struct assent_bytes *reply, int *code);
+/* Is a reply stored under this key or sequence? */
+bool session_has_reply(struct store_txn *txn, const struct command_session *s);
 /* After the execution: keep the reply. */
 void session_store(struct apply *a, struct assent_bytes reply);
 

@@ -101,5 +101,6 @@ void sm_begin_query(struct sm *sm, struct apply *a)
                         .cluster_tag = sm->cluster_tag,
                         .level = sm->level,
                         .out = &sm->answer,
+                        .sm = sm,
                         .heard = true};
 }

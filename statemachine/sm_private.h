@@ -1,8 +1,10 @@
-/* The members of `struct sm`.  Only dispatch/, sm.c and apply.c use them. */
+/* The members of `struct sm`.  Only dispatch/, sm.c, apply.c and admin/quota.c use them. */
 #ifndef STATEMACHINE_SM_PRIVATE_H
 #define STATEMACHINE_SM_PRIVATE_H
 
+#include "statemachine/quota.h"
 #include "statemachine/timer.h"
+#include "statemachine/usage.h"
 
 struct sm {
     struct store *store;
@@ -23,6 +25,9 @@ struct sm {
     struct codec_writer answer;
     struct sm_metrics metrics;
     struct nest_queue *nest;
+    struct usage_ledger usage;
+    uint64_t quota_refusals[QUOTA_KIND_NR];
+    int64_t query_us; /* sm_set_query_time() */
     void (*on_event)(void *data, const struct sm_event *event);
     void *on_event_data;
 };

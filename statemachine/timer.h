@@ -44,6 +44,7 @@ enum timer_kind {
     TIMER_AUDIT = 17,      /* no id: the oldest acts on record have had their time */
     TIMER_RELEASE = 18,    /* id: xid: remove some more of its released row locks */
     TIMER_ARCHIVE = 19,    /* no id: entries of the archive's queue are settled */
+    TIMER_USAGE = 24,      /* no id: count some more of the rows that predate usage.h */
     TIMER_KIND_NR
 };
 
@@ -67,6 +68,7 @@ void acknowledge_timer(struct apply *a, struct assent_bytes id);
 void freeze_timer(struct apply *a, struct assent_bytes id);
 void release_timer(struct apply *a, struct assent_bytes id);
 void audit_expire(struct apply *a, struct assent_bytes id);
+void usage_count_rows(struct apply *a, struct assent_bytes id);
 void archive_release_entries(struct apply *a, struct assent_bytes id);
 
 /* ---- for statemachine.c ---- */

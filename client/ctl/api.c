@@ -85,7 +85,8 @@ static void judge(long status, const char *text, size_t size, struct answer *a)
         /* Nothing happened: the node is, or we are, too busy.  But when the leader cannot reach the node that
          * the request is about, it has tried for long, and the next try would end alike. */
         const bool later =
-            (status == 503 || status == 429) && (name == NULL || strcmp(name, "UNREACHABLE") != 0);
+            (status == 503 || status == 429) &&
+            (name == NULL || (strcmp(name, "UNREACHABLE") != 0 && strcmp(name, "QUOTA_EXCEEDED") != 0));
         enum exit_code code = later ? EXIT_UNREACHABLE : status == 504 ? EXIT_UNKNOWN : EXIT_REFUSED;
         say(a, code, name != NULL ? name : number, message != NULL ? message : "the node gave no reason");
     }

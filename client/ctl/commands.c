@@ -10,6 +10,7 @@
 #include "client/ctl/business.h"
 #include "client/ctl/help.h"
 #include "client/ctl/namespaces.h"
+#include "client/ctl/quota.h"
 
 #define BASE "/api/v1"
 
@@ -177,6 +178,28 @@ static const struct row rows[] = {
      .command = COMMAND_CALL_LIMIT_PUT},
     {"limit", "remove", "POST", BASE "/call-limits/remove", "prefix", "remove the limit of a prefix",
      .command = COMMAND_CALL_LIMIT_REMOVE},
+    {"pause", "list", "GET", BASE "/pauses", "", "list paused URL prefixes and business types",
+     .query = QUERY_PAUSES, .show = quota_show_pauses},
+    {"pause", "prefix", "POST", BASE "/calls/pause", "prefix", "pause the calls to URLs with a prefix",
+     .more = "Paused calls use up no attempts. Timeouts keep running.", .command = COMMAND_CALL_PAUSE,
+     .acts = true},
+    {"pause", "type", "POST", BASE "/business/{businessType}/pause", "businessType",
+     "pause the calls of a business type", .more = "Paused calls use up no attempts. Timeouts keep running.",
+     .command = COMMAND_BUSINESS_PAUSE, .acts = true},
+    {"resume", "prefix", "POST", BASE "/calls/resume", "prefix", "resume the calls to URLs with a prefix",
+     .command = COMMAND_CALL_RESUME, .acts = true},
+    {"resume", "type", "POST", BASE "/business/{businessType}/resume", "businessType",
+     "resume the calls of a business type", .command = COMMAND_BUSINESS_RESUME, .acts = true},
+    {"quota", "list", "GET", BASE "/quotas", "", "list the usage and quotas of all namespaces",
+     .fields = "limited " PAGE, .query = QUERY_QUOTAS, .show = quota_show},
+    {"quota", "show", "GET", BASE "/quota", "", "show the usage and quotas of --namespace",
+     .query = QUERY_QUOTA, .show = quota_show},
+    {"quota", "set", "POST", BASE "/quota", "", "set quotas of --namespace",
+     .fields = "openTransactions storedBytes requestsPerSecond", .example = "openTransactions=1000",
+     .more = "Quotas that are not given stay as they are; 0 removes one.", .command = COMMAND_QUOTA_PUT,
+     .acts = true, .show = quota_show},
+    {"quota", "remove", "DELETE", BASE "/quota", "", "remove all quotas of --namespace",
+     .command = COMMAND_QUOTA_REMOVE, .acts = true, .show = quota_show},
     {"topic", "list", "GET", BASE "/topics", "", "list topics and their subscribers",
      .columns = "topic version urlCount urls", .fields = PAGE, .query = QUERY_TOPICS},
     {"topic", "show", "GET", BASE "/topics/{topic}", "topic", "list the subscribers of a topic",

@@ -68,7 +68,8 @@ enum assent_retry {
     X(CONFLICT, 65, 409, NEVER, "the object is in a state that does not allow this")                         \
     X(FROZEN, 66, 409, LATER, "another transaction has locked the resource")                                 \
     X(DEADLOCK, 67, 409, NEVER, "deadlock: waiting would create a cycle of waiting transactions")            \
-    X(TXN_IN_DOUBT, 68, 409, NEVER, "the decision may have been lost in a restore; an operator settles it")
+    X(TXN_IN_DOUBT, 68, 409, NEVER, "the decision may have been lost in a restore; an operator settles it")  \
+    X(QUOTA_EXCEEDED, 69, 429, LATER, "the namespace has reached one of its quotas")
 
 enum assent_error {
 #define ASSENT_ERROR_ENUM(name, number, http, retry, sentence) ASSENT_##name = number,

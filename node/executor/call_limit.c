@@ -14,8 +14,8 @@ static struct call_limit *find_from(const struct schedule *s, uint32_t from, str
 {
     for (uint32_t i = from; i < s->limits_n; i++) {
         struct call_limit *l = &s->limits[i];
-        if (place.size >= l->size && memcmp(place.base, l->prefix, l->size) == 0 &&
-            (!l->whole_host || place.size == l->size || place.base[l->size] == '/'))
+        if (place_has_prefix(place, (struct assent_bytes){(const uint8_t *)l->prefix, l->size},
+                             l->whole_host))
             return l;
     }
     return NULL;

@@ -25,6 +25,7 @@
 #include "common/planted.h"
 #include "node/executor/discovery/discovery.h"
 #include "node/executor/executor_private.h"
+#include "statemachine/pause.h"
 
 #define PASS_STEPS       512u  /* index steps per loop turn */
 #define DIRECT_BYTES_MAX 4096u /* larger payloads are queued, because a round bounds its bytes */
@@ -197,6 +198,8 @@ static void admit(struct executor *ex, struct sm_work_cursor *place, struct sm_w
     const bool loaded = sm_work_load_if_small(ex->config.sm, place, DIRECT_BYTES_MAX, work);
     struct place to;
     place_of(work->url, &to);
+    if (pauses_hold(ex, &to, work))
+        return;
     if (work->op == SM_OP_TRY && database_url(work->url))
         database_try_place(&to);
     struct flow *f = flow_get(ex, &to, work);
@@ -220,7 +223,8 @@ bool call_go_on(const struct call *done)
     struct sm_work work, was = {.due_us = done->due_us, .xid = call_xid(done), .branch = call_branch(done)};
     struct sm_work_cursor at = {.size = 0};
     bool goes_on = false;
-    if (!ex->running || ex->draining || ex->known == KNOWN_MAX)
+    if (!ex->running || ex->draining || ex->known == KNOWN_MAX ||
+        sm_pauses_revision(ex->config.sm) != ex->schedule.pauses_revision)
         return false;
     sm_work_begin(ex->config.sm, &at);
     if (sm_work_ahead(ex->config.sm, &at, &was, &work) && !is_known(ex, &work)) {
@@ -228,7 +232,7 @@ bool call_go_on(const struct call *done)
         sm_work_load(ex->config.sm, &at, &work);
         place_of(work.url, &to);
         database_try_place(&to);
-        struct flow *f = flow_get(ex, &to, &work);
+        struct flow *f = pauses_hold(ex, &to, &work) ? NULL : flow_get(ex, &to, &work);
         goes_on = f != NULL && flow_is_free(ex, f);
         if (goes_on) {
             struct call *c = call_new(ex, table_slot(ex, work.xid, work.branch, work.op), &at, &work, &to);
@@ -339,6 +343,7 @@ static void on_wake(uv_timer_t *timer)
     if (!ex->in_pass && ex->next_due_us <= executor_now_us(ex))
         ex->dirty = true;
     call_limits_refresh(ex);
+    pauses_refresh(ex);
     if (ex->in_pass || ex->dirty)
         pass(ex);
     refill(ex);

@@ -16,9 +16,11 @@
 
 #include "common/codec/bytes.h"
 #include "common/mark.h"
+#include "common/share.h"
 #include "node/executor/executor_private.h"
 
-/* Routes of a host.  As many again are told apart by their first segment; the rest share one route. */
+/* Routes of a host.  As many again are told apart by their first segment; the rest share one route in each
+ * namespace.  The whole table has the reserve of common/share.h. */
 #define ROUTES_MAX       64u
 #define IDLE_MAX         1024u  /* routes without work, kept for their breaker and window */
 #define IDLE_MS          60000u /* after which the window of such a route is out of date */
@@ -74,6 +76,25 @@ static void entry_free(struct schedule *s, struct entry *e)
 }
 
 /* ---- hosts and routes ---- */
+
+#define TENANT_KEY_BYTES (1 + ASSENT_NAME_BYTES_MAX)
+
+static struct assent_bytes make_tenant_key(uint8_t text[TENANT_KEY_BYTES], struct assent_bytes ns)
+{
+    text[0] = 1; /* no host or route begins with this byte */
+    memcpy(text + 1, ns.base, ns.size);
+    return (struct assent_bytes){text, 1 + ns.size};
+}
+
+/* May the namespace add to a table, by the flows that it has? */
+static bool tenant_may_add(struct schedule *s, struct assent_bytes ns, uint64_t limit, uint32_t used)
+{
+    uint8_t text[TENANT_KEY_BYTES];
+    if (used < limit)
+        return true;
+    const struct tenant *t = entry_find(s, NULL, make_tenant_key(text, ns));
+    return share_admits(limit, used, t != NULL ? t->entry.users : 0);
+}
 
 static void begin_shedding(struct host *h, struct route *r)
 {
@@ -138,10 +159,10 @@ static struct host *host_add(struct executor *ex, struct assent_bytes name)
 
 /* A new route is idle.  `h` NULL: the host is new too.  NULL: there are too many routes. */
 static struct route *route_add(struct executor *ex, struct host *h, struct assent_bytes host_name,
-                               struct assent_bytes key)
+                               struct assent_bytes key, struct assent_bytes ns)
 {
     struct schedule *s = &ex->schedule;
-    if (s->routes_n >= ex->config.hosts_max && s->idle_n == 0)
+    if (!tenant_may_add(s, ns, ex->config.hosts_max, s->routes_n - s->idle_n))
         return NULL;
     h = h != NULL ? h : host_add(ex, host_name);
     struct route *r = entry_add(s, &h->entry, key, sizeof(*r));
@@ -150,7 +171,7 @@ static struct route *route_add(struct executor *ex, struct host *h, struct assen
     TAILQ_INSERT_TAIL(&s->idle, r, idle_link);
     h->routes_n++;
     s->idle_n++;
-    if (++s->routes_n > ex->config.hosts_max)
+    if (++s->routes_n > ex->config.hosts_max && s->idle_n > 1)
         route_free(s, TAILQ_FIRST(&s->idle));
     return r;
 }
@@ -171,7 +192,7 @@ static bool route_evict(struct executor *ex, struct host *h)
 }
 
 /* The key of a route is its pattern and a zero byte.  For short time limits their binary order of magnitude
- * and the namespace follow. */
+ * and the namespace follow; so they do for the route that takes what has no other. */
 static struct route *route_get(struct executor *ex, const struct place *place, struct assent_bytes ns,
                                uint32_t timeout_ms)
 {
@@ -186,8 +207,8 @@ static struct route *route_get(struct executor *ex, const struct place *place, s
     for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
         size_t size = place_write_pattern(place, levels[i].segments, text);
         text[size++] = 0;
-        if (impatient) {
-            text[size++] = (char)__builtin_clz(timeout_ms);
+        if (impatient || levels[i].segments == 0) {
+            text[size++] = (char)(impatient ? __builtin_clz(timeout_ms) : 32);
             memcpy(text + size, ns.base, ns.size);
             size += ns.size;
         }
@@ -195,7 +216,7 @@ static struct route *route_get(struct executor *ex, const struct place *place, s
         if (h != NULL && (r = entry_find(&ex->schedule, &h->entry, key)) != NULL)
             break;
         if (h == NULL || h->routes_n < levels[i].routes_max || route_evict(ex, h)) {
-            r = route_add(ex, h, name, key);
+            r = route_add(ex, h, name, key, ns);
             break;
         }
     }
@@ -208,9 +229,8 @@ static struct route *route_get(struct executor *ex, const struct place *place, s
 
 static struct tenant *tenant_hold(struct schedule *s, struct entry *owner, struct assent_bytes ns)
 {
-    char text[1 + ASSENT_NAME_BYTES_MAX] = {1}; /* no host or route begins with this byte */
-    memcpy(text + 1, ns.base, ns.size);
-    const struct assent_bytes key = {(const uint8_t *)text, 1 + ns.size};
+    uint8_t text[TENANT_KEY_BYTES];
+    const struct assent_bytes key = make_tenant_key(text, ns);
     struct tenant *t = entry_find(s, owner, key);
     t = t != NULL ? t : entry_add(s, owner, key, sizeof(*t));
     t->entry.users++;
@@ -265,7 +285,7 @@ struct flow *flow_get(struct executor *ex, const struct place *place, const stru
     memcpy(text + sizeof(number), ns.base, ns.size);
     const struct assent_bytes key = {text, sizeof(number) + ns.size};
     struct flow *f = entry_find(s, &r->entry, key);
-    if (f == NULL && s->flows_n < FLOWS_PER_ROUTE * ex->config.hosts_max)
+    if (f == NULL && tenant_may_add(s, ns, (uint64_t)FLOWS_PER_ROUTE * ex->config.hosts_max, s->flows_n))
         f = flow_add(ex, r, key, ns);
     if (f != NULL)
         f->limit = limit;

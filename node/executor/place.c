@@ -50,6 +50,12 @@ void place_of(struct assent_bytes url, struct place *place)
     place->size = place->host_size + (uint32_t)mask_credentials(plain, path).size;
 }
 
+bool place_has_prefix(struct assent_bytes place, struct assent_bytes prefix, bool whole_host)
+{
+    return place.size >= prefix.size && memcmp(place.base, prefix.base, prefix.size) == 0 &&
+           (!whole_host || place.size == prefix.size || place.base[prefix.size] == '/');
+}
+
 static bool is_id(const char *segment, size_t size)
 {
     size_t digits = 0;

@@ -2,6 +2,7 @@
 #ifndef NODE_PLACE_H
 #define NODE_PLACE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,6 +19,9 @@ struct place {
 };
 
 void place_of(struct assent_bytes url, struct place *place);
+
+/* Does the text of a place begin with that of a prefix?  `whole_host`: the prefix has no path. */
+bool place_has_prefix(struct assent_bytes place, struct assent_bytes prefix, bool whole_host);
 
 /* Write the first `segments` segments of the path, with an asterisk for each that looks like an id: all
  * digits, or at least four of them.  Returns the size. */

@@ -18,6 +18,8 @@
 #define NEW_WEIGHT          4u
 /* This part of the executor's capacity is kept for flows with few calls, unless the limit was configured. */
 #define RESERVE_DIVISOR 8u
+/* A namespace may have this many calls in progress for each slot that is still free. */
+#define CALLS_PER_FREE_SLOT 32u
 /* Work of one round, about: calls started, flows compared, bytes of payloads copied or decrypted. */
 #define ROUND_STARTS      256u
 #define ROUND_COMPARISONS 65536u
@@ -26,6 +28,7 @@
 void schedule_init(struct schedule *s)
 {
     TAILQ_INIT(&s->hosts);
+    s->paused_us = INT64_MAX;
     TAILQ_INIT(&s->idle);
     for (int i = 0; i < FLOW_LIST_NR; i++)
         TAILQ_INIT(&s->flows[i]);
@@ -46,6 +49,11 @@ void schedule_clear(struct executor *ex)
     s->limits = NULL;
     s->limits_n = s->seeking = s->load = s->slow_calls = 0;
     s->limits_revision = 0;
+    free(s->pauses);
+    s->pauses = NULL;
+    s->pauses_n = 0;
+    s->pauses_revision = 0;
+    s->paused_us = INT64_MAX;
 }
 
 static void flow_move(struct schedule *s, struct flow *f, enum flow_list to)
@@ -202,7 +210,8 @@ static bool executor_allows(const struct executor *ex, const struct flow *f)
 {
     if (ex->config.in_flight_max != 0 || !slots_are_scarce(ex))
         return count_free_slots(ex) > 0;
-    return (uint64_t)f->calling * f->tenant->entry.users < count_free_slots(ex);
+    return (uint64_t)f->calling * f->tenant->entry.users < count_free_slots(ex) &&
+           f->tenant->calling < (uint64_t)CALLS_PER_FREE_SLOT * count_free_slots(ex);
 }
 
 static bool flow_may_start(struct executor *ex, struct flow *f, uint64_t *wake_ms)
@@ -249,6 +258,7 @@ void flow_take_slot(struct executor *ex, struct flow *f, struct call *c, const s
                             .answers = f->route->window.answers};
     f->turn = ++ex->schedule.starts;
     f->calling++;
+    f->tenant->calling++;
     f->route->calling++;
     f->host->calling++;
     ex->schedule.load += c->slot.weight;
@@ -266,6 +276,7 @@ void flow_release_slot(struct executor *ex, struct call *c)
     struct flow *f = c->flow;
     assert(f->calling > 0);
     f->calling--;
+    f->tenant->calling--;
     f->route->calling--;
     f->host->calling--;
     f->host->shedding.calling -= f->route->sheds;
@@ -293,6 +304,14 @@ static uint64_t rank_flow(const struct flow *f, bool scarce)
     return f->calling * flows * (f->queues[PRIORITY_STARTED].n > 0 ? 1 : NEW_WEIGHT);
 }
 
+/* Between flows of equal rank.  A namespace with many idle paths must not win each scarce slot by its turn. */
+static bool goes_before(const struct flow *f, const struct flow *other, bool scarce)
+{
+    if (scarce && f->tenant->calling != other->tenant->calling)
+        return f->tenant->calling < other->tenant->calling;
+    return f->turn < other->turn;
+}
+
 /* The flow that goes next; those that cannot leave the list.  NULL: it is empty. */
 static struct flow *pick_flow(struct executor *ex, struct flow **ready, uint64_t *wake_ms, uint32_t *compared)
 {
@@ -305,7 +324,7 @@ static struct flow *pick_flow(struct executor *ex, struct flow **ready, uint64_t
             continue;
         }
         const uint64_t rank = rank_flow(f, scarce);
-        if (best == NULL || rank < best_rank || (rank == best_rank && f->turn < best->turn)) {
+        if (best == NULL || rank < best_rank || (rank == best_rank && goes_before(f, best, scarce))) {
             best = f;
             best_rank = rank;
         }

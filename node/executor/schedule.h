@@ -13,6 +13,7 @@
  *   host.c        finds, creates and forgets these objects; circuit breakers
  *   schedule.c    queues, and the choice among the flows
  *   call_limit.c  the operator's limits for URL prefixes
+ *   pause.c       the operator's pauses
  *
  * Decisions depend only on the order of events and on the loop's time, so the simulator can replay them. */
 #ifndef NODE_SCHEDULE_H
@@ -31,6 +32,7 @@
 #define SLOW_CALL_US     100000u
 
 struct call;
+struct pause;
 
 /* First member of everything in the scheduler's hash table. */
 struct entry {
@@ -79,6 +81,7 @@ struct route {
 /* A namespace, as a whole or at one host. */
 struct tenant {
     struct entry entry;
+    uint32_t calling; /* of the whole */
 };
 
 enum priority { PRIORITY_STARTED, PRIORITY_NEW, PRIORITY_NR };
@@ -143,6 +146,10 @@ struct schedule {
     struct call_limit *limits; /* longest prefix first */
     uint32_t limits_n;
     uint64_t limits_revision;
+    struct pause *pauses;
+    uint32_t pauses_n;
+    uint64_t pauses_revision;
+    int64_t paused_us; /* due time of the first piece of work that a pause has held back; INT64_MAX: none */
 };
 
 /* ---- host.c ---- */
@@ -205,5 +212,12 @@ struct call_limit *call_limit_find(const struct schedule *s, struct assent_bytes
 bool call_limit_allows(const struct call_limit *limit, uint64_t now_ms, uint64_t *wake_ms);
 void call_limit_take(struct call_limit *limit, uint64_t now_ms);
 void call_limit_release(struct call_limit *limit);
+
+/* ---- pause.c ---- */
+
+/* Load the pauses from the state if they have changed. */
+void pauses_refresh(struct executor *ex);
+/* Must this loaded work wait?  It is found again after the next change of the pauses. */
+bool pauses_hold(struct executor *ex, const struct place *place, const struct sm_work *work);
 
 #endif /* NODE_SCHEDULE_H */

@@ -760,7 +760,7 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
     if (special == 0) {
         int status = upgrade_check(&node->upgrade, bytes);
         if (status == ASSENT_OK)
-            status = room_check_bytes(node, bytes);
+            status = room_check(node, bytes, &call->why);
         if (status != ASSENT_OK)
             return status;
         if (is_refused(call, bytes))

@@ -58,7 +58,7 @@ typedef void (*leader_call_cb)(struct leader_call *call, int status, struct asse
 struct leader_call {
     void *data;
     uint64_t index, term;
-    const char *why; /* a sentence about what leader_call_start() returned, static; NULL: none */
+    const char *why; /* a sentence about what leader_call_start() returned; use it at once; NULL: none */
     /* private */
     struct node *node;
     leader_call_cb cb;

@@ -1,9 +1,15 @@
-/* Levels of a filling state, and the commands that each level refuses. */
+/* Levels of a filling state, and the commands that each level or a quota refuses. */
 #include "node/replica/room.h"
 
-#include "node/replica/context.h"
+#include <sys/param.h>
 
-#define LOOK_MS 1000
+#include "common/codec/command.h"
+#include "common/share.h"
+#include "node/replica/context.h"
+#include "statemachine/quota.h"
+
+#define LOOK_MS   1000
+#define REPORT_MS 10000
 /* Percent of the limit from which each level holds; a level ends 5 points below. */
 #define SCARCE_PERCENT 80
 #define NONE_PERCENT   100
@@ -53,26 +59,43 @@ void room_look(struct node *node)
         tell(node, before);
 }
 
-int room_check(struct node *node, uint32_t type)
+static bool has_space(struct node *node, struct assent_bytes command)
 {
-    struct room *room = &node->room;
-    const struct schema *schema = command_schema(type);
+    const struct room *room = &node->room;
+    const struct schema *schema = command_schema(command_type(command));
     const enum command_effect effect = schema != NULL ? schema->effect : EFFECT_BEGINS;
-    const bool refused = (room->level == ROOM_NONE && effect == EFFECT_BEGINS) ||
-                         (room->level == ROOM_OVER && effect != EFFECT_FREES);
-    room->refused += refused;
-    return refused ? ASSENT_NO_SPACE : ASSENT_OK;
+    if (room->level < ROOM_NONE || effect == EFFECT_FREES)
+        return true;
+    if (room->level == ROOM_OVER)
+        return false;
+    if (!node_sm_enter(node))
+        return effect == EFFECT_DECIDES;
+    /* Submitting a message that was not prepared begins it.  The level outlasts the limit by a few points. */
+    const uint64_t used = MAX(room->used, room->limit);
+    const bool admitted =
+        (effect == EFFECT_DECIDES && !sm_begins_transaction(node->sm, command)) ||
+        share_admits(room->limit, used, used * sm_measure_share(node->sm, command) / SM_SHARE_ALL);
+    node_sm_leave(node);
+    return admitted;
 }
 
-int room_check_bytes(struct node *node, struct assent_bytes bytes)
+int room_check(struct node *node, struct assent_bytes command, const char **why)
 {
-    struct codec_arena arena;
-    struct command command;
-    char why[128];
-    if (node->room.level < ROOM_NONE)
+    struct room *room = &node->room;
+    if (!has_space(node, command)) {
+        room->refused++;
+        return ASSENT_NO_SPACE;
+    }
+    if (!node->ready || !node_sm_enter(node)) /* its state may be behind; apply checks again */
         return ASSENT_OK;
-    codec_arena_init(&arena);
-    int status = command_decode(&arena, bytes, false, false, &command, why, sizeof why);
-    codec_arena_close(&arena);
-    return status != ASSENT_OK ? status : room_check(node, command.type);
+    const int status = sm_check_quota(node->sm, command, node_elapsed_us(node), room->why, sizeof room->why);
+    node_sm_leave(node);
+    if (status == ASSENT_OK)
+        return status;
+    if (uv_now(node->loop) >= room->next_report_ms) {
+        room->next_report_ms = uv_now(node->loop) + REPORT_MS;
+        log_write(&node->logger, LOG_WARNING, "quota_reached", "reason=%s", room->why);
+    }
+    *why = room->why;
+    return status;
 }

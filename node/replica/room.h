@@ -2,7 +2,8 @@
  *
  * A replica that cannot write its state is lost, and replicas fill up together.  So the leader
  * stops taking commands that begin something before that happens.  Decisions, reports and
- * clean-up go on: they end transactions, and what has ended is removed after its retention. */
+ * clean-up go on: they end transactions, and what has ended is removed after its retention.
+ * Namespaces with a small part of the state go on in a reserve above the limit (common/share.h). */
 #ifndef NODE_ROOM_H
 #define NODE_ROOM_H
 
@@ -25,14 +26,15 @@ struct room {
     enum room_level level;
     uint64_t refused; /* commands */
     /* private */
-    uint64_t next_ms; /* time of the next look */
+    uint64_t next_ms;        /* time of the next look */
+    uint64_t next_report_ms; /* from when another refusal by a quota is logged */
+    char why[256];
 };
 
 /* The state may have grown: looks once a second at most. */
 void room_look(struct node *node);
-/* May a command of this type be proposed?  OK or NO_SPACE. */
-int room_check(struct node *node, uint32_t type);
-/* The same for an encoded command. */
-int room_check_bytes(struct node *node, struct assent_bytes command);
+/* May the encoded command be proposed?  OK, NO_SPACE, or QUOTA_EXCEEDED with a message in `*why`, which is
+ * valid until the next call. */
+int room_check(struct node *node, struct assent_bytes command, const char **why);
 
 #endif /* NODE_ROOM_H */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/codec/service_url.h"
-#include "statemachine/apply_admin.h"
+#include "statemachine/admin/call_limits.h"
 #include "statemachine/audit.h"
 #include "statemachine/sm.h"
 
@@ -88,8 +88,7 @@ static uint32_t find_limit(const struct limits *l, struct assent_bytes prefix, b
     return i;
 }
 
-/* The command's prefix with scheme and host in lower case, in `text`. */
-static int parse_prefix(struct apply *a, char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1])
+int call_limit_parse_prefix(struct apply *a, char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1])
 {
     static const char *const schemes[] = {"http://", "https://", "grpc://", "grpcs://"};
     const struct assent_bytes given = arg_bytes(a->command, CALL_LIMIT_PREFIX);
@@ -131,7 +130,7 @@ int call_limit_put(struct apply *a)
     char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1], subject[sizeof(text) + 64];
     struct limits l;
     bool found;
-    int rv = parse_prefix(a, text);
+    int rv = call_limit_parse_prefix(a, text);
     if (rv != ASSENT_OK)
         return rv;
     const struct sm_call_limit limit = {.prefix = bytes_of(text),
@@ -160,7 +159,7 @@ int call_limit_remove(struct apply *a)
     char text[CALL_LIMIT_PREFIX_BYTES_MAX + 1];
     struct limits l;
     bool found;
-    int rv = parse_prefix(a, text);
+    int rv = call_limit_parse_prefix(a, text);
     if (rv != ASSENT_OK)
         return rv;
     l.n = load_limits(a->txn, l.rows);

@@ -7,6 +7,7 @@
 #include "statemachine/apply_admin.h"
 #include "statemachine/timer.h"
 #include "statemachine/transactions/txn.h"
+#include "statemachine/usage.h"
 
 /* META: there while polling is off. */
 static const char polling_off[] = "test_polling_off";
@@ -78,7 +79,7 @@ static void table_empty(struct store_txn *store, enum store_table table)
         struct store_key gone;
         key_init(&gone);
         key_tail(&gone, key);
-        store_del(store, table, key_bytes(&gone));
+        usage_del(store, table, key_bytes(&gone));
     }
 }
 

@@ -3,6 +3,7 @@
 #include "statemachine/clocks/domain.h"
 
 #include "statemachine/store/row.h"
+#include "statemachine/usage.h"
 
 #define REGISTRY 0
 
@@ -77,7 +78,7 @@ void domain_save(struct domain *d, struct store_txn *txn)
         row_put_bytes(&row, m->name);
     }
     struct store_key key;
-    store_put(txn, STORE_VECTORS, row_key(&key, d->clock, REGISTRY, 0), row_written(&row));
+    usage_put(txn, STORE_VECTORS, row_key(&key, d->clock, REGISTRY, 0), row_written(&row));
     d->dirty = false;
     d->exists = true;
 }
@@ -136,7 +137,7 @@ void domain_counts_save(const struct domain *d, struct store_txn *txn, enum doma
     }
     struct store_key key;
     uint64_t owner = kind == DOMAIN_BASE ? 0 : d->members[i].number;
-    store_put(txn, STORE_VECTORS, row_key(&key, d->clock, (uint8_t)kind, owner), row_written(&row));
+    usage_put(txn, STORE_VECTORS, row_key(&key, d->clock, (uint8_t)kind, owner), row_written(&row));
 }
 
 void domain_seen(const struct domain *d, struct store_txn *txn, uint32_t i, struct domain_counts *out)
@@ -257,8 +258,8 @@ static void record_forget(struct domain *d, struct store_txn *txn)
     assert(named);
     name_key(&key, d, name); /* copies the name before the store is written */
     if (newest == d->oldest)
-        store_del(txn, STORE_VECTOR_EPOCHS, key_bytes(&key));
-    store_del(txn, STORE_VECTOR_EPOCHS, record_key(&key, d, d->oldest));
+        usage_del(txn, STORE_VECTOR_EPOCHS, key_bytes(&key));
+    usage_del(txn, STORE_VECTOR_EPOCHS, record_key(&key, d, d->oldest));
 }
 
 static void drop(struct domain *d, struct store_txn *txn, uint32_t i)
@@ -270,12 +271,12 @@ static void drop(struct domain *d, struct store_txn *txn, uint32_t i)
     struct row_writer row = {bytes, 0, sizeof bytes};
     row_put_u64(&row, m->final);
     row_put_bytes(&row, m->name);
-    store_put(txn, STORE_VECTOR_EPOCHS, record_key(&key, d, d->epoch), row_written(&row));
+    usage_put(txn, STORE_VECTOR_EPOCHS, record_key(&key, d, d->epoch), row_written(&row));
     row.size = 0;
     row_put_u64(&row, d->epoch);
-    store_put(txn, STORE_VECTOR_EPOCHS, name_key(&key, d, m->name), row_written(&row));
-    store_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SEEN, m->number));
-    store_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SHOWN, m->number));
+    usage_put(txn, STORE_VECTOR_EPOCHS, name_key(&key, d, m->name), row_written(&row));
+    usage_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SEEN, m->number));
+    usage_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SHOWN, m->number));
     if (d->epoch - d->oldest > DOMAIN_EPOCHS_KEPT)
         record_forget(d, txn);
     memmove(&d->members[i], &d->members[i + 1], (d->n - i - 1) * sizeof d->members[0]);

@@ -6,6 +6,7 @@
 #include "statemachine/apply_clocks.h"
 #include "statemachine/audit.h"
 #include "statemachine/store/row.h"
+#include "statemachine/usage.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 #define PARTS_MAX          2
@@ -107,7 +108,7 @@ static uint32_t remove_part(struct apply *a, enum store_table table, struct asse
          there && starts_with(key, key_bytes(&prefix)); there = store_cursor_next(&cursor, &key, &value)) {
         key_init(&found);
         key_tail(&found, key); /* the key is the store's until it is written */
-        store_del(a->txn, table, key_bytes(&found));
+        usage_del(a->txn, table, key_bytes(&found));
         n++;
     }
     store_cursor_close(&cursor);
@@ -125,7 +126,7 @@ int inventory_remove(struct apply *a)
         return no_kind(a);
     if (kind->heads == STORE_LAMPORT && bytes_equal(name, bytes_of("default")))
         return refuse(a, ASSENT_CONFLICT, "the clock \"default\" stamps events, and must not go back");
-    uint32_t removed = store_del(a->txn, kind->heads, name);
+    uint32_t removed = usage_del(a->txn, kind->heads, name);
     for (uint32_t i = 0; i < kind->parts_n; i++)
         removed += remove_part(a, kind->parts[i], name);
     if (removed == 0)

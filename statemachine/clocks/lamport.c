@@ -3,6 +3,7 @@
 #include "common/planted.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
+#include "statemachine/usage.h"
 
 /* The clock a call without a name means; timestamp events are stamped by it too. */
 static const char default_name[] = CLOCK_DEFAULT_NAME;
@@ -25,7 +26,7 @@ static void save(struct store_txn *txn, struct assent_bytes clock, uint64_t valu
     uint8_t bytes[8];
     struct row_writer row = {bytes, 0, sizeof bytes};
     row_put_u64(&row, value);
-    store_put(txn, STORE_LAMPORT, clock, row_written(&row));
+    usage_put(txn, STORE_LAMPORT, clock, row_written(&row));
 }
 
 /* `first`..`value` is what the call owns; a read owns nothing and has no `first`. */

@@ -4,6 +4,7 @@
 #include "common/planted.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
+#include "statemachine/usage.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {
     [OBJECT_SIBLINGS] = "siblings",
@@ -90,7 +91,7 @@ void object_save(const struct object *o, struct store_txn *txn)
         row_put_u64(&row, o->siblings[i].position);
         row_put_u32(&row, o->siblings[i].size);
     }
-    store_put(txn, STORE_VERSIONS, o->name, row_written(&row));
+    usage_put(txn, STORE_VERSIONS, o->name, row_written(&row));
 }
 
 /* ---- what was seen ---- */
@@ -179,9 +180,9 @@ static void record_put(struct apply *a, const struct object *o, enum object_op o
     row_put_u64(&row, (uint64_t)a->now_us);
     put_dot(&row, dot);
     row_put_vector(&row, past);
-    store_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 0), row_written(&row));
+    usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 0), row_written(&row));
     if (value.size > 0)
-        store_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 1), value);
+        usage_put(a->txn, STORE_VERSION_HISTORY, history_key(&key, o, a->position, 1), value);
 }
 
 void object_record(const struct object *o, struct store_txn *txn, uint64_t position, struct record *out)
@@ -258,8 +259,8 @@ void object_trim(struct object *o, struct store_txn *txn)
         struct store_key key;
         if (is_sibling(o, positions[i]))
             continue;
-        store_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 0));
-        store_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 1));
+        usage_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 0));
+        usage_del(txn, STORE_VERSION_HISTORY, history_key(&key, o, positions[i], 1));
         o->recorded--;
     }
 }

@@ -12,6 +12,7 @@
 #include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
 #include "statemachine/timer.h"
+#include "statemachine/usage.h"
 
 #define INACTIVE_MS 10000
 #define FAILED_MS   30000
@@ -75,7 +76,7 @@ static void entry_save(struct store_txn *txn, struct assent_bytes name, const st
     row_put_bytes(&w, e->address);
     row_put_bytes(&w, e->metadata);
     struct store_key k = node_key(ENTRY, name);
-    store_put(txn, STORE_NODES, key_bytes(&k), row_written(&w));
+    usage_put(txn, STORE_NODES, key_bytes(&k), row_written(&w));
 }
 
 static struct pulse pulse_load(struct store_txn *txn, struct assent_bytes name)
@@ -98,7 +99,7 @@ static void pulse_save(struct store_txn *txn, struct assent_bytes name, const st
     row_put_u64(&w, (uint64_t)p->timer_us);
     row_put_u8(&w, (uint8_t)p->status);
     struct store_key k = node_key(PULSE, name);
-    store_put(txn, STORE_NODES, key_bytes(&k), row_written(&w));
+    usage_put(txn, STORE_NODES, key_bytes(&k), row_written(&w));
 }
 
 static void timer_move(struct store_txn *txn, struct assent_bytes name, struct pulse *p, int64_t due_us)
@@ -189,8 +190,8 @@ int node_remove(struct apply *a)
     struct pulse p = pulse_load(a->txn, name);
     timer_move(a->txn, name, &p, 0);
     struct store_key entry = node_key(ENTRY, name), pulse = node_key(PULSE, name);
-    store_del(a->txn, STORE_NODES, key_bytes(&entry));
-    store_del(a->txn, STORE_NODES, key_bytes(&pulse));
+    usage_del(a->txn, STORE_NODES, key_bytes(&entry));
+    usage_del(a->txn, STORE_NODES, key_bytes(&pulse));
     codec_map(a->out, 1);
     codec_pair_text(a->out, "node", name);
     return ASSENT_OK;

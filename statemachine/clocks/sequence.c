@@ -4,6 +4,7 @@
  * no gap; and with a session or an Idempotency-Key a retry gets the numbers it got before. */
 #include "statemachine/apply_clocks.h"
 #include "statemachine/store/row.h"
+#include "statemachine/usage.h"
 
 static uint64_t load(struct store_txn *txn, struct assent_bytes name)
 {
@@ -23,7 +24,7 @@ int sequence_next(struct apply *a)
     uint8_t room[8];
     struct row_writer w = {room, 0, sizeof room};
     row_put_u64(&w, last + count);
-    store_put(a->txn, STORE_SEQUENCES, name, row_written(&w));
+    usage_put(a->txn, STORE_SEQUENCES, name, row_written(&w));
     codec_map(a->out, 3);
     codec_pair_text(a->out, "name", name);
     codec_pair_uint(a->out, "first", last + 1);

@@ -19,6 +19,7 @@
 #include "statemachine/archive_queue.h"
 #include "statemachine/clocks/event_vectors.h"
 #include "statemachine/store/row.h"
+#include "statemachine/usage.h"
 
 /* Rows of events kept (an event takes one, with data two); beyond, the oldest events go.  Tests
  * build with fewer. */
@@ -130,12 +131,12 @@ static void event_put(const struct event *e, struct store_txn *txn, struct assen
     row_put_bytes(&row, e->type);
     row_put_bytes(&row, e->business);
     row_put(&row, vectors.base, vectors.size);
-    store_put(txn, STORE_EVENTS, event_key(&key, e->id, 0), row_written(&row));
+    usage_put(txn, STORE_EVENTS, event_key(&key, e->id, 0), row_written(&row));
     if (data.size > 0)
-        store_put(txn, STORE_EVENTS, event_key(&key, e->id, 1), data);
+        usage_put(txn, STORE_EVENTS, event_key(&key, e->id, 1), data);
     for (enum index_by by = BY_TIME; by <= BY_BUSINESS; by++)
         if (by == BY_TIME || index_value(e, by).size > 0)
-            store_put(txn, STORE_EVENT_INDEX, index_key(&key, by, index_value(e, by), e->time_us), e->id);
+            usage_put(txn, STORE_EVENT_INDEX, index_key(&key, by, index_value(e, by), e->time_us), e->id);
 }
 
 /* Remove the oldest event; false: there is none, or the archive lacks it. */
@@ -160,9 +161,9 @@ static bool remove_oldest(struct store_txn *txn)
     if (!any || archive_needs_position(txn, e.position))
         return false;
     for (enum index_by i = BY_TIME; i <= BY_BUSINESS; i++)
-        store_del(txn, STORE_EVENT_INDEX, index_key(&key, i, index_value(&e, i), e.time_us));
-    store_del(txn, STORE_EVENTS, event_key(&key, e.id, 0));
-    store_del(txn, STORE_EVENTS, event_key(&key, e.id, 1));
+        usage_del(txn, STORE_EVENT_INDEX, index_key(&key, i, index_value(&e, i), e.time_us));
+    usage_del(txn, STORE_EVENTS, event_key(&key, e.id, 0));
+    usage_del(txn, STORE_EVENTS, event_key(&key, e.id, 1));
     return true;
 }
 

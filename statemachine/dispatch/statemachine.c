@@ -13,6 +13,7 @@
 
 #include "common/codec/commands/all.h"
 #include "statemachine/admin/hooks.h"
+#include "statemachine/admin/quota_check.h"
 #include "statemachine/apply_admin.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/apply_transactions.h"
@@ -42,6 +43,7 @@ static const timer_fn timer_functions[TIMER_KIND_NR] = {
     [TIMER_RETENTION] = txn_retention, [TIMER_ACKNOWLEDGE] = acknowledge_timer,
     [TIMER_FREEZE] = freeze_timer,     [TIMER_AUDIT] = audit_expire,
     [TIMER_RELEASE] = release_timer,   [TIMER_ARCHIVE] = archive_release_entries,
+    [TIMER_USAGE] = usage_count_rows,
 };
 
 static void run_timer(struct apply *a, enum timer_kind kind, struct assent_bytes id)
@@ -74,6 +76,7 @@ static void load(struct sm *sm)
     sm->names = names_load(read);
     sm->marking = doubt_is_marking(read);
     wall_load(&sm->wall, read);
+    usage_load(&sm->usage, read);
     timers_forget(&sm->timers);
     timers_look(&sm->timers, sm, read);
 }
@@ -181,6 +184,7 @@ void sm_close(struct sm *sm, bool clean)
         return;
     store_close(sm->store, clean);
     session_book_close(sm->sessions);
+    usage_close(&sm->usage);
     codec_arena_close(&sm->arena);
     codec_arena_close(&sm->query_arena);
     codec_writer_close(&sm->results);
@@ -223,7 +227,7 @@ static int execute(struct apply *a)
     codec_list(a->out, 3);
     codec_uint(a->out, ASSENT_OK);
     size_t data = codec_written(a->out).size;
-    int code = commands[a->command->type](a);
+    int code = quota_run_command(a, commands[a->command->type]);
     nest_settle(a);
     if (code == ASSENT_OK) {
         if (codec_written(a->out).size == data)
@@ -253,7 +257,13 @@ static int execute_once(struct sm *sm, struct apply *a)
     case SESSION_EXECUTE:
         break;
     }
+    const uint64_t digest = store_digest(a->txn);
     code = execute(a);
+    /* The same key must work once the quota allows it, and keys of requests without any effect must not fill
+     * the state beyond the quota. */
+    if (a->command->session.kind == SESSION_KEY &&
+        (code == ASSENT_QUOTA_EXCEEDED || (store_digest(a->txn) == digest && quota_is_storage_full(a))))
+        return code;
     if (code == ASSENT_BUSY && a->command->type == COMMAND_BUSINESS_EXECUTE &&
         a->level >= LEVEL_BUSINESS_DATA)
         return code; /* the leader checks its data again and repeats it */
@@ -307,6 +317,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     const int64_t previous_us = sm->place.time_us;
     const bool restores = feature_level_restores(&sm->names, &command);
     sm->place.time_us = time_us;
+    usage_begin(&sm->usage);
     if (!sm->marking && !restores)
         sm->metrics.timers_fired += timers_fire(&sm->timers, &a, command.type == COMMAND_TICK, run_timer);
     a.detail[0] = '\0';
@@ -323,6 +334,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
         restores_record(&a, previous_us, sm->names.incarnation);
     if (command.type == COMMAND_FEATURE_LEVEL)
         sm->marking = doubt_is_marking(txn);
+    usage_end(&a);
     sm->level = a.level;
     sm->names = a.names;
     sm->metrics.commands++;

@@ -25,6 +25,7 @@
 #include "common/planted.h"
 #include "statemachine/audit.h"
 #include "statemachine/timer.h"
+#include "statemachine/usage.h"
 
 static const char token_key[] = "freeze_token";
 
@@ -215,9 +216,9 @@ static void of_change(struct store_txn *store, struct assent_bytes xid, struct a
         row_put_u8(&w, now->state);
         row_put_u8(&w, (uint8_t)now->rank);
         row_put_u64(&w, now->ticket);
-        store_put(store, STORE_FREEZES, key_bytes(&k), row_written(&w));
+        usage_put(store, STORE_FREEZES, key_bytes(&k), row_written(&w));
     } else if (was->state != 0) {
-        store_del(store, STORE_FREEZES, key_bytes(&k));
+        usage_del(store, STORE_FREEZES, key_bytes(&k));
     }
     assert(c.waits <= c.rows && c.rows - c.locks <= FREEZES_PER_TXN_MAX);
     counts_save(store, xid, &c);
@@ -419,7 +420,7 @@ static bool lock_remove(struct store_txn *store, struct assent_bytes xid, struct
                                      pair_key(FREEZE_KEY_OF, xid, resource),
                                      key_of(FREEZE_KEY_HEAD, resource)};
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        bool there = store_del(store, STORE_FREEZES, key_bytes(&keys[i]));
+        bool there = usage_del(store, STORE_FREEZES, key_bytes(&keys[i]));
         assert(there);
     }
     return true;

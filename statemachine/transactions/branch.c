@@ -25,6 +25,7 @@
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
+#include "statemachine/usage.h"
 
 #define BIT(n) (1u << (n))
 
@@ -172,7 +173,7 @@ void branch_progress_clear(struct store_txn *store, struct assent_bytes xid, uin
 {
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
-    store_del(store, STORE_BRANCHES, key_bytes(&k));
+    usage_del(store, STORE_BRANCHES, key_bytes(&k));
 }
 
 bool branch_progress_kept(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal)
@@ -209,7 +210,7 @@ void branch_progress_put(struct store_txn *store, struct assent_bytes xid, uint3
         row_put_u8(&w, 1);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
-    store_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+    usage_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
 }
 
 const struct retry_policy *branch_retry(const struct txn *t, const struct branch_plan *p)

@@ -11,6 +11,7 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/usage.h"
 
 /* ---- checking a branch of a command ---- */
 
@@ -320,7 +321,7 @@ static void plan_put(struct store_txn *store, struct assent_bytes xid, uint32_t 
     const struct row_writer w = encode_plan(p, small);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_PLAN, ordinal);
-    store_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+    usage_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
     if (w.base != small)
         free(w.base);
 }
@@ -518,7 +519,7 @@ void branch_add(struct apply *a, struct assent_bytes xid, struct txn *t, const s
         row_put_u32(&w, ordinal);
         struct store_key k;
         name_key(&k, xid, plan->name);
-        store_put(a->txn, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+        usage_put(a->txn, STORE_BRANCHES, key_bytes(&k), row_written(&w));
     }
     t->keeps_results = t->keeps_results || plan->keep_result;
     if (plan->url[plan->forward].size > 0)
@@ -550,7 +551,7 @@ bool branch_remove_below(struct store_txn *store, struct assent_bytes xid, uint8
         struct store_key k;
         key_init(&k);
         key_tail(&k, key);
-        store_del(store, STORE_BRANCHES, key_bytes(&k));
+        usage_del(store, STORE_BRANCHES, key_bytes(&k));
     }
     store_cursor_close(&c);
     return none;

@@ -16,8 +16,9 @@
 #include "statemachine/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_begin.h"
+#include "statemachine/usage.h"
 
-/* Types of all namespaces together. */
+/* Types of all namespaces together, without the reserve of common/share.h. */
 #define BUSINESS_TYPES_MAX 65536
 /* Place of the payload in a branch of a begin and in a step. */
 #define MEMBER_PAYLOAD SAGA_STEP_PAYLOAD
@@ -281,7 +282,7 @@ static void business_save(struct apply *a, const struct store_key *key, enum txn
     row_put_bytes(&w, arguments);
     if (parameters.size > 0)
         row_put_bytes(&w, parameters);
-    store_put(a->txn, STORE_BUSINESS, key_bytes(key), row_written(&w));
+    usage_put(a->txn, STORE_BUSINESS, key_bytes(key), row_written(&w));
     free(w.base);
     codec_writer_close(&encoded);
 }
@@ -300,7 +301,8 @@ int business_put(struct apply *a)
                              sizeof(a->detail)))
         return ASSENT_INVALID;
     bool there = store_get(a->txn, STORE_BUSINESS, key_bytes(&key), &value);
-    if (!there && store_count(a->txn, STORE_BUSINESS) >= BUSINESS_TYPES_MAX)
+    if (!there && !usage_admits(a->txn, USAGE_BUSINESS_TYPES, a->command->session.ns, BUSINESS_TYPES_MAX,
+                                store_count(a->txn, STORE_BUSINESS)))
         return refuse(a, ASSENT_LIMIT, "the catalogue holds %d business types", BUSINESS_TYPES_MAX);
     uint32_t n = arguments_of(&kinds[mode]), members;
     struct codec_writer w;
@@ -335,7 +337,7 @@ int business_remove(struct apply *a)
 {
     struct assent_bytes type = arg_bytes(a->command, BUSINESS_REMOVE_TYPE);
     struct store_key key = business_key(type);
-    if (!store_del(a->txn, STORE_BUSINESS, key_bytes(&key)))
+    if (!usage_del(a->txn, STORE_BUSINESS, key_bytes(&key)))
         return business_not_found(a, type);
     audit_act(a, "business_remove", (struct assent_bytes){NULL, 0}, scoped_name(type, NULL),
               BUSINESS_REMOVE_BY);

@@ -10,6 +10,7 @@
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/two_phase.h"
+#include "statemachine/usage.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */
 
@@ -41,7 +42,7 @@ static void child_put(struct store_txn *store, struct assent_bytes parent, struc
                       uint8_t state)
 {
     struct store_key k = child_key(parent, xid);
-    store_put(store, STORE_TXNS, key_bytes(&k), (struct assent_bytes){&state, 1});
+    usage_put(store, STORE_TXNS, key_bytes(&k), (struct assent_bytes){&state, 1});
 }
 
 uint32_t nest_children(struct store_txn *store, struct assent_bytes parent, struct store_key *out,
@@ -383,12 +384,12 @@ void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t)
         struct store_key *list = children_of(a->txn, xid, t, &n);
         for (uint32_t i = 0; i < n; i++) {
             struct store_key k = child_key(xid, key_bytes(&list[i]));
-            store_del(a->txn, STORE_TXNS, key_bytes(&k));
+            usage_del(a->txn, STORE_TXNS, key_bytes(&k));
         }
         free(list);
     }
     if (t->parent.size > 0) {
         struct store_key k = child_key(t->parent, xid);
-        store_del(a->txn, STORE_TXNS, key_bytes(&k));
+        usage_del(a->txn, STORE_TXNS, key_bytes(&k));
     }
 }

@@ -6,6 +6,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/seata.h"
+#include "statemachine/usage.h"
 
 /* Results in a status; GET /transaction/{xid} has more. */
 #define STATUS_BYTES_MAX (1024u * 1024)
@@ -178,7 +179,7 @@ void result_put(struct store_txn *store, struct assent_bytes xid, uint32_t ordin
     row_put_bytes(&w, r->value);
     struct store_key k;
     branch_key(&k, xid, BRANCH_KEY_RESULT, ordinal);
-    store_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
+    usage_put(store, STORE_BRANCHES, key_bytes(&k), row_written(&w));
     free(w.base);
 }
 

@@ -9,6 +9,7 @@
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/txn_begin.h"
+#include "statemachine/usage.h"
 
 /* All the steps that all steps name: four for each of the largest saga. */
 #define SAGA_EDGES_MAX (4u * ASSENT_BRANCHES_MAX)
@@ -169,7 +170,7 @@ void saga_edges_put(struct apply *a, struct assent_bytes xid, const struct saga_
             row_put_u32(&w, p->behind[k]);
         struct store_key key;
         branch_key(&key, xid, BRANCH_KEY_EDGES, i);
-        store_put(a->txn, STORE_BRANCHES, key_bytes(&key), row_written(&w));
+        usage_put(a->txn, STORE_BRANCHES, key_bytes(&key), row_written(&w));
         free(w.base);
     }
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/usage.h"
 
 #define ROWS_MAX  4096
 #define OTHERS    "*"
@@ -50,7 +51,7 @@ static void row_save(struct store_txn *store, const struct store_key *key, const
     row_put_u64(&w, r->timed);
     row_put_u64(&w, r->sum_us);
     row_put_u64(&w, r->longest_us);
-    store_put(store, STORE_STATISTICS, key_bytes(key), row_written(&w));
+    usage_put(store, STORE_STATISTICS, key_bytes(key), row_written(&w));
 }
 
 static uint64_t *count_of(struct row *r, enum txn_status status)
@@ -71,7 +72,8 @@ void statistics_move(struct apply *a, struct assent_bytes xid, const struct txn 
     row_key(&key, ns, t->mode, t->business_type);
     struct row r = {0};
     bool there = store_get(a->txn, STORE_STATISTICS, key_bytes(&key), &value);
-    if (!there && store_count(a->txn, STORE_STATISTICS) >= ROWS_MAX) {
+    if (!there &&
+        !usage_admits(a->txn, USAGE_STATISTICS, ns, ROWS_MAX, store_count(a->txn, STORE_STATISTICS))) {
         row_key(&key, ns, t->mode, bytes_of(OTHERS));
         there = store_get(a->txn, STORE_STATISTICS, key_bytes(&key), &value);
     }

@@ -8,6 +8,7 @@
 #include "common/codec/mask.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/usage.h"
 
 enum { TOPIC_FORMAT = 1 };
 #define LIST_LIMIT_DEFAULT 100u
@@ -94,7 +95,7 @@ static void topic_save(struct apply *a, struct assent_bytes ns, struct assent_by
     }
     assert(w.size == room);
     struct store_key k = topic_key(ns, name);
-    store_put(a->txn, STORE_TOPICS, key_bytes(&k), row_written(&w));
+    usage_put(a->txn, STORE_TOPICS, key_bytes(&k), row_written(&w));
     free(w.base);
 }
 
@@ -210,7 +211,7 @@ int topic_remove(struct apply *a)
 {
     struct assent_bytes ns, name = scoped_name(arg_bytes(a->command, TOPIC_TOPIC), &ns);
     struct store_key k = topic_key(ns, name);
-    if (!store_del(a->txn, STORE_TOPICS, key_bytes(&k)))
+    if (!usage_del(a->txn, STORE_TOPICS, key_bytes(&k)))
         return topic_not_found(a, name);
     topic_act(a, "topic_remove", name, (struct assent_bytes){NULL, 0}, TOPIC_REMOVE_BY);
     codec_map(a->out, 1);

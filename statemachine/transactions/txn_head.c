@@ -1,6 +1,7 @@
 /* A transaction's rows in the store: the head, rewritten at each step, and the rows beside it,
  * written once.  The keys are in txn.h. */
 #include "statemachine/transactions/txn.h"
+#include "statemachine/usage.h"
 
 enum {
     TXN_FORMAT = 3,
@@ -328,7 +329,7 @@ void txn_row_put(struct store_txn *store, struct assent_bytes xid, enum txn_row_
     assert(kind != TXN_ROW_HEAD && kind != TXN_ROW_CHILD);
     struct store_key k;
     txn_key(&k, xid, kind);
-    store_put(store, STORE_TXNS, key_bytes(&k), value);
+    usage_put(store, STORE_TXNS, key_bytes(&k), value);
 }
 
 struct assent_bytes txn_custom(struct store_txn *store, struct assent_bytes xid)
@@ -341,14 +342,14 @@ void txn_head_put(struct store_txn *store, struct assent_bytes xid, const struct
     uint8_t room[sizeof(t->raw)];
     struct store_key k;
     txn_key(&k, xid, TXN_ROW_HEAD);
-    store_put(store, STORE_TXNS, key_bytes(&k), txn_encode(t, room, sizeof(room)));
+    usage_put(store, STORE_TXNS, key_bytes(&k), txn_encode(t, room, sizeof(room)));
 }
 
 void txn_remove_row(struct store_txn *store, struct assent_bytes xid, enum txn_row_kind kind)
 {
     struct store_key k;
     txn_key(&k, xid, kind);
-    store_del(store, STORE_TXNS, key_bytes(&k));
+    usage_del(store, STORE_TXNS, key_bytes(&k));
 }
 
 void txn_rows_remove(struct store_txn *store, struct assent_bytes xid, const struct txn *t)

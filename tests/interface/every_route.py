@@ -106,6 +106,15 @@ def transactions(c, url):
     c.postSettings(retentionMs=3600000, **why)
     c.postCallLimits(prefix="https://pay.example/charge", concurrency=20, ratePerSecond=100, **why)
     c.getCallLimits()
+    c.postCallsPause(prefix="https://pay.example/charge", **why)
+    c.postBusinessBusinessTypePause(businessType="refund", **why)
+    c.getPauses()
+    c.postCallsResume(prefix="https://pay.example/charge", **why)
+    c.postBusinessBusinessTypeResume(businessType="refund", **why)
+    c.postQuota(openTransactions=1000, storedBytes=1 << 30, requestsPerSecond=1000, **why)
+    c.getQuota()
+    c.getQuotas(limited=True)
+    c.deleteQuota(**why)
     c.postCallLimitsRemove(prefix="https://pay.example/charge", **why)
 
 

@@ -340,16 +340,159 @@ static void refusals_name_the_bare_xid(void **state)
     assert_null(strstr(sm_detail(h), "red"));
 }
 
+/* ---- usage and quotas ---- */
+
+#define BEGIN_WITH_BRANCH                                                                                    \
+    "{'xid':'t%d','timeoutMs':0,'branches':[{'branch':'a','confirmUrl':'http://h/','cancelUrl':''}]}"
+
+static uint64_t count_stored_bytes(struct sm_harness *h, const char *ns)
+{
+    enter(h, ns);
+    assert_int_equal(sm_ask(h, QUERY_QUOTA, "{}"), ASSENT_OK);
+    return sm_uint(h, "usage.storedBytes");
+}
+
+static void begin_many(struct sm_harness *h, const char *ns, int from, int to)
+{
+    char args[128];
+    enter(h, ns);
+    for (int i = from; i < to; i++) {
+        snprintf(args, sizeof args, BEGIN_WITH_BRANCH, i);
+        ok(h, COMMAND_TXN_BEGIN, args);
+    }
+}
+
+/* "old" and "now" get the same rows, but only "now" is charged for each at once. */
+static void old_rows_are_counted_in_batches_while_others_are_written(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':11}");
+    begin_many(h, "old", 0, 700);
+    h->step_us = 1;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    const uint64_t first_batch = count_stored_bytes(h, "old");
+    assert_false(sm_bool(h, "complete"));
+    for (int i = 700; i < 710; i++) {
+        begin_many(h, "old", i, i + 1);
+        sm_advance(h, 5);
+        if (i == 701)
+            sm_reincarnate(h);
+    }
+    begin_many(h, "now", 0, 710);
+    assert_in_range(first_batch, 1, count_stored_bytes(h, "old") / 2);
+    assert_true(sm_bool(h, "complete"));
+    assert_int_equal(count_stored_bytes(h, "old"), count_stored_bytes(h, "now"));
+}
+
+static void usage_returns_to_zero_when_data_expires(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    ok(h, COMMAND_SESSION_OPEN, "{}");
+    h->session =
+        (struct command_session){.kind = SESSION_SEQUENCE, .client = sm_uint(h, "client"), .sequence = 1};
+    for (int i = 0; i < 2; i++) { /* the second time it is the stored reply */
+        begin_many(h, "red", 0, 1);
+        assert_true(sm_bool(h, "created"));
+    }
+    h->session = (struct command_session){.kind = SESSION_KEY, .key = bytes_of("k"), .ns = bytes_of("red")};
+    ok(h, COMMAND_FREEZE, "{'xid':'t0','resource':'r'}");
+    h->session.kind = SESSION_NONE;
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'t0'}");
+    assert_int_equal(count_stored_bytes(h, ""), 0);
+    assert_true(count_stored_bytes(h, "red") > 0);
+    sm_advance(h, INT64_C(30) * 24 * 3600 * 1000);
+    ok(h, COMMAND_TICK, "{}");
+    assert_int_equal(count_stored_bytes(h, "red"), 0);
+    ok(h, COMMAND_LAMPORT_TICK, "{'clock':'c'}");
+    assert_true(count_stored_bytes(h, "") > 0);
+}
+
+static void apply_refuses_new_work_and_stores_no_useless_key(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    begin_many(h, "red", 0, 1);
+    assert_int_equal(sm_run(h, COMMAND_QUOTA_PUT, "{}"), ASSENT_INVALID);
+    ok(h, COMMAND_QUOTA_PUT, "{'storedBytes':1}");
+    begin_many(h, "red", 0, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'child','parent':'t0'}");
+    const uint64_t before = count_stored_bytes(h, "red");
+    h->session = (struct command_session){.kind = SESSION_KEY, .key = bytes_of("k"), .ns = bytes_of("red")};
+    assert_int_equal(sm_run(h, COMMAND_TXN_COMMIT, "{'xid':'none'}"), ASSENT_TXN_NOT_FOUND);
+    assert_int_equal(sm_run(h, COMMAND_LAMPORT_TICK, "{'clock':'c'}"), ASSENT_QUOTA_EXCEEDED);
+    assert_int_equal(sm_run(h, COMMAND_TXN_BEGIN, "{}"), ASSENT_QUOTA_EXCEEDED);
+    h->session.kind = SESSION_NONE;
+    assert_int_equal(count_stored_bytes(h, "red"), before);
+    ok(h, COMMAND_QUOTA_REMOVE, "{}");
+    assert_int_equal(sm_run(h, COMMAND_QUOTA_REMOVE, "{}"), ASSENT_NOT_FOUND);
+    ok(h, COMMAND_TXN_BEGIN, "{}");
+}
+
+static void full_statistics_have_rows_for_another_namespace(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[128];
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    for (int i = 0; i <= 4097; i++) {
+        enter(h, i < 4097 ? "hog" : "calm");
+        snprintf(args, sizeof args, "{'businessType':'b%d','timeoutMs':1}", i);
+        ok(h, COMMAND_TXN_BEGIN, args);
+    }
+    ok(h, COMMAND_TICK, "{}");
+    assert_int_equal(sm_ask(h, QUERY_STATISTICS, "{}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "types.0.businessType"), "b4097");
+    enter(h, "hog");
+    assert_int_equal(sm_ask(h, QUERY_STATISTICS, "{'businessType':'*'}"), ASSENT_OK);
+    assert_int_equal(sm_uint(h, "total"), 1);
+}
+
+static void a_full_catalogue_admits_another_namespace(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[128];
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    for (int i = 0; i <= 65537; i++) {
+        enter(h, i < 65537 ? "hog" : "calm");
+        snprintf(args, sizeof args, "{'businessType':'%d','mode':'SAGA','steps':[{'actionUrl':'http://h/'}]}",
+                 i);
+        assert_int_equal(sm_run(h, COMMAND_BUSINESS_PUT, args), i == 65536 ? ASSENT_LIMIT : ASSENT_OK);
+    }
+}
+
+static void a_flood_of_sessions_spares_another_identity(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':12}");
+    ok(h, COMMAND_SESSION_OPEN, "{'by':'calm'}");
+    const uint64_t oldest = sm_uint(h, "client");
+    for (int i = 0; i < 65540; i++)
+        ok(h, COMMAND_SESSION_OPEN, "{'by':'hog'}");
+    h->session = (struct command_session){.kind = SESSION_SEQUENCE, .client = oldest, .sequence = 1};
+    ok(h, COMMAND_TXN_BEGIN, "{}");
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     static const struct CMUnitTest tests[] = {
-        T(equal_xids_are_different_transactions),     T(a_name_cannot_reach_into_a_namespace),
-        T(listings_and_counts_show_their_own),        T(the_oldest_unfinished_is_of_any_namespace),
-        T(equal_resources_are_different_resources),   T(pages_of_resources_pass_over_other_namespaces),
-        T(equal_idempotency_keys_are_different_keys), T(refusals_name_the_bare_xid),
-        T(namespaces_in_use_are_listed_in_pages),     T(a_summary_counts_its_own_namespace),
+        T(equal_xids_are_different_transactions),
+        T(a_name_cannot_reach_into_a_namespace),
+        T(listings_and_counts_show_their_own),
+        T(the_oldest_unfinished_is_of_any_namespace),
+        T(equal_resources_are_different_resources),
+        T(pages_of_resources_pass_over_other_namespaces),
+        T(equal_idempotency_keys_are_different_keys),
+        T(refusals_name_the_bare_xid),
+        T(namespaces_in_use_are_listed_in_pages),
+        T(a_summary_counts_its_own_namespace),
         T(a_summary_says_when_its_scan_was_cut),
+        T(old_rows_are_counted_in_batches_while_others_are_written),
+        T(usage_returns_to_zero_when_data_expires),
+        T(apply_refuses_new_work_and_stores_no_useless_key),
+        T(full_statistics_have_rows_for_another_namespace),
+        T(a_full_catalogue_admits_another_namespace),
+        T(a_flood_of_sessions_spares_another_identity),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,6 +35,35 @@ static const struct field call_limit_remove_fields[] = {
     WHO_AND_WHY(CALL_LIMIT_REMOVE_BY),
     END,
 };
+static const struct field call_pause_fields[] = {
+    [PAUSE_TARGET] = TEXT("prefix", REQ, CALL_LIMIT_PREFIX_BYTES_MAX),
+    WHO_AND_WHY(PAUSE_BY),
+    END,
+};
+#define call_resume_fields call_pause_fields
+static const struct field business_pause_fields[] = {
+    [PAUSE_TARGET] = NAME("businessType", REQ),
+    WHO_AND_WHY(PAUSE_BY),
+    END,
+};
+#define business_resume_fields business_pause_fields
+static const struct field query_pauses_fields[] = {END};
+#define QUOTA_MAX ((UINT64_C(1) << 53) - 1) /* every JSON reader keeps it */
+static const struct field quota_put_fields[] = {
+    [QUOTA_PUT_OPEN_TRANSACTIONS] = UINT("openTransactions", 0, QUOTA_MAX),
+    [QUOTA_PUT_STORED_BYTES] = UINT("storedBytes", 0, QUOTA_MAX),
+    [QUOTA_PUT_REQUESTS_PER_SECOND] = UINT("requestsPerSecond", 0, QUOTA_MAX),
+    WHO_AND_WHY(QUOTA_PUT_BY),
+    END,
+};
+static const struct field quota_remove_fields[] = {WHO_AND_WHY(QUOTA_REMOVE_BY), END};
+static const struct field query_quota_fields[] = {END};
+static const struct field query_quotas_fields[] = {
+    [QUERY_QUOTAS_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
+    [QUERY_QUOTAS_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
+    [QUERY_QUOTAS_LIMITED] = BOOL("limited", 0),
+    END,
+};
 static const struct field archive_put_fields[] = {
     [ARCHIVE_PUT_RESOURCE] = DATABASE(REQ),
     [ARCHIVE_PUT_SCHEMA] = TEXT("schema", 0, ARCHIVE_SCHEMA_BYTES_MAX),

@@ -32,6 +32,14 @@
     /* concurrency and rate of the calls to a URL prefix; calls have to go on for room to be made */ \
     X(COMMAND_CALL_LIMIT_PUT, 87, call_limit_put, FOR_ALL(OPERATOR), 8, EFFECT_DECIDES) \
     X(COMMAND_CALL_LIMIT_REMOVE, 88, call_limit_remove, FOR_ALL(OPERATOR), 8, EFFECT_FREES) \
+    /* statemachine/pause.h */ \
+    X(COMMAND_CALL_PAUSE, 111, call_pause, FOR_ALL(OPERATOR), 12, EFFECT_FREES) \
+    X(COMMAND_CALL_RESUME, 112, call_resume, FOR_ALL(OPERATOR), 12, EFFECT_FREES) \
+    X(COMMAND_BUSINESS_PAUSE, 113, business_pause, FOR(OPERATOR), 12, EFFECT_FREES) \
+    X(COMMAND_BUSINESS_RESUME, 114, business_resume, FOR(OPERATOR), 12, EFFECT_FREES) \
+    /* statemachine/quota.h; of the request's namespace, whose own administrator must not lift it */ \
+    X(COMMAND_QUOTA_PUT, 115, quota_put, FOR_ALL(ADMIN), 12, EFFECT_FREES) \
+    X(COMMAND_QUOTA_REMOVE, 116, quota_remove, FOR_ALL(ADMIN), 12, EFFECT_FREES) \
     /* statemachine/archive.h; what is archived shrinks */ \
     X(COMMAND_ARCHIVE_PUT, 89, archive_put, FOR_ALL(ADMIN), 10, EFFECT_FREES) \
     X(COMMAND_ARCHIVE_REMOVE, 90, archive_remove, FOR_ALL(ADMIN), 10, EFFECT_FREES) \
@@ -44,6 +52,9 @@
     X(QUERY_RESOURCES, 70, resources, FOR_ALL(OPERATOR)) /* one registered database or a page of them */ \
     X(QUERY_IDENTITIES, 72, identities, FOR_ALL(ADMIN)) \
     X(QUERY_CALL_LIMITS, 74, call_limits, FOR_ALL(VIEWER)) \
+    X(QUERY_PAUSES, 111, pauses, FOR(VIEWER)) \
+    X(QUERY_QUOTA, 112, quota, FOR(VIEWER)) /* quotas and usage of the request's namespace */ \
+    X(QUERY_QUOTAS, 113, quotas, FOR_ALL(VIEWER)) \
     /* what an application needs to know about a resource */ \
     X(QUERY_RESOURCE_KIND, 77, resource_kind, FOR(CLIENT)) \
     X(QUERY_ARCHIVE, 78, archive, FOR_ALL(VIEWER))
@@ -65,6 +76,10 @@ enum {
 #define CALL_LIMIT_PREFIX_BYTES_MAX 512
 enum { CALL_LIMIT_PREFIX, CALL_LIMIT_PUT_CONCURRENCY, CALL_LIMIT_PUT_RATE, CALL_LIMIT_PUT_BY };
 enum { CALL_LIMIT_REMOVE_BY = 1 };
+enum { PAUSE_TARGET /* a prefix or a business type */, PAUSE_BY, PAUSE_REASON };
+enum { QUOTA_PUT_OPEN_TRANSACTIONS, QUOTA_PUT_STORED_BYTES, QUOTA_PUT_REQUESTS_PER_SECOND, QUOTA_PUT_BY };
+enum { QUOTA_REMOVE_BY };
+enum { QUERY_QUOTAS_AFTER, QUERY_QUOTAS_LIMIT, QUERY_QUOTAS_LIMITED /* only those with a quota */ };
 #define ARCHIVE_SCHEMA_BYTES_MAX 63
 enum {
     ARCHIVE_PUT_RESOURCE,

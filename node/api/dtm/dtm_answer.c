@@ -103,7 +103,7 @@ enum request_next dtm_answer_code(struct request *r, int code, struct assent_byt
     if (sentence[0] == 0 || strstr(sentence, "FAILURE") != NULL || strstr(sentence, "ONGOING") != NULL)
         snprintf(sentence, sizeof sentence, "%s", assent_error_sentence(code));
     enum request_next next = dtm_answer(r, status == 503 ? DTM_UNAVAILABLE : DTM_ERROR, sentence);
-    if (denied)
+    if (denied || (code == ASSENT_QUOTA_EXCEEDED && !((struct dtm_call *)r->door)->rpc))
         r->response.http_status = status;
     return next;
 }

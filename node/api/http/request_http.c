@@ -22,7 +22,7 @@ void response_error(struct response *response, int code, struct assent_bytes det
     response->http_status = assent_error_http(code);
     response->content_type = "application/json";
     enum assent_retry retry = assent_error_retry(code);
-    response->retry_later = response->http_status == 503;
+    response->retry_later = response->http_status == 503 || code == ASSENT_QUOTA_EXCEEDED;
     struct text *t = &response->body;
     text_reset(t);
     if (response->plain) {

@@ -171,6 +171,13 @@ SHAPE(statistics, "Statistics", TOTALS, LIST("modes", of_mode), LIST("types", of
 SHAPE(settings, "Settings", UINT("retentionMs"), UINT("auditRetentionMs"), MAYBE(BOOL, "presumeAbort"));
 SHAPE(call_limit, "CallLimit", TEXT("prefix"), UINT("concurrency"), UINT("ratePerSecond"));
 SHAPE(call_limits, "CallLimits", LIST("limits", call_limit));
+SHAPE(paused, "Pause", MAYBE(TEXT, "prefix"), MAYBE(TEXT, "namespace"), MAYBE(TEXT, "businessType"),
+      TIME("sinceUs"), TEXT("by"), TEXT("reason"));
+SHAPE(pauses, "Pauses", LIST("pauses", paused));
+SHAPE(figures, "QuotaFigures", UINT("openTransactions"), UINT("storedBytes"), UINT("requestsPerSecond"));
+SHAPE(quota, "Quota", TEXT("namespace"), {"limits", ANSWER_OBJECT, 0, NULL, &figures},
+      {"usage", ANSWER_OBJECT, 0, NULL, &figures}, BOOL("complete"));
+SHAPE(quotas, "QuotaPage", LIST("quotas", quota), NEXT);
 SHAPE(archive_key, "ArchiveKey", UINT("key"), UINT("texts"));
 SHAPE(archive, "Archive", BOOL("enabled"), TEXT("resource"), TEXT("schema"), UINT("retentionDays"),
       UINT("keepMs"), UINT("backlog"), TIME("oldestUs"), UINT("lagMs"), BOOL("backfilling"), UINT("written"),
@@ -440,6 +447,21 @@ const struct route routes[] = {
      "Limit the concurrency and rate of calls to a URL prefix."},
     {"POST", "/call-limits/remove", ROUTE_COMMAND, COMMAND_CALL_LIMIT_REMOVE, &call_limit,
      "Remove the limit of a prefix."},
+    {"GET", "/pauses", ROUTE_QUERY, QUERY_PAUSES, &pauses,
+     "List the paused URL prefixes and business types."},
+    {"POST", "/calls/pause", ROUTE_COMMAND, COMMAND_CALL_PAUSE, &paused, "Pause the calls to a URL prefix."},
+    {"POST", "/calls/resume", ROUTE_COMMAND, COMMAND_CALL_RESUME, &paused,
+     "Resume the calls to a URL prefix."},
+    {"POST", "/business/{businessType}/pause", ROUTE_COMMAND, COMMAND_BUSINESS_PAUSE, &paused,
+     "Pause the calls of a business type's transactions."},
+    {"POST", "/business/{businessType}/resume", ROUTE_COMMAND, COMMAND_BUSINESS_RESUME, &paused,
+     "Resume the calls of a business type's transactions."},
+    {"GET", "/quotas", ROUTE_QUERY, QUERY_QUOTAS, &quotas, "List the quotas and usage of all namespaces."},
+    {"GET", "/quota", ROUTE_QUERY, QUERY_QUOTA, &quota,
+     "Get the quotas and usage of the request's namespace."},
+    {"POST", "/quota", ROUTE_COMMAND, COMMAND_QUOTA_PUT, &quota, "Set quotas of the request's namespace."},
+    {"DELETE", "/quota", ROUTE_COMMAND, COMMAND_QUOTA_REMOVE, &quota,
+     "Remove the quotas of the request's namespace."},
     {"GET", "/archive", ROUTE_QUERY, QUERY_ARCHIVE, &archive,
      "Get the configuration and backlog of the archive."},
     {"PUT", "/archive", ROUTE_COMMAND, COMMAND_ARCHIVE_PUT, &archive,

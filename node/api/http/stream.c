@@ -16,6 +16,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/codec/values.h"
+#include "common/share.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -350,6 +351,15 @@ static void on_event(void *data, const struct sm_event *event)
     ss->news = true;
 }
 
+static bool has_slot(const struct streams *ss, const char *ns)
+{
+    const uint64_t limit = ss->node->config->event_streams;
+    uint32_t held = 0;
+    for (const struct stream *s = ss->first; s != NULL && ss->open >= limit; s = s->next)
+        held += strcmp(s->ns, ns) == 0;
+    return share_admits(limit, ss->open, held);
+}
+
 int stream_open(struct stream **out, struct streams *ss, struct arguments *a, const char *ns,
                 const char *last_id, const struct principal *listener)
 {
@@ -361,7 +371,7 @@ int stream_open(struct stream **out, struct streams *ss, struct arguments *a, co
         return status;
     if (ss->node->state != NODE_RUNNING)
         return ASSENT_SHUTDOWN;
-    if (ss->open >= ss->node->config->event_streams) {
+    if (!has_slot(ss, ns != NULL ? ns : "")) {
         ss->refused++;
         snprintf(a->why, sizeof a->why, "%u event streams are open on this node; it takes no more", ss->open);
         return ASSENT_BUSY;

@@ -6,6 +6,7 @@
 #include "node/api/request/request.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
+#include "statemachine/quota.h"
 
 static const struct assent_bytes default_namespace = {NULL, 0};
 
@@ -20,6 +21,7 @@ struct assent_bytes request_run_query(struct node *node, const struct principal 
                                       struct archive_read **read)
 {
     const enum role role = principal_role(p, REACH_CLUSTER, default_namespace);
+    sm_set_query_time(node->sm, node_elapsed_us(node));
     return read != NULL ? archive_reader_query(&node->requests->archive, bytes, role, read)
                         : sm_query_as(node->sm, bytes, role);
 }

@@ -259,8 +259,9 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
     if (status == ASSENT_OK &&
         command.level > upgrade_level(&rpc->node->upgrade)) /* before the first election it is not known */
         status = rpc->node->leader == 0 ? ASSENT_NOT_LEADER : ASSENT_UPGRADE_PENDING;
+    const char *refusal = why;
     if (status == ASSENT_OK)
-        status = room_check(rpc->node, command.type);
+        status = room_check(rpc->node, bytes, &refusal);
     if (status == ASSENT_OK) {
         struct rpc_call *call = call_new(c, id);
         call->wait.propose.data = call;
@@ -281,7 +282,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
     }
     free(signed_copy);
     if (status != ASSENT_OK)
-        put_failed(c, id, status, why);
+        put_failed(c, id, status, refusal);
 }
 
 static void start_query(struct rpc_connection *c, uint64_t id, struct assent_bytes bytes, bool stale)

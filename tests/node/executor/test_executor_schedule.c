@@ -171,6 +171,52 @@ static void the_backlog_includes_work_in_the_store(void **state)
     assert_in_range(world_metrics(w).delay_sum_us - delay_us, 8 * 5000000, 8 * 6000000);
 }
 
+/* Each call of the hog hangs on a path of its own. */
+static void check_other_namespace_beside_hog(struct world *w, struct executor_config config, uint32_t held)
+{
+    char path[20];
+    config.timeout_ms = NO_TIMEOUT_MS;
+    world_executor(w, config);
+    for (int i = 0; i < 48; i++) {
+        snprintf(path, sizeof(path), "/hold/%c%c", 'a' + i / 8, 'a' + i % 8);
+        commit_many(w, "hog", 1, w->p.port, path, "");
+    }
+    until(w, w->p.held == held);
+    world_commit(w, "calm", w->p.port, "/ok", "");
+    until(w, world_stands(w, "calm", "COMMITTED"));
+    assert_int_equal(w->p.held, held);
+    participant_release(&w->p);
+    wait_until_done(w);
+}
+
+static void a_full_table_of_routes_admits_another_namespace(void **state)
+{
+    check_other_namespace_beside_hog(*state, (struct executor_config){.hosts_max = 8}, 8);
+}
+
+static void one_namespace_leaves_the_last_slot(void **state)
+{
+    check_other_namespace_beside_hog(*state, (struct executor_config){.capacity = 40}, 39);
+}
+
+static void a_pause_holds_queued_calls(void **state)
+{
+    struct world *w = *state;
+    world_executor(w, (struct executor_config){.per_host_max = 1, .timeout_ms = NO_TIMEOUT_MS});
+    commit_many(w, "", 3, w->p.port, "/hold", "");
+    until(w, w->p.held == 1 && world_metrics(w).queued == 2);
+    world_run(w, COMMAND_CALL_PAUSE, "{'prefix':'http://127.0.0.1:%u/hold'}", w->p.port);
+    until(w, world_metrics(w).queued == 0);
+    participant_release(&w->p);
+    world_commit(w, "beside", w->p.port, "/ok", "");
+    until(w, world_stands(w, "beside", "COMMITTED"));
+    assert_int_equal(w->p.requests, 2);
+    world_run(w, COMMAND_CALL_RESUME, "{'prefix':'http://127.0.0.1:%u/hold'}", w->p.port);
+    wait_until_done(w);
+    assert_int_equal(w->p.requests, 4);
+    assert_int_equal(w->failures, 0);
+}
+
 /* ---- the operator's limits ---- */
 
 static void a_limit_changes_while_calls_are_in_progress(void **state)
@@ -358,6 +404,9 @@ int main(void)
         T(large_payloads_count_as_several_calls),
         T(a_configured_limit_is_shared_by_paths),
         T(namespaces_share_slots_equally),
+        T(a_full_table_of_routes_admits_another_namespace),
+        T(one_namespace_leaves_the_last_slot),
+        T(a_pause_holds_queued_calls),
         T(started_sagas_finish_before_new_ones_begin),
         T(short_timeouts_open_only_their_own_breaker),
         T(rejections_lower_the_limit),
