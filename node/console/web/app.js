@@ -18,6 +18,7 @@ import { linkInto, listTroubledOthers, namespaces, refreshSummaries, summaries }
 import { overview } from "./overview.js";
 import { participants } from "./participants.js";
 import { play } from "./play.js";
+import { quotas } from "./quotas.js";
 import { reference } from "./reference.js";
 import { transaction } from "./transaction.js";
 import { transactions } from "./transactions.js";
@@ -35,6 +36,7 @@ import { transactions } from "./transactions.js";
 const pages = {
     overview,
     namespaces,
+    quotas,
     transactions,
     locks,
     play,
