@@ -304,7 +304,7 @@ static uint64_t rank_flow(const struct flow *f, bool scarce)
     return f->calling * flows * (f->queues[PRIORITY_STARTED].n > 0 ? 1 : NEW_WEIGHT);
 }
 
-/* Between flows of equal rank.  A namespace with many idle paths must not win each scarce slot by its turn. */
+/* Between flows of equal rank.  A namespace with many paths must not win each scarce slot by its turn. */
 static bool goes_before(const struct flow *f, const struct flow *other, bool scarce)
 {
     if (scarce && f->tenant->calling != other->tenant->calling)
