@@ -21,7 +21,7 @@ static void put_figures(struct text *out, const struct codec_node *rows, const c
             const char *quota = quota_kind_name(kind);
             if (codec_as_uint(codec_get(codec_get(row, "limits"), quota)) == 0)
                 continue;
-            text_printf(out, "assent_%s{tenant=\"", name);
+            text_printf(out, "assent_%s{txn_namespace=\"", name);
             for (size_t k = 0; k < ns.size; k++) { /* it has no control characters */
                 if (ns.base[k] == '\\' || ns.base[k] == '"')
                     text_char(out, '\\');
@@ -49,7 +49,7 @@ static void put_quotas(struct node *node, struct text *out)
     if (result_decode(&arena, sm_query(node->sm, codec_written(&w)), &result) && result.code == ASSENT_OK) {
         const struct codec_node *rows = codec_get(result.data, "quotas");
         put_figures(out, rows, "quota_limit", "limits",
-                    "Quotas of the first 200 namespaces that have any; tenant is the namespace.");
+                    "Quotas of the first 200 namespaces that have any, by txn_namespace and quota.");
         put_figures(out, rows, "quota_usage", "usage", "Usage of each quota in assent_quota_limit.");
     }
     codec_arena_close(&arena);

@@ -104,7 +104,7 @@ def check_failover(cluster, node, url):
     print(refused.stderr)
     expect(refused.stderr, "namespace shop has reached its quota openTransactions (2 of 2)")
     metrics = cluster.find_leader().request("GET", "/metrics")[1]
-    expect(metrics, 'assent_quota_usage{tenant="shop",quota="openTransactions"} 2\n')
+    expect(metrics, 'assent_quota_usage{txn_namespace="shop",quota="openTransactions"} 2\n')
     expect(metrics, "assent_pauses 2\n")
     ctl("resume", "prefix", f"{url}/paused")
     ctl("--namespace", "shop", "resume", "type", "refund")

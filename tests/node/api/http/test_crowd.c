@@ -175,6 +175,18 @@ static void a_full_state_begins_nothing_and_ends_what_there_is(void **state)
     assert_int_equal(ask_full(ROOM_FREE, commit, "{\"xid\":\"b\"}"), 200);
 }
 
+static int check_type(struct node *node, uint32_t type)
+{
+    const struct command_session none = {.kind = SESSION_NONE};
+    struct codec_writer w;
+    const char *why;
+    codec_writer_init(&w);
+    command_begin(&w, type, &none, 0);
+    const int status = room_check(node, codec_written(&w), &why);
+    codec_writer_close(&w);
+    return status;
+}
+
 /* Whoever has to make room, or to shut somebody out, needs no room for it. */
 static void a_full_state_takes_what_removes_and_mends(void **state)
 {
@@ -187,7 +199,7 @@ static void a_full_state_takes_what_removes_and_mends(void **state)
         if (r->kind != ROUTE_COMMAND || strcmp(r->method, "DELETE") != 0)
             continue;
         removals++;
-        if (room_check(node, r->type) != ASSENT_OK)
+        if (check_type(node, r->type) != ASSENT_OK)
             fail_msg("DELETE %s is refused when the state is full", r->pattern);
     }
     assert_true(removals > 5);
@@ -195,7 +207,7 @@ static void a_full_state_takes_what_removes_and_mends(void **state)
     static const uint32_t mends[] = {COMMAND_SESSION_OPEN, COMMAND_TXN_COMMIT, COMMAND_TXN_ACT,
                                      COMMAND_TXN_CORRECT, COMMAND_IDENTITY_PUT};
     for (size_t i = 0; i < sizeof mends / sizeof mends[0]; i++)
-        if (room_check(node, mends[i]) != ASSENT_OK)
+        if (check_type(node, mends[i]) != ASSENT_OK)
             fail_msg("%s is refused when the state is full", command_schema(mends[i])->name);
     node->room.level = ROOM_FREE;
 }
