@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "common/codec/mask.h"
 #include "statemachine/admin/call_limits.h"
 #include "statemachine/audit.h"
 
@@ -81,6 +82,7 @@ static void write_pause(struct codec_writer *out, const struct sm_pause *p)
 static int change_pause(struct apply *a, bool is_prefix, bool pause)
 {
     char prefix[CALL_LIMIT_PREFIX_BYTES_MAX + 1];
+    uint8_t reason[AUDIT_REASON_BYTES_MAX];
     struct sm_pause pauses[SM_PAUSES_MAX];
     const int rv = is_prefix ? call_limit_parse_prefix(a, prefix) : ASSENT_OK;
     if (rv != ASSENT_OK)
@@ -90,7 +92,7 @@ static int change_pause(struct apply *a, bool is_prefix, bool pause)
                                        is_prefix ? bytes_of(prefix) : arg_bytes(a->command, PAUSE_TARGET),
                                    .ns = is_prefix ? bytes_of("") : a->command->session.ns,
                                    .by = arg_bytes(a->command, PAUSE_BY),
-                                   .reason = arg_bytes(a->command, PAUSE_REASON),
+                                   .reason = mask_credentials(arg_bytes(a->command, PAUSE_REASON), reason),
                                    .since_us = a->wall_us};
     const uint32_t n = load_pauses(a->txn, pauses);
     uint32_t at = n, held = 0;
