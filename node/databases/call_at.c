@@ -33,8 +33,9 @@ void call_at_run(struct databases_request *r, const char *sql, const struct conn
 }
 
 /* One message is one transaction, and so the settings reach the call also behind a pooler. */
-#define POSTGRESQL_UNLIMITED                                                                                 \
+#define POSTGRESQL_SETTINGS                                                                                  \
     "set transaction isolation level read committed; set local statement_timeout = 0; "                      \
+    "set local assent_at.report_unrecorded = 'on'; "                                                         \
     "select set_config('transaction_timeout', '0', true) "                                                   \
     "where current_setting('transaction_timeout', true) is not null; "
 
@@ -49,7 +50,7 @@ void call_at_finish(struct databases_request *r, const char *sql, const struct c
     }
     struct text *out = &r->script.text;
     script_reset(&r->script);
-    text_cstr(out, POSTGRESQL_UNLIMITED);
+    text_cstr(out, POSTGRESQL_SETTINGS);
     text_put(out, sql, strcspn(sql, "$"));
     for (uint32_t i = 0; i < n; i++) {
         assert(memchr(values[i].text.base, '\'', values[i].text.size) == NULL);
@@ -200,8 +201,9 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
         task_end(r, SM_OUTCOME_ERROR);
     } else if (strcmp(result, "UNRECORDED") == 0) {
         r->answer.heuristic = DATABASES_WITHOUT_TRACE;
-        task_say(r, "the branch may have made changes that no trigger has recorded: in a table that is not "
-                    "enrolled or was replaced (see assentctl at verify), or after a procedure had committed");
+        task_say(r, "only recorded changes were restored: the branch may have written a table that is not "
+                    "enrolled (enrol it, or give it the comment assent:no-rollback) or was replaced (see "
+                    "assentctl at verify), or called a procedure that commits");
         task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;

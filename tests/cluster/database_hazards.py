@@ -148,11 +148,13 @@ def opposite_at_transfers_in_one_database_commit(cluster, name, server):
     assert server.execute("select balance from account order by id").split() == ["999", "1001"]
 
 
-def an_at_branch_does_not_hide_behind_its_neighbour(cluster, pg):
+def merged_at_branches_are_checked_as_one(cluster, pg):
     pg.execute("create table unenrolled (id int primary key)")
-    define(cluster, "hidden", ("pg", DEBIT), ("pg", "insert into unenrolled values (1)"), mode="AT")
-    assert execute_all(cluster, "hidden", [{"from": 1}]) == ["ROLLED_BACK"]
-    assert pg.execute("select count(*) from unenrolled") == "0"
+    define(cluster, "alone", ("pg", "insert into unenrolled values (1)"), mode="AT")
+    assert execute_all(cluster, "alone", [{}]) == ["ROLLED_BACK"]
+    define(cluster, "beside", ("pg", DEBIT), ("pg", "insert into unenrolled values (2)"), mode="AT")
+    assert execute_all(cluster, "beside", [{"from": 1}]) == ["COMMITTED"]
+    assert pg.execute("select id from unenrolled") == "2"
 
 
 def first_branches_leave_prepared_transactions_for_the_second(cluster, pg):
@@ -302,7 +304,7 @@ def main():
         a_time_limit_does_not_end_the_wait_for_the_replica(cluster, my)
         for test in (the_identity_outlives_the_server, an_unidentified_database_moves_only_by_force,
                      a_branch_of_another_role_does_not_commit, the_higher_isolation_level_applies,
-                     first_branches_leave_prepared_transactions_for_the_second, an_at_branch_does_not_hide_behind_its_neighbour,
+                     first_branches_leave_prepared_transactions_for_the_second, merged_at_branches_are_checked_as_one,
                      a_scan_identifies_only_a_database_with_branches, hazards_of_postgresql_are_named,
                      a_client_cannot_vouch_for_replication, hazards_of_a_missing_standby_are_named,
                      the_archive_needs_no_prepared_transactions):

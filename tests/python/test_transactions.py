@@ -116,7 +116,6 @@ def test_a_branch_cannot_commit_alone(client, bank):
 @MODES
 def test_a_failed_vote_undoes_the_earlier_branch(client, bank, mode):
     bank.servers[0].run("create table if not exists deferred (n int unique deferrable initially deferred)")
-    bank.servers[0].run("comment on table deferred is 'assent:no-rollback'")
     bank.servers, bank.connections = bank.servers[::-1], bank.connections[::-1]
     with pytest.raises(psycopg.errors.UniqueViolation), client.transaction(mode) as tx:
         bank.transfer(tx)
@@ -127,15 +126,27 @@ def test_a_failed_vote_undoes_the_earlier_branch(client, bank, mode):
 
 
 @pytest.mark.parametrize("side", [0, 1])
-def test_at_refuses_a_write_that_it_could_not_undo(client, bank, side):
+def test_at_flags_the_rollback_of_a_write_that_it_cannot_undo(client, bank, side):
     bank.servers[side].run("create table unenrolled (n int)")
-    with pytest.raises(Exception, match="unenrolled.*assentctl at enrol"), client.transaction("AT") as tx:
+    with client.transaction("AT", wait=90) as tx:
         bank.transfer(tx)
         execute(bank.connections[side], "insert into unenrolled values (%s)", [1])
-    check_end(client, tx, "ROLLED_BACK")
-    assert bank.servers[side].run("select count(*) from unenrolled") == [(0,)]
+    check_end(client, tx, "COMMITTED")
+
+    # The third branch records nothing, and is refused when the first two have committed.
+    postgresql = bank.servers[0]
+    postgresql.run("create table if not exists unrecorded (n int)")
+    with contextlib.closing(postgresql.connect()) as third:
+        with pytest.raises(psycopg.Error, match="unrecorded.*assentctl at enrol"), client.transaction("AT") as tx:
+            bank.transfer(tx)
+            execute(bank.connections[side], "insert into unenrolled values (%s)", [2])
+            tx.join(postgresql.name, third)
+            execute(third, "insert into unrecorded values (1)")
+    state = client.state(tx.xid, wait=90)
+    assert (state.status, state.outcome) == ("ROLLED_BACK", "UNVERIFIED")
+    assert bank.servers[side].run("select n from unenrolled order by n") == [(1,), (2,)]
     assert "query" not in vars(bank.connections[1])
-    bank.check(100, 100)
+    bank.check(75, 125)
 
 
 def test_at_before_any_enrolment_names_the_cause(client, bank):

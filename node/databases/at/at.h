@@ -69,7 +69,8 @@ struct at_sql {
      *   DONE         restored, now or before; or it never committed, and now it cannot any more
      *   COMMITTED    it had been cleared before
      *   RELEASED     its rows were released instead
-     *   UNRECORDED   restored, but it has not passed `check_try` and may have made unrecorded changes */
+     *   UNRECORDED   restored, but it may also have made changes that no trigger has recorded.  PostgreSQL
+     *                says DONE instead, unless `assent_at.report_unrecorded` is `on` */
     const char *restore;
     /* (name of a branch): give up the rollback of its transaction, and let go of the rows as they are. */
     const char *release;

@@ -43,7 +43,8 @@ call assent_at_check_release()
 --end
 --//
 -- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see assent_at_release_rows();
--- state 8: see assent_at_flag_unrecorded().  `calls` is 0 once assent_at_check() has passed the branch.
+-- state 8: see assent_at_flag_unrecorded().  `calls` is 0 once assent_at_check() has passed the branch, and -1 if it has
+-- found a write that no rollback undoes.
 create table if not exists assent_at_branch (
     xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null,
     calls int not null default 1, create_time datetime(6) not null default now(6),
@@ -152,8 +153,9 @@ begin
 end
 --//
 -- Call it last in a branch that has run `statements`.  It refuses a branch that a rollback would not undo:
---   ZA004  a statement names a table without triggers as its target
---   ZA005  the branch has recorded nothing, but the session's counters show writes that the statements do not explain
+--   ZA004  the target of a statement has replaced an enrolled table
+--   ZA005  the branch has recorded nothing, but the session's counters show writes, and no allowed target explains them
+-- Otherwise a target that was never enrolled marks the branch, so that its rollback gets state 8.
 -- The counters are those since assent_at_begin(), or else since the session was reset.  They also count rows of temporary
 -- tables and inserts that met a duplicate, and on MySQL the temporary tables of queries.
 create or replace procedure assent_at_check(statements longtext charset utf8mb4) modifies sql data
@@ -168,7 +170,7 @@ begin
     declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
     declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
     declare recorded, known bool;
-    declare explained, opaque bool default false;
+    declare explained, opaque, unrecorded bool default false;
     declare writes, temporaries bigint default 0;
     if x is null then
         signal sqlstate 'ZA004' set message_text =
@@ -204,10 +206,16 @@ begin
         if not known then
             select assent_at_is_unrecorded(s, t) into known;
             if known then
-                select concat('table ', t, if(count(*), ' has lost its triggers of AT mode: enrol it again',
-                                              ' is not enrolled, so a rollback would not restore it: run assentctl at enrol'))
-                    into said from assent_at_enrolled where tbl = t and s = database();
-                signal sqlstate 'ZA004' set message_text = said;
+                select count(*) into known from assent_at_enrolled
+                    where tbl = if(@@lower_case_table_names = 1, lower(t), t) and s = database();
+                if known then
+                    set said = concat('table ', t, ' has lost its triggers of AT mode: enrol it again');
+                    signal sqlstate 'ZA004' set message_text = said;
+                elseif writes > 1 then
+                    set said = concat('table ', t, ' is not enrolled, so a rollback would not restore it: run assentctl at enrol');
+                    signal sqlstate 'ZA005' set message_text = said;
+                end if;
+                set unrecorded = true;
             end if;
         end if;
         if writes > 1 then -- one is the row of the branch
@@ -232,7 +240,7 @@ begin
                 'the branch has changed rows, but no trigger has recorded them for a rollback: enrol its tables (assentctl at enrol)';
         end if;
     end if;
-    update assent_at_branch set calls = 0 where xid = x and branch = b;
+    update assent_at_branch set calls = if(unrecorded, -1, least(calls, 0)) where xid = x and branch = b;
 end
 --//
 -- The name that nodes of release 5 call.
@@ -522,7 +530,8 @@ begin
     end while;
     commit;
     set innodb_lock_wait_timeout = wait_s;
-    select g.xid, g.branch, case state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end as result
+    select g.xid, g.branch, case state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' when 8 then 'ROLLED_BACK'
+            else 'NO_TRACE' end as result
         from json_table(list, '$[*]' columns (x varchar(128) charset utf8mb4 path '$[0]',
                                               b varchar(128) charset utf8mb4 path '$[1]')) j
             straight_join assent_at_branch g force index (primary) on g.xid = j.x and g.branch = j.b;

@@ -409,7 +409,7 @@ begin
         set s = (select state from assent_at_branch where xid = x and branch = b for update), again = false;
         if s = 1 then
             call assent_at_flag_unrecorded(x);
-            update assent_at_branch set state = 3, update_time = now(6) where xid = x and state = 1;
+            update assent_at_branch set state = if(calls < 0, 8, 3), update_time = now(6) where xid = x and state = 1;
             insert into assent_at_branch (xid, branch, state, token) values (x, '', 1, -connection_id());
             call assent_at_restore_rows_once(x, causes, again);
         end if;

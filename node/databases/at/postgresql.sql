@@ -27,7 +27,8 @@ create schema if not exists assent_at
 --//
 grant usage on schema assent_at to public
 --//
--- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see release_rows().
+-- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see release_rows(); state 8: see
+-- restore_exactly().  `calls` is -1 if check_commit() has found a write that no rollback undoes.
 create table if not exists assent_at.branch (
     xid varchar(128), branch varchar(128), state smallint not null, token bigint not null,
     calls integer not null default 1, create_time timestamp with time zone not null default now(),
@@ -293,14 +294,16 @@ begin
 end $$
 --//
 -- Runs when a branch commits, and refuses one that a rollback would not undo:
---   - it has written a table that is not enrolled, other than by a trigger of a change that was recorded;
+--   - it has recorded nothing, but changed rows: most often a table was never enrolled;
 --   - it has written a table that has replaced an enrolled one;
 --   - begin() was all of its transaction, because the connection commits every statement.
--- Any other branch without a record gets a warning, once a second in each session.
+-- Any other branch without a record gets a warning, once a second in each session.  One with records is marked if it has
+-- also written a table that is not enrolled, other than by a trigger.
 create or replace function assent_at.check_commit() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp as $$
 declare
     recorded boolean := coalesce(current_setting('assent_at.worked', true), '') <> '';
+    written regclass[];
     rel regclass;
 begin
     if tg_table_name = 'recheck' then
@@ -314,15 +317,17 @@ begin
     end if;
     recorded := recorded or exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
         or exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch);
-    select w into rel from assent_at.unrecorded_writes() w where case
-        when assent_at.is_exempt(w) then false
-        when not recorded or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) then true
-        else not assent_at.is_written_by_trigger(w) end limit 1;
+    written := array(select w from assent_at.unrecorded_writes() w where not assent_at.is_exempt(w));
+    select w into rel from unnest(written) w where not recorded
+        or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) limit 1;
     if found then
         raise exception 'the branch has changed %, which has no triggers of AT mode, so it could not be rolled back: '
             'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004',
             hint = 'If its rows should survive a rollback, put assent:no-rollback into the comment of the table.';
     elsif recorded then
+        if exists (select from unnest(written) w where not assent_at.is_written_by_trigger(w)) then
+            update assent_at.branch g set calls = -1 where g.xid = new.xid and g.branch = new.branch;
+        end if;
         return null;
     elsif current_setting('assent_at.lone_begin', true) = 'true' and assent_at.is_lone_begin() is not false then
         raise exception 'begin a transaction first: a branch is one transaction' using errcode = 'ZA004';
@@ -539,7 +544,7 @@ begin
     delete from assent_at.undo u using assent_at.branch b, jsonb_array_elements(list::jsonb) i
         where b.xid = i->>0 and b.branch = i->>1 and b.state = 2 and u.xid = b.xid and u.branch = b.branch;
     return query select b.xid::text, b.branch::text,
-               case b.state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' else 'NO_TRACE' end
+               case b.state when 2 then 'DONE' when 7 then 'DONE' when 3 then 'ROLLED_BACK' when 8 then 'ROLLED_BACK' else 'NO_TRACE' end
         from jsonb_array_elements(list::jsonb) with ordinality i (pair, n)
         join assent_at.branch b on b.xid = i.pair->>0 and b.branch = i.pair->>1 order by i.n;
 end $$

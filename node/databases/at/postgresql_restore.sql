@@ -299,6 +299,9 @@ end $$
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
+--
+-- A branch that check_commit() has marked gets state 8.  Only a caller that sets `assent_at.report_unrecorded` gets the
+-- result UNRECORDED for it, because nodes of release 4 and earlier would read that as COMMITTED.
 create or replace function assent_at.restore_exactly(x text, b text) returns table (xid text, branch text, result text)
 language plpgsql set lock_timeout = '2s' set enable_seqscan = off set jit = off as $$
 #variable_conflict use_column
@@ -309,13 +312,16 @@ begin
     select g.state into s from assent_at.branch g where g.xid = x and g.branch = b for update;
     if s = 1 then
         perform from assent_at.branch g where g.xid = x order by g.branch for update;
-        update assent_at.branch g set state = 3, update_time = now() where g.xid = x and g.state = 1;
+        update assent_at.branch g set state = case when g.calls < 0 then 8 else 3 end, update_time = now()
+            where g.xid = x and g.state = 1;
+        select g.state into s from assent_at.branch g where g.xid = x and g.branch = b;
         perform assent_at.restore_rows(x);
         delete from assent_at.lock l where l.xid = x;
         delete from assent_at.undo u where u.xid = x;
         perform assent_at.no_newcomer(x);
     end if;
-    return query select x, b, case s when 2 then 'COMMITTED' when 7 then 'RELEASED' else 'DONE' end;
+    return query select x, b, case when s = 2 then 'COMMITTED' when s = 7 then 'RELEASED'
+        when s = 8 and current_setting('assent_at.report_unrecorded', true) = 'on' then 'UNRECORDED' else 'DONE' end;
 end $$
 --//
 -- Give up the rollback of a transaction: its rows stay as they are and are no longer held.  `name`: that of one of its

@@ -459,8 +459,6 @@ static void a_table_is_dropped_when_nobody_needs_it(void **state)
     at_call(conn, at_texts->clear, "[[\"x:gone\", \"b\"]]", NULL, NULL);
     at_drop(conn, "gone");
     at_accounts(conn);
-    at_do(conn, AT_PG("comment on table gone is 'assent:no-rollback'",
-                      "alter table gone comment 'assent:no-rollback'"));
     AT_BRANCH(conn, "x:after", "b", "update gone set v = 2", "update acc set v = 0 where id = 1");
     at_call(conn, at_texts->restore, "x:after", "b", NULL);
     assert_string_equal(at_do(conn, "select v from gone"), "2\n");
@@ -546,6 +544,8 @@ int at_claims_all(int (*own)(void))
                                    at_claims_property_run,
                                    own};
     int failures = 0;
+    if (getenv("ASSENT_AT_MIGRATIONS") != NULL)
+        return at_claims_run() + at_claims_migration_run();
     if (getenv("ASSENT_AT_SEEDS") != NULL)
         return at_claims_property_run();
     for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)

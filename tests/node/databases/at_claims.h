@@ -90,7 +90,8 @@ void at_accounts(void *conn);
 /* Run tests whose state is one connection for all of them.  cmocka's count of failures, as below. */
 #define at_run(name, tests) at_run_group(name, tests, sizeof(tests) / sizeof(tests)[0])
 int at_run_group(const char *name, const struct CMUnitTest *tests, size_t n);
-/* Run all claims, and then `own`; or only the seeds that at_claims_property.c is asked for. */
+/* Run all claims, and then `own`; or only the seeds that at_claims_property.c is asked for; or, with
+ * ASSENT_AT_MIGRATIONS in the environment, only the basic claims and those of at_claims_migration.c. */
 int at_claims_all(int (*own)(void));
 int at_claims_released_run(void);
 int at_claims_run(void);

@@ -1,6 +1,7 @@
 /* Schema migrations while branches are open, and the release of rows that cannot be restored. */
 #include "at_claims.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static void expect_text(const char *text, const char *part)
@@ -152,25 +153,31 @@ static void a_branch_that_a_procedure_has_ended_is_not_reported_as_restored(void
     remove_table(conn, "drawn");
 }
 
-/* Run a branch, with the check that MariaDB needs before the commit.  `refusal`: NULL if it must pass. */
-static void run_checked(void *conn, const char *first, const char *second, const char *refusal)
+/* Run a branch, with the check that MariaDB needs before the commit, and roll it back twice. */
+static void run_checked(void *conn, const char *first, const char *second, const char *result)
 {
     static unsigned round;
-    const char *xid = at_format("x:checked-%u", round++);
-    const char *text = at_is_postgresql() ? NULL : at_format("%s;%s", first, second);
-    const char *check = AT_PG("commit", at_texts->check_try);
+    char xid[32];
+    snprintf(xid, sizeof xid, "x:checked-%u", round++);
     at_begin(conn, xid);
     at_do(conn, first);
     at_do(conn, second);
-    if (refusal == NULL)
-        at_call(conn, check, text, NULL, NULL);
-    else
-        expect_text(at_call_fails(conn, check, text, NULL, NULL, "ZA004"), refusal);
-    at_do(conn, refusal == NULL ? "commit" : "rollback");
-    at_restore(conn, xid);
+    if (!at_is_postgresql())
+        at_call(conn, at_texts->check_try, at_format("%s;%s", first, second), NULL, NULL);
+    at_do(conn, "commit");
+    if (at_is_postgresql()) {
+        at_restore(conn, xid); /* as an older leader, which knows no other result */
+        at_do(conn, "set assent_at.report_unrecorded = on");
+    }
+    for (int again = 0; again < 2; again++)
+        expect_text(restore(conn, xid), result);
+    if (at_is_postgresql())
+        at_do(conn, "reset assent_at.report_unrecorded");
+    expect_text(at_call(conn, at_texts->clear, at_format("[[\"%s\", \"b\"]]", xid), NULL, NULL),
+                "ROLLED_BACK");
 }
 
-static void a_write_beside_recorded_ones_is_refused(void **state)
+static void a_write_beside_recorded_ones_is_flagged(void **state)
 {
     static const char debit[] = "update paid set v = v - 1 where id = 1";
     void *conn = *state;
@@ -179,12 +186,17 @@ static void a_write_beside_recorded_ones_is_refused(void **state)
     at_do(conn, "insert into toll values (1)");
     at_do(conn, AT_PG("create procedure charge() language sql as 'update toll set v = 2'",
                       "create procedure charge() update toll set v = 2"));
-    run_checked(conn, debit, "insert into toll values (2)", "toll");
-    run_checked(conn, AT_PG("UPDATE public.toll t SET v = 2", "UPDATE `at`.`toll` t SET v = 2"), debit,
-                "toll");
-    run_checked(conn, debit, "delete /* all */ from toll", "toll");
-    run_checked(conn, debit, "call charge()", "toll");
-    run_checked(conn, debit, "select 'delete from toll' from toll for update", NULL);
+    run_checked(conn, debit, "delete /* all */ from toll", "UNRECORDED");
+    run_checked(conn, debit, "insert into toll values (5)", "UNRECORDED");
+    assert_string_equal(at_table(conn, "toll"), "5\n");
+    run_checked(conn, debit, "call charge()", "UNRECORDED");
+    run_checked(conn, AT_PG("UPDATE public.toll t SET v = v - 1", "UPDATE `at`.`toll` t SET v = v - 1"),
+                debit, "UNRECORDED");
+    assert_string_equal(at_table(conn, "toll"), "1\n");
+    assert_string_equal(at_do(conn, "select v from paid where id = 1"), "10\n");
+    if (!at_is_postgresql()) /* whose counters may still include the writes above */
+        run_checked(conn, "select 1", "delete from toll where v = 99", "UNRECORDED");
+    run_checked(conn, debit, "select 'delete from toll' from toll for update", "DONE");
 
     at_do(conn, "create temporary table scratch (v int)");
     at_do(conn, "create table guarded (xid int, branch int, state int, token int)");
@@ -193,16 +205,16 @@ static void a_write_beside_recorded_ones_is_refused(void **state)
                       "alter table attempt comment 'assent:no-rollback'"));
     for (int i = 0; i < 2; i++) {
         const char *first = i == 0 ? debit : "update paid set v = 0 where id = 99";
-        run_checked(conn, first, "insert into scratch values (1)", NULL);
-        run_checked(conn, first, "insert into guarded values (1, 1, 1, 1)", NULL);
-        run_checked(conn, first, "insert into attempt values (1)", NULL);
+        run_checked(conn, first, "insert into scratch values (1)", "DONE");
+        run_checked(conn, first, "insert into guarded values (1, 1, 1, 1)", "DONE");
+        run_checked(conn, first, "insert into attempt values (1)", "DONE");
         run_checked(conn, first,
                     AT_PG("insert into paid values (2) on conflict do nothing",
                           "insert ignore into paid (id) values (2)"),
-                    NULL);
+                    "DONE");
     }
     at_trigger(conn, "log_paid", "after update on paid", "insert into toll values (new.v - old.v)");
-    run_checked(conn, debit, "select 1", NULL);
+    run_checked(conn, debit, "select 1", "DONE");
     assert_string_equal(at_do(conn, "select count(*), sum(v) from toll"), "3|1\n");
     assert_string_equal(at_do(conn, "select v from paid where id = 1"), "10\n");
     remove_table(conn, "paid");
@@ -244,15 +256,22 @@ static void immediate_constraints_do_not_end_the_check(void **state)
     void *conn = *state;
     create_table(conn, "hasty");
     at_do(conn, "create table escaped (v int)");
-    run_checked(conn, immediate, "insert into escaped values (1)", "escaped");
-    run_checked(conn, immediate, "update hasty set v = 0", NULL);
+    at_begin(conn, "x:escaped");
+    at_do(conn, immediate);
+    at_do(conn, "insert into escaped values (1)");
+    expect_text(at_fails(conn, "commit", "ZA004"), "escaped");
+    run_checked(conn, immediate, "update hasty set v = 0", "DONE");
     at_do(conn, "begin");
     at_do(conn, immediate);
     at_call(conn, at_db->begin, "x:hasty", "b", "1");
     at_do(conn, "update hasty set v = 0");
     at_do(conn, immediate);
     at_do(conn, "insert into escaped values (1)");
-    expect_text(at_fails(conn, "end", "ZA004"), "escaped");
+    at_do(conn, "end");
+    at_do(conn, "set assent_at.report_unrecorded = on");
+    expect_text(restore(conn, "x:hasty"), "UNRECORDED");
+    at_do(conn, "reset assent_at.report_unrecorded");
+    assert_string_equal(at_table(conn, "escaped"), "1\n");
     assert_string_equal(at_do(conn, "select sum(v) from hasty"), "100\n");
     remove_table(conn, "hasty");
 }
@@ -298,7 +317,7 @@ int at_claims_migration_run(void)
         cmocka_unit_test(a_deleted_row_gets_no_guessed_value),
         cmocka_unit_test(changes_before_and_after_a_migration_are_not_mixed),
         cmocka_unit_test(a_replaced_table_is_reported_and_can_be_enrolled),
-        cmocka_unit_test(a_write_beside_recorded_ones_is_refused),
+        cmocka_unit_test(a_write_beside_recorded_ones_is_flagged),
     };
     const struct CMUnitTest postgresql[] = {
         cmocka_unit_test(a_commit_without_records_is_refused),

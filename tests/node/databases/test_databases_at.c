@@ -281,6 +281,27 @@ static void a_try_that_cannot_be_rolled_back_is_refused(void **state)
     expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
 }
 
+static void a_write_beside_recorded_ones_flags_only_a_rollback(void **state)
+{
+    (void)state;
+    struct branch commit = {.xid = "logged-1", .branch = "debit", .at = true};
+    commit.statements =
+        "update account set balance = balance + 1 where id = 's';insert into attempt values (1)";
+    struct branch rollback = commit;
+    rollback.xid = "logged-2";
+    world_exec("create table attempt (n int)");
+    expect(world_call(SM_OP_TRY, &commit), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_CONFIRM, &commit), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_TRY, &rollback), SM_OUTCOME_SUCCESS, "");
+    for (int again = 0; again < 2; again++) {
+        const struct got *got = world_call(SM_OP_CANCEL, &rollback);
+        expect(got, SM_OUTCOME_SUCCESS, "assent:no-rollback");
+        assert_int_equal(got->heuristic, DATABASES_WITHOUT_TRACE);
+    }
+    assert_int_equal(world_number("select count(*) from account where id = 's' and balance = 2"), 1);
+    assert_int_equal(world_number("select count(*) from attempt"), 2);
+}
+
 static void one_transaction_of_a_deadlock_gives_up(void **state)
 {
     (void)state;
@@ -409,6 +430,7 @@ int main(void)
         cmocka_unit_test(a_rollback_installs_missing_routines),
         cmocka_unit_test(a_procedure_may_not_end_the_transaction),
         cmocka_unit_test(a_try_that_cannot_be_rolled_back_is_refused),
+        cmocka_unit_test(a_write_beside_recorded_ones_flags_only_a_rollback),
         cmocka_unit_test(one_transaction_of_a_deadlock_gives_up),
         cmocka_unit_test(pruning_deletes_only_expired_rows_of_this_cluster),
         cmocka_unit_test(a_slow_rollback_ends),
