@@ -48,9 +48,27 @@ static void detach(struct databases_request *r)
     r->state = TASK_RUNNING; /* in no list */
 }
 
+static void take_along(struct databases_request *r)
+{
+    struct databases_request *next;
+    uint32_t n = 1;
+    TAILQ_FOREACH (next, &r->carried, waits) /* taken along before it had this connection */
+        n++;
+    for (; n < TOGETHER_MAX && (next = TAILQ_FIRST(&r->pool->gathered)) != NULL; n++) {
+        detach(next);
+        next->state = TASK_CARRIED;
+        next->carrier = r;
+        TAILQ_INSERT_TAIL(&r->carried, next, waits);
+        task_limit(next);
+    }
+}
+
+/* It takes the others along at once.  Their timers expire together with its own, and while it waits for a
+ * connection each of them would lead too. */
 void clear_lead(struct databases_request *r)
 {
     detach(r);
+    take_along(r);
     lead(r);
 }
 
@@ -168,21 +186,6 @@ static int pair_write(char *out, size_t size, char before, const struct database
                      prepared_bqual(name));
     assert(n > 0 && (size_t)n < size);
     return n;
-}
-
-static void take_along(struct databases_request *r)
-{
-    struct databases_request *next;
-    uint32_t n = 1;
-    TAILQ_FOREACH (next, &r->carried, waits) /* the first connection was dead */
-        n++;
-    for (; n < TOGETHER_MAX && (next = TAILQ_FIRST(&r->pool->gathered)) != NULL; n++) {
-        detach(next);
-        next->state = TASK_CARRIED;
-        next->carrier = r;
-        TAILQ_INSERT_TAIL(&r->carried, next, waits);
-        task_limit(next);
-    }
 }
 
 void call_clear(struct databases_request *r, const struct conn_answer *a)
