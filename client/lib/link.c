@@ -46,6 +46,10 @@ static void link_again(struct assent_async *c, bool pause)
 {
     struct link *l = &c->link;
     link_drop(c);
+    if (l->state == LINK_READY && l->tries == 0) { /* the leader is gone, so expect an election */
+        retry_backoff_shorten(&c->backoff);
+        retry_backoff_shorten(&c->patience);
+    }
     l->tries++;
     bool round = l->tries % (c->endpoints_n + 1) == 0 || c->endpoints_n == 1;
     uint32_t delay = pause || round ? retry_backoff_next(&c->backoff) : 0;

@@ -41,10 +41,18 @@ void retry_backoff_reset(struct retry_backoff *b)
     b->now_ms = b->min_ms;
 }
 
+void retry_backoff_shorten(struct retry_backoff *b)
+{
+    b->now_ms = b->min_ms < 4 ? 1 : b->min_ms / 4;
+}
+
 uint32_t retry_backoff_next(struct retry_backoff *b)
 {
     uint32_t step = b->now_ms;
-    b->now_ms = step > b->max_ms / 2 ? b->max_ms : step * 2;
+    if (step < b->min_ms)
+        b->now_ms = b->min_ms - step > step / 8 ? step + step / 8 + 1 : b->min_ms;
+    else
+        b->now_ms = step > b->max_ms / 2 ? b->max_ms : step * 2;
     /* xorshift64: only to spread clients that lost the same leader at the same moment */
     b->seed ^= b->seed << 13;
     b->seed ^= b->seed >> 7;

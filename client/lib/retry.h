@@ -24,6 +24,9 @@ struct retry_backoff {
 };
 void retry_backoff_init(struct retry_backoff *b, uint32_t min_ms, uint32_t max_ms, uint64_t seed);
 void retry_backoff_reset(struct retry_backoff *b);
+/* For an election, which usually ends sooner than `min_ms`: begin at a quarter of it, and grow slowly until
+ * the step reaches it. */
+void retry_backoff_shorten(struct retry_backoff *b);
 /* The next pause: between half and all of the current step; the step doubles up to the cap. */
 uint32_t retry_backoff_next(struct retry_backoff *b);
 

@@ -93,7 +93,8 @@ struct assent_options {
      * PING; after the same time again without a word it leaves the node.  Default 1000. */
     uint32_t silence_ms;
     /* First and longest pause between rounds of connection attempts; it doubles from one round
-     * to the next.  Defaults 20 and 1000. */
+     * to the next.  After the loss of a leader, about a dozen shorter pauses come before the first.
+     * Defaults 20 and 1000. */
     uint32_t backoff_min_ms;
     uint32_t backoff_max_ms;
     /* How many calls may wait or be unanswered at a time; one more gets ASSENT_BUSY.

@@ -162,6 +162,32 @@ static void calls_follow_a_leader_that_steps_down(void **state)
     assert_int_equal(w->a.session_opens + w->b.session_opens, 1); /* sessions survive leaders */
 }
 
+static void pauses_are_short_only_just_after_the_loss_of_the_leader(void **state)
+{
+    struct world *w = *state;
+    close_client(w);
+    w->options.backoff_min_ms = 20;
+    w->options.backoff_max_ms = 1000;
+    open_client(w);
+    assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+    stub_hang_up(&w->a);
+    while (w->c->link.state == LINK_READY)
+        uv_run(&w->loop, UV_RUN_NOWAIT);
+    struct retry_backoff pauses[] = {w->c->backoff, w->c->patience};
+    for (size_t i = 0; i < 2; i++) {
+        for (uint32_t waited_ms = 0; waited_ms < 50;) {
+            const uint32_t pause_ms = retry_backoff_next(&pauses[i]);
+            assert_in_range(pause_ms, 3, 15);
+            waited_ms += pause_ms;
+        }
+        for (int k = 0; k < 15; k++)
+            (void)retry_backoff_next(&pauses[i]);
+        assert_in_range(retry_backoff_next(&pauses[i]), 500, 1000);
+    }
+    assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+    assert_in_range(retry_backoff_next(&w->c->backoff), 10, 20);
+}
+
 static void two_nodes_that_name_each_other_do_not_spin(void **state)
 {
     struct world *w = *state;
@@ -630,6 +656,7 @@ int main(void)
         TEST(a_follower_sends_us_to_the_leader),
         TEST(a_leader_outside_the_list_is_found),
         TEST(calls_follow_a_leader_that_steps_down),
+        TEST(pauses_are_short_only_just_after_the_loss_of_the_leader),
         TEST(two_nodes_that_name_each_other_do_not_spin),
         TEST(an_answer_lost_with_the_connection_is_fetched_again),
         TEST(a_command_lost_before_it_ran_runs_once),
