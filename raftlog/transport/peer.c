@@ -11,8 +11,8 @@
 
 #include "raftlog/transport/transport_private.h"
 
-/* When a connection that has lasted this long ends, the back-off begins at its smallest: a refusal of the next
- * attempt starts a failover.  One that keeps breaking gets the usual back-off. */
+/* When a connection that has lasted this long ends, the back-off begins at its smallest: a refusal of the
+ * next attempt starts a failover.  One that keeps breaking gets the usual back-off. */
 #define STABLE_MS 100
 
 /* ---- slots and addresses ---- */
@@ -256,6 +256,14 @@ void peer_try(struct peer *p)
         peer_connect(p, (struct sockaddr *)&address);
     else
         peer_resolve(p, host, port);
+}
+
+void peer_check(struct peer *p)
+{
+    if (p->state == PEER_UP)
+        return;
+    p->backoff_ms = 1; /* a process that is ending may still accept this attempt, and then reset it */
+    peer_try(p);
 }
 
 void peer_greeted(struct peer *p, const struct message *m)

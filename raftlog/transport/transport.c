@@ -453,12 +453,14 @@ static void on_message(struct connection *c, struct message *m)
 static void on_failed(struct connection *c, const char *reason, bool hostile)
 {
     struct peer *p = c->peer;
-    if (c->outbound)
+    if (c->outbound) {
         peer_down(p, reason);
-    else if (hostile || !c->greeted)
+    } else if (hostile || !c->greeted) {
         inbound_refuse(c, reason);
-    else
-        inbound_close(c); /* the peer restarted or reconnects */
+    } else {
+        inbound_close(c); /* the peer has ended, or reconnects */
+        peer_check(p);
+    }
 }
 
 static void on_timeout(struct connection *c)

@@ -111,6 +111,9 @@ struct peer *peer_find(const struct transport *t, uint64_t id);
 struct peer *peer_make(struct transport *t, uint64_t id);
 /* Begin to connect, unless something is under way or we do not know our cluster yet. */
 void peer_try(struct peer *p);
+/* The peer's connection to us has ended.  Only from now on does a refusal count as the end of its process, so
+ * try again without the back-off. */
+void peer_check(struct peer *p);
 /* The peer answered our HELLO. */
 void peer_greeted(struct peer *p, const struct message *m);
 /* Our connection is gone or never came up: forget it, wait, try again. */

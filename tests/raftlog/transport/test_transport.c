@@ -125,6 +125,27 @@ static void chunks_give_way_to_other_messages(void **state)
     node_close(&b);
 }
 
+/* The sockets of a process that ends may close in any order. */
+static void a_refusal_counts_as_soon_as_the_inbound_connection_ends(void **state)
+{
+    (void)state;
+    struct node a, b, gone;
+    struct transport_config ca = config_of(1);
+    ca.reconnect_min_ms = ca.reconnect_max_ms = 24 * 3600 * 1000;
+    node_open(&a, ca);
+    node_open(&b, config_of(2));
+    transport_connect(b.t, 1, a.address);
+    until(b.linked);
+    node_open(&gone, config_of(2));
+    node_close(&gone);
+    transport_connect(a.t, 2, gone.address);
+    until(strstr(a.unreachable, "connection refused") != NULL);
+    assert_int_equal(a.refusals, 0);
+    node_close(&b);
+    until(a.refusals > 0);
+    node_close(&a);
+}
+
 static void a_restarted_peer_is_found_again(void **state)
 {
     (void)state;
@@ -660,6 +681,7 @@ int main(int argc, char **argv)
         CLAIM(large_entries_pass_and_share_their_payload),
         CLAIM(a_full_queue_refuses_and_recovers),
         CLAIM(chunks_give_way_to_other_messages),
+        CLAIM(a_refusal_counts_as_soon_as_the_inbound_connection_ends),
         CLAIM(a_restarted_peer_is_found_again),
         CLAIM(a_changed_address_reconnects),
         CLAIM(names_are_looked_up),

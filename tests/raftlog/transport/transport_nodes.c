@@ -80,6 +80,12 @@ static void on_event(void *data, int level, const char *event, const char *detai
         snprintf(n->unreachable, sizeof n->unreachable, "%s", details);
 }
 
+static void on_refused(void *data, uint64_t id)
+{
+    (void)id;
+    ((struct node *)data)->refusals++;
+}
+
 static void on_closed(void *data)
 {
     ((struct node *)data)->closed = true;
@@ -88,7 +94,7 @@ static void on_closed(void *data)
 struct transport_callbacks callbacks_of(struct node *n)
 {
     return (struct transport_callbacks){n,          on_message, on_adopt, on_stranger,
-                                        on_removed, on_link,    on_event, NULL};
+                                        on_removed, on_link,    on_event, on_refused};
 }
 
 struct transport_config config_of(uint64_t id)

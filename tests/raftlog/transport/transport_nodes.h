@@ -24,7 +24,7 @@ struct node {
     char sender[128];
     struct entry *kept; /* last entry received */
     bool linked, leads, removed;
-    uint32_t links;
+    uint32_t links, refusals;
     uint64_t adopted_cluster, adopted_incarnation;
     int adopt_result;
     char refused[256]; /* details of the newest peer_refused */
