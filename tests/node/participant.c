@@ -250,6 +250,8 @@ static void take_requests(struct link *l)
         const char *path = strchr(p->last, ' ');
         assert(path != NULL);
         path++;
+        if (strncmp(path, "http://", 7) == 0) /* it is called as a proxy */
+            path += 7 + strcspn(path + 7, "/");
         p->requests++;
         memmove(l->in, l->in + head + body, l->size - head - body + 1);
         l->size -= head + body;

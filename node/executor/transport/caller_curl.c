@@ -5,7 +5,7 @@
  * curl_multi_socket_action -> a finished message.  A refused connection is a message with
  * another result.
  *
- * The addresses of a host come from caller_names.c.  libcurl resolves only the proxy's name, in a thread;
+ * The addresses of hosts and of the proxy come from caller_names.c.  If libcurl starts a lookup itself,
  * CURLOPT_QUICK_EXIT keeps it from waiting for that thread when the call ends first.
  *
  * Each connection begins in on_open(), with the address that was found: there the rules of networks.h hold,
@@ -151,7 +151,7 @@ static void end_request(struct link *l, CURLcode result)
         l->refused && (result == CURLE_COULDNT_CONNECT || result == CURLE_SSL_CACERT_BADFILE);
     const bool unreachable = !refused && !is_of_request(result);
     const char *error = refused ? l->refusal : l->error[0] != 0 ? l->error : curl_easy_strerror(result);
-    if (l->connecting && unreachable && !l->proxied)
+    if (l->connecting && unreachable)
         names_expire(o);
     if (l->connecting && l->proxied)
         o->proxy->failures++;
@@ -376,17 +376,18 @@ static bool set_proxy_options(struct link *l)
     char ip[INET6_ADDRSTRLEN] = "", rule[INET6_ADDRSTRLEN + 8];
     uv_ip_name(&address->any, ip, sizeof(ip));
     snprintf(rule, sizeof(rule), address->any.sa_family == AF_INET6 ? "::[%s]:" : "::%s:", ip);
-    l->addresses = curl_slist_append(NULL, rule);
-    curl_easy_setopt(l->easy, CURLOPT_CONNECT_TO, l->addresses);
-    return l->addresses != NULL;
+    l->tunnel = curl_slist_append(NULL, rule);
+    curl_easy_setopt(l->easy, CURLOPT_CONNECT_TO, l->tunnel);
+    return l->tunnel != NULL;
 }
 
 /* The link gets a name cache of its own, which holds only these.  False: out of memory. */
 static bool set_addresses(struct link *l)
 {
-    if (l->proxied || l->origin->name == NULL || l->origin->name->addresses.n == 0)
+    const struct origin_name *name = l->proxied ? &l->router->proxy.name : l->origin->name;
+    if (name == NULL || name->addresses.n == 0)
         return true;
-    l->addresses = names_list_addresses(l->origin);
+    l->addresses = l->proxied ? names_list_proxy_addresses(l->router) : names_list_addresses(l->origin);
     curl_easy_setopt(l->easy, CURLOPT_RESOLVE, l->addresses);
     return l->addresses != NULL &&
            curl_share_setopt(l->share, CURLSHOPT_SHARE, CURL_LOCK_DATA_DNS) == CURLSHE_OK;
@@ -513,7 +514,8 @@ void link_close_handles(struct link *l)
     curl_easy_cleanup(l->easy);
     curl_share_cleanup(l->share);
     curl_slist_free_all(l->addresses);
+    curl_slist_free_all(l->tunnel);
     l->easy = NULL;
     l->share = NULL;
-    l->addresses = NULL;
+    l->addresses = l->tunnel = NULL;
 }

@@ -79,7 +79,8 @@ struct link {
     CURL *easy;
     CURLSH *share;
     size_t fd;                    /* of HTTP/1.1, when a response last ended */
-    struct curl_slist *addresses; /* for libcurl: of the origin, or of the tunnel to it */
+    struct curl_slist *addresses; /* for libcurl: of the origin, or of the proxy */
+    struct curl_slist *tunnel;    /* for libcurl: the address that the proxy is to connect to */
     struct http2 *http2;
     struct lean *lean;
     bool chose_http2; /* the server, by ALPN */
@@ -113,7 +114,7 @@ struct origin {
 };
 TAILQ_HEAD(origin_queue, origin);
 
-/* What the resolver has said about an origin's host. */
+/* What the resolver has said about the host of an origin, or of the proxy. */
 struct origin_name {
     struct router *router;
     struct networks_addresses addresses; /* the last good answer */
@@ -140,6 +141,10 @@ struct router {
     struct link_queue idle, changed_links;
     uint32_t n_links; /* that are not retired */
     uv_timer_t sweep;
+    struct {               /* of caller_names.c */
+        char *host, *port; /* NULL: there is no proxy, or it needs no lookup */
+        struct origin_name name;
+    } proxy;
     struct { /* of caller_curl.c */
         CURLM *multi;
         uv_timer_t timer;
@@ -205,10 +210,18 @@ bool names_open(struct router *r, struct origin *origin);
 void names_close(struct origin *origin);
 /* May connections be opened now?  Starts a lookup if one is due, and may fail the waiting transfers. */
 bool names_check(struct origin *origin);
-/* Its addresses do not work: look them up before the next connection. */
+/* Is a lookup in progress that its connections need? */
+bool names_is_resolving(const struct origin *origin);
+/* The addresses that it connects to do not work: look them up before the next connection. */
 void names_expire(struct origin *origin);
 /* For CURLOPT_RESOLVE, of an origin that has addresses.  NULL: out of memory. */
 struct curl_slist *names_list_addresses(const struct origin *origin);
+
+/* Likewise for the proxy, whose addresses all origins share. */
+bool names_open_proxy(struct router *r);
+void names_close_proxy(struct router *r);
+bool names_check_proxy(struct origin *origin);
+struct curl_slist *names_list_proxy_addresses(const struct router *r);
 
 /* ---- caller_curl.c ---- */
 

@@ -365,7 +365,7 @@ static void on_deadline(uv_timer_t *timer)
     struct link *l = t->link;
     const unsigned long long spent_ms = uv_now(timer->loop) - t->start_ms, size = t->response.size;
     char error[RESPONSE_FAILURE_BYTES];
-    if (l == NULL && t->origin->name != NULL && t->origin->name->lookup != NULL && t->origin->n_links == 0)
+    if (l == NULL && names_is_resolving(t->origin) && t->origin->n_links == 0)
         snprintf(error, sizeof(error), "Resolving timed out after %llu milliseconds", spent_ms);
     else if (l == NULL || l->connecting)
         snprintf(error, sizeof(error), "Connection timed out after %llu milliseconds", spent_ms);
@@ -475,7 +475,7 @@ static bool serve_origin(struct router *r, struct origin *o)
                 start_transfer(l, t);
             continue;
         }
-        if (!needs_link(o) || !names_check(o) || o->n_waiting == 0)
+        if (!needs_link(o) || !names_check(o) || o->n_waiting == 0 || !names_check_proxy(o))
             return true;
         if (o->tls && opened == HANDSHAKES_MAX)
             return false;
@@ -524,7 +524,7 @@ static void forget_origins(struct router *r, uint64_t now_ms)
     for (size_t i = 0; i < ORIGIN_BUCKETS; i++) {
         for (struct origin *o = LIST_FIRST(&r->origins[i]), *next; o != NULL; o = next) {
             next = LIST_NEXT(o, bucket);
-            const bool resolving = o->name != NULL && o->name->lookup != NULL;
+            const bool resolving = names_is_resolving(o);
             const bool known = o->unusual || (o->tls && o->protocol != PROTOCOL_UNKNOWN) ||
                                (o->name != NULL && o->name->addresses.n > 0);
             const uint64_t kept_ms = known || resolving ? ORIGIN_KEPT_MS : 0;
@@ -558,6 +558,7 @@ static void free_config(struct router *r)
     free((void *)(uintptr_t)r->config.cert_file);
     free((void *)(uintptr_t)r->config.key_file);
     trust_free(r->trust);
+    names_close_proxy(r);
     networks_close(r->networks);
     curl_global_cleanup();
 }
@@ -575,7 +576,7 @@ bool router_open(struct router *r, const struct caller_config *config)
         r->config.connections_max = CALLER_CONNECTIONS;
     const bool has_cert = copy_text(&r->config.cert_file), has_key = copy_text(&r->config.key_file);
     r->trust = trust_new(config->ca_file);
-    if (!has_cert || !has_key || r->trust == NULL || uv_loop_init(&r->loop) != 0) {
+    if (!has_cert || !has_key || r->trust == NULL || !names_open_proxy(r) || uv_loop_init(&r->loop) != 0) {
         free_config(r);
         return false;
     }
@@ -601,6 +602,7 @@ void router_stop(struct router *r)
         link_retire(l);
     router_run(r);
     forget_origins(r, UINT64_MAX);
+    names_close_proxy(r);
     uv_close((uv_handle_t *)&r->sweep, NULL);
     sockets_stop(r);
 }

@@ -219,6 +219,25 @@ static void rules_hold_for_the_address_of_a_name(void **state)
     }
 }
 
+static bool pod_is_proxy; /* the participant then acts as a proxy that responds by itself */
+
+static void open_pod_caller(struct world *w, uint32_t connection_s)
+{
+    char url[60], err[256];
+    struct networks *n;
+    snprintf(url, sizeof(url), "http://pod.test:%u", w->p.port);
+    assert_true(networks_open(&n, NULL, 0, NULL, 0, err, sizeof(err)));
+    assert_true(networks_set_proxy(n, pod_is_proxy ? url : NULL, NULL, 0, err, sizeof(err)));
+    open_caller(w, (struct caller_config){.connection_s = connection_s, .networks = n});
+    networks_close(n);
+}
+
+static void expect_unresolved(struct outcome o)
+{
+    assert_string_equal(o.error, pod_is_proxy ? "Could not resolve proxy: pod.test"
+                                              : "Could not resolve host: pod.test");
+}
+
 /* On a new connection: the participant closes each one. */
 static struct outcome call_pod(struct world *w, const char *pod)
 {
@@ -226,7 +245,7 @@ static struct outcome call_pod(struct world *w, const char *pod)
     struct outcome o = {0};
     char url[60];
     w->p.say.headers = "Connection: close\r\n";
-    snprintf(url, sizeof(url), "http://pod.test:%u/say", w->p.port);
+    snprintf(url, sizeof(url), "http://%s:%u/say", pod_is_proxy ? "bank.test" : "pod.test", w->p.port);
     resolver_set_pod(pod);
     start(&call, &o, url, 60000);
     until(w, o.calls == 1);
@@ -236,8 +255,8 @@ static struct outcome call_pod(struct world *w, const char *pod)
 static void a_name_is_resolved_again_after_a_refusal(void **state)
 {
     struct world *w = *state;
-    open_caller(w, (struct caller_config){0});
-    assert_string_equal(call_pod(w, "failing").error, "Could not resolve host: pod.test");
+    open_pod_caller(w, 0);
+    expect_unresolved(call_pod(w, "failing"));
     assert_non_null(strstr(call_pod(w, "127.0.0.2").error, "Failed to connect to pod.test"));
     assert_int_equal(call_pod(w, "127.0.0.1").status, 200);
 }
@@ -246,7 +265,7 @@ static void the_last_answer_serves_until_the_name_is_missing(void **state)
 {
     struct world *w = *state;
     const int asked = resolver_asked();
-    open_caller(w, (struct caller_config){.connection_s = 1});
+    open_pod_caller(w, 1);
     assert_int_equal(call_pod(w, "127.0.0.1").status, 200);
     for (int i = 0; i < 1000 && resolver_asked() == asked; i++) { /* until the answer has expired */
         virtual_clock_advance_us(100000);
@@ -262,7 +281,16 @@ static void the_last_answer_serves_until_the_name_is_missing(void **state)
         virtual_clock_advance_us(100000);
         o = call_pod(w, "missing");
     }
-    assert_string_equal(o.error, "Could not resolve host: pod.test");
+    expect_unresolved(o);
+}
+
+static void the_name_of_a_proxy_is_resolved_in_the_same_way(void **state)
+{
+    pod_is_proxy = true;
+    a_name_is_resolved_again_after_a_refusal(state);
+    close_caller(*state);
+    the_last_answer_serves_until_the_name_is_missing(state);
+    pod_is_proxy = false;
 }
 
 int main(void)
@@ -271,7 +299,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(a_silent_resolver_does_not_hold_the_loop), T(an_old_connection_is_not_used_again),
         T(a_name_is_resolved_again_after_a_refusal), T(the_last_answer_serves_until_the_name_is_missing),
-        T(rules_hold_for_the_address_of_a_name),
+        T(rules_hold_for_the_address_of_a_name),     T(the_name_of_a_proxy_is_resolved_in_the_same_way),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
