@@ -111,13 +111,18 @@ static int64_t int_of(const struct codec_node *data, const char *key)
     return codec_as_int(codec_get(data, key));
 }
 
+/* NULL: there is none, or it is JSON that only another interface accepts, and so holds no options of DTM. */
+static json_t *parse_custom_data(const struct codec_node *data)
+{
+    struct assent_bytes custom = text_of(data, "customData");
+    return custom.size > 0 ? json_loadb((const char *)custom.base, custom.size, JSON_DECODE_ANY, NULL) : NULL;
+}
+
 /* What the client had written, as dtm_commands.c keeps it; an empty object for a transaction
  * begun at another door. */
 static json_t *written(const struct codec_node *data)
 {
-    struct assent_bytes custom = text_of(data, "customData");
-    json_t *root =
-        custom.size > 0 ? json_loadb((const char *)custom.base, custom.size, JSON_DECODE_ANY, NULL) : NULL;
+    json_t *root = parse_custom_data(data);
     json_t *dtm = json_incref(json_object_get(root, "dtm"));
     json_decref(root);
     return dtm != NULL && json_is_object(dtm) ? dtm : (json_decref(dtm), json_object());
@@ -125,9 +130,11 @@ static json_t *written(const struct codec_node *data)
 
 bool dtm_view_waits(const struct codec_node *data)
 {
-    json_t *dtm = written(data);
-    bool waits = json_is_true(json_object_get(dtm, "wait_result"));
-    json_decref(dtm);
+    json_t *root = parse_custom_data(data);
+    /* Without the key the option is unknown.  A client that waits would take SUCCESS for the end. */
+    bool waits = json_is_true(json_object_get(json_object_get(root, "dtm"), "wait_result")) ||
+                 json_object_get(root, "sealedWithKey") != NULL;
+    json_decref(root);
     return waits;
 }
 

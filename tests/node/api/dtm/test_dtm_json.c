@@ -13,6 +13,7 @@
 #include "node/api/dtm/dtm.h"
 #include "node/api/dtm/dtm_commands.h"
 #include "node/api/dtm/dtm_json.h"
+#include "node/api/dtm/dtm_private.h"
 #include "node/api/dtm/dtm_routes.h"
 
 /* Each row: a body, whether it is taken, and a piece of what is said else. */
@@ -319,6 +320,29 @@ static void parameters_are_decoded(void **state)
     assert_false(dtm_parameter((struct assent_bytes){NULL, 0}, "gid", out, sizeof out));
 }
 
+static void an_abort_waits_if_the_stored_options_cannot_be_decrypted(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *custom_data;
+        bool waits;
+    } rows[] = {{"{\"dtm\":{\"wait_result\":true}}", true},
+                {"{\"dtm\":{}}", false},
+                {"[\"\\u0000\"]", false},
+                {"{\"sealedWithKey\":2}", true}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct codec_writer w;
+        struct codec_arena arena;
+        codec_writer_init(&w);
+        codec_arena_init(&arena);
+        codec_map(&w, 1);
+        codec_pair_json(&w, "customData", bytes_of(rows[i].custom_data));
+        assert_int_equal(dtm_view_waits(codec_parse(&arena, codec_written(&w))), rows[i].waits);
+        codec_arena_close(&arena);
+        codec_writer_close(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +350,7 @@ int main(void)
         cmocka_unit_test(fields_arrive),
         cmocka_unit_test(custom_data_is_checked_when_it_is_used),
         cmocka_unit_test(options_are_stored_as_they_were_written),
+        cmocka_unit_test(an_abort_waits_if_the_stored_options_cannot_be_decrypted),
         cmocka_unit_test(branches_are_texts),
         cmocka_unit_test(base64_goes_both_ways),
         cmocka_unit_test(paths_have_the_manners_of_dtms_framework),
