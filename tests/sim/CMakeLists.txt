@@ -46,13 +46,16 @@ endforeach()
 
 # Quick runs for every change; `make sim` runs many.
 add_test(NAME sim_seeds COMMAND assent-sim --seeds 200)
+# In these seeds, followers get true and false signals that the leader's process has ended.
+add_test(NAME sim_refusals COMMAND assent-sim --from 1000 --seeds 30)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
 # A machine burns while its leader, which nobody knows yet, takes another voter out.
 add_test(NAME sim_burns_in_a_change COMMAND assent-sim --seed 3888415798)
 # The museum by halves, so that they run side by side.
 add_test(NAME sim_museum COMMAND assent-museum --half 1)
 add_test(NAME sim_museum_more COMMAND assent-museum --half 2)
-set_tests_properties(sim_seeds sim_repeats sim_burns_in_a_change sim_museum sim_museum_more PROPERTIES TIMEOUT 300 LABELS sim)
+set_tests_properties(sim_seeds sim_refusals sim_repeats sim_burns_in_a_change sim_museum sim_museum_more
+    PROPERTIES TIMEOUT 300 LABELS sim)
 
 # The generator reaches what it must: marks that are due within so many seeds (marks.c).
 add_test(NAME sim_marks COMMAND assent-sim --seeds 100 --marks)
