@@ -63,7 +63,7 @@ struct fault {
     bool alone;      /* not together with others: it needs a cluster that serves */
     bool loses_data; /* most promises do not hold under it, so "all" leaves it out */
 };
-#define FAULTS_MAX 16
+#define FAULTS_MAX 24
 #define FAULT_EXIT 70 /* docs/reference/configuration.md: this replica cannot go on */
 extern const struct fault *const faults[];
 extern const uint32_t faults_n;

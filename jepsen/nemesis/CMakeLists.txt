@@ -6,6 +6,6 @@ target_sources(assent-jepsen PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/faults.c ${CMAK
     ${CMAKE_CURRENT_SOURCE_DIR}/disk.c ${CMAKE_CURRENT_SOURCE_DIR}/flip.c ${CMAKE_CURRENT_SOURCE_DIR}/hang.c
     ${CMAKE_CURRENT_SOURCE_DIR}/slow.c ${CMAKE_CURRENT_SOURCE_DIR}/member.c
     ${CMAKE_CURRENT_SOURCE_DIR}/install.c ${CMAKE_CURRENT_SOURCE_DIR}/restore.c
-    ${CMAKE_CURRENT_SOURCE_DIR}/volume.c)
+    ${CMAKE_CURRENT_SOURCE_DIR}/volume.c ${CMAKE_CURRENT_SOURCE_DIR}/refuse.c)
 target_include_directories(assent-jepsen PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(assent-jepsen PRIVATE jepsen_plans)

@@ -89,7 +89,7 @@ int64_t nemesis_command_ms(struct run *r, uint32_t i)
 const struct fault *const faults[] = {
     &fault_kill,   &fault_stop,    &fault_pause, &fault_partition, &fault_packet, &fault_clock,
     &fault_power,  &fault_full,    &fault_eio,   &fault_slow,      &fault_hang,   &fault_flip,
-    &fault_member, &fault_install, &fault_empty, &fault_restore,
+    &fault_member, &fault_install, &fault_empty, &fault_restore,   &fault_refuse,
 };
 const uint32_t faults_n = sizeof faults / sizeof faults[0];
 static_assert(sizeof faults / sizeof faults[0] <= FAULTS_MAX, "options hold every class at once");

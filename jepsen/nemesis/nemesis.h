@@ -24,6 +24,10 @@ struct nemesis {
         uint32_t node;
         bool unchecked; /* whether commands are acknowledged */
     } hang;
+    struct refusal {                /* refuse.c */
+        uint32_t leader, followers; /* a node; a bit per node */
+        bool only_resets;
+    } refusal;
     bool has_backup;       /* restore.c */
     struct strobe *strobe; /* clock.c */
     uint64_t install_ms;   /* from the start of a node that lags to the end of its install, as measured */
@@ -53,6 +57,7 @@ extern const struct fault fault_kill, fault_stop, fault_pause; /* process.c */
 extern const struct fault fault_clock;                         /* clock.c */
 extern const struct fault fault_partition;                     /* network.c */
 extern const struct fault fault_packet;                        /* packet.c */
+extern const struct fault fault_refuse;                        /* refuse.c */
 extern const struct fault fault_power, fault_full, fault_eio;  /* disk.c */
 extern const struct fault fault_flip;                          /* flip.c */
 extern const struct fault fault_slow;                          /* slow.c */

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define SCHEDULE_CLASSES 16
+#define SCHEDULE_CLASSES 24
 
 /* What does not change during a run. */
 struct schedule_context {

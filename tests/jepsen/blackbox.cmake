@@ -12,6 +12,11 @@ set_tests_properties(jepsen_tso_partition_pause jepsen_self_check_refuses PROPER
 set_tests_properties(jepsen_self_check_refuses PROPERTIES
     PASS_REGULAR_EXPRESSION "the self-check of partition failed: one node")
 
+# False signals that the leader's process has ended.
+add_test(NAME jepsen_tso_refuse COMMAND ${with_namespaces} ${judge} --workload tso --faults refuse
+    --seconds 12 --fault-ms 1000 --rate 60)
+set_tests_properties(jepsen_tso_refuse PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSORS 2 SKIP_RETURN_CODE 77)
+
 # Closed nodes: TLS on all links, logins, sealed payloads.  The run is long enough for the verdict true, which
 # takes 20 transactions that were rolled back; the verdict unknown fails the test.
 add_test(NAME jepsen_closed COMMAND sh -c
