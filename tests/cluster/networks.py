@@ -1,8 +1,8 @@
 """Real nodes on networks that misbehave: closed streams, one-way links, dropped flows and HTTP/2 servers with limits.
 
-    python3 networks.py BUILD [nginx|haproxy]
+    python3 networks.py BUILD [nginx|haproxy|dns]
 
-With the name of a proxy it runs only the case that needs that program."""
+With a second argument it runs only the case that needs that server, in a network namespace."""
 import contextlib
 import http.server
 import os
@@ -11,9 +11,10 @@ import socketserver
 import ssl
 import sys
 import threading
+from pathlib import Path
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from isolation import isolate_network  # noqa: E402
+from isolation import isolate_network, replace_resolv_conf  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, free_ports, is_listening, require, until  # noqa: E402
 
@@ -202,6 +203,27 @@ def haproxy_that_closes_connections_fails_no_call(cluster):
         assert count_failures(cluster, xid) == 0, xid
 
 
+def serve_names(link):
+    """Every name has the IPv4 address 127.0.0.1, and no other record."""
+    while True:
+        query, sender = link.recvfrom(512)
+        question = query[12:query.index(0, 12) + 5]
+        is_ipv4 = question[-4:-2] == b"\0\1"
+        record = bytes.fromhex("c00c 0001 0001 00000000 0004 7f000001") if is_ipv4 else b""
+        link.sendto(query[:2] + bytes([0x81, 0x80, 0, 1, 0, is_ipv4, 0, 0, 0, 0]) + question + record, sender)
+
+
+def a_silent_first_name_server_fails_no_call(cluster):
+    silent, working = socket.socket(type=socket.SOCK_DGRAM), socket.socket(type=socket.SOCK_DGRAM)
+    silent.bind(("127.0.0.2", 53))
+    working.bind(("127.0.0.1", 53))
+    threading.Thread(target=serve_names, args=(working,), daemon=True).start()
+    with silent:
+        run_saga(cluster, "named", [f"http://stock.test:{Server(Participant).port}/take"])
+        assert b"\5stock\4test\0" in silent.recv(512, socket.MSG_DONTWAIT)
+    assert count_failures(cluster, "named") == 0
+
+
 def a_follower_that_cannot_connect_to_the_leader_is_not_ready(build):
     cluster = Cluster(build, size=3)
     relays = [Relay(target, port) for target, port in zip(free_ports(3), cluster.peers)]
@@ -218,15 +240,19 @@ def a_follower_that_cannot_connect_to_the_leader_is_not_ready(build):
         cut[0].await_ready()
 
 
-def main(build, proxy=None):
+def main(build, server=None):
     tests = [a_closed_stream_frees_its_slot_and_a_half_closed_one_goes_on, a_retry_takes_no_second_dead_connection,
              http_1_1_required_is_no_failure, a_stream_refused_by_goaway_is_no_failure_unless_all_are]
-    if proxy:
+    if server == "dns":
+        isolate_network()
+        replace_resolv_conf(Path(__file__).with_name("networks_resolv.conf"))
+        tests = [a_silent_first_name_server_fails_no_call]
+    elif server:
         os.environ["PATH"] += ":/usr/sbin"
-        require(proxy)
+        require(server)
         isolate_network()
         tests = [{"nginx": nginx_with_few_requests_per_connection_fails_no_call,
-                  "haproxy": haproxy_that_closes_connections_fails_no_call}[proxy]]
+                  "haproxy": haproxy_that_closes_connections_fails_no_call}[server]]
     cluster = Cluster(build, options=["--event-streams", 1, "--event-heartbeat-ms", 600000, "--tls-ca-file", "certs/ca.pem",
                                       "--branch-timeout-ms", PATIENCE_S * 1000, "--branch-calls-per-host", 1000])
     cluster.ctl("cert", "init", "--dir", cluster.folder / "certs", "127.0.0.1", check=True)
@@ -234,7 +260,7 @@ def main(build, proxy=None):
         for test in tests:
             test(cluster)
             print(f"[ok] {test.__name__}", flush=True)
-    if not proxy:
+    if not server:
         a_follower_that_cannot_connect_to_the_leader_is_not_ready(build)
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
+CLONE_NEWNS, MS_BIND, MS_REC, MS_PRIVATE = 0x20000, 0x1000, 0x4000, 0x40000
 
 
 def isolate_network():
@@ -28,3 +29,13 @@ def isolate_network():
     except OSError as error:
         print(f"SKIPPED: needs root or user namespaces, to create a network namespace ({error.strerror})")
         sys.exit(77)
+
+
+def replace_resolv_conf(path):
+    """Show this file as /etc/resolv.conf to this process and its future children.
+
+    Call it right after isolate_network()."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    if (libc.unshare(CLONE_NEWNS) != 0 or libc.mount(None, b"/", None, ctypes.c_ulong(MS_REC | MS_PRIVATE), None) != 0
+            or libc.mount(bytes(path), b"/etc/resolv.conf", None, ctypes.c_ulong(MS_BIND), None) != 0):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
