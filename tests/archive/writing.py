@@ -441,8 +441,13 @@ def check_decisions(pg, participant):
         enable(cluster, "decisions")
         for xid in ends:
             cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0, "branches": [branch]}, "shop")
+        for xid in "paid", "refused", "open":  # Seata's clients see the default namespace
+            cluster.call("POST", "/transaction/begin", {"xid": f"seata-{xid}", "timeoutMs": 0, "branches": [branch]})
         cluster.await_archived()
         cluster.ctl("snapshot", "save", backup, check=True)
+        for xid in "paid", "refused":
+            cluster.call("POST", f"/transaction/{ends[xid]}", {"xid": f"seata-{xid}"})
+            cluster.await_end(f"seata-{xid}")
         for xid in "paid", "refused", "paid-too":
             cluster.call("POST", f"/transaction/{ends[xid]}", {"xid": xid}, "shop")
             cluster.await_end(xid, "shop")
@@ -456,7 +461,7 @@ def check_decisions(pg, participant):
             cluster.await_end(xid, "shop")
         cluster.await_archived()
     pg.execute(f"create table paid (); begin; insert into paid default values; prepare transaction '{ids[0]}'")
-    with Cluster(BUILD, backup=backup, options=["--orphan-after-ms", "1000"]) as cluster:
+    with Cluster(BUILD, backup=backup, options=["--orphan-after-ms", "1000"], listeners=["seata"]) as cluster:
         def settle(path, decision, **more):
             return cluster.send("POST", f"/api/v1{path}/settle", {"decision": decision, **WHY, **more}, "shop")
 
@@ -468,9 +473,14 @@ def check_decisions(pg, participant):
         assert resolve(xid="later", branch="db") == "COMMIT"
         suggestions = [cluster.call("GET", f"/transaction/{xid}/evidence", None, "shop")["suggestion"] for xid in ends]
         assert suggestions == ["COMMIT", "ROLLBACK", "COMMIT", ""], suggestions
+        statuses = [ask_seata_status(cluster.nodes[0], f"seata-{xid}") for xid in ("paid", "refused", "open")]
+        assert statuses == [9, 11, 1], statuses  # Committed, Rollbacked, Begin
         pg.stop()
-        assert "ARCHIVE_UNAVAILABLE" in settle("/transaction/paid", "rollback")[1]
-        pg.start()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            status = pool.submit(ask_seata_status, cluster.nodes[0], "seata-paid")
+            assert "ARCHIVE_UNAVAILABLE" in settle("/transaction/paid", "rollback")[1]
+            pg.start()
+            assert status.result() == 9  # it waited for the archive
         assert settle("/transaction/paid", "rollback")[0] == 409
         assert json.loads(settle("/transactions", "rollback", mode="TCC")[1])["data"]["acted"] == 2
         for xid in ends:

@@ -18,6 +18,7 @@
 #include "common/codec/seata_url.h"
 #include "common/codec/text.h"
 #include "node/api/seata/seata_private.h"
+#include "node/archive/decisions.h"
 
 /* Clients wait 30 s for what transaction managers ask, 15 s for the requests of resource managers. */
 #define TM_PATIENCE_MS 24000
@@ -66,6 +67,7 @@ struct command_fields seata_write(struct codec_writer *w, uint32_t type, uint32_
 }
 
 static bool may_rest(const struct seata_call *call, int code);
+static enum request_next failed(struct seata_call *call, int code, struct assent_bytes detail);
 
 /* ---- begin ---- */
 
@@ -286,14 +288,72 @@ static bool status_write(struct seata_call *call, const struct seata_message *m,
 {
     if (!seata_is_xid(m->xid))
         return finished(call);
+    memcpy(call->xid, m->xid.base, m->xid.size);
+    call->xid[m->xid.size] = 0;
+    call->search.logged = false;
     write_look(w, m->xid);
     return true;
 }
 
+static void on_archive_searched(void *data, const struct databases_answer *answer)
+{
+    struct seata_call *call = data;
+    call->search.request = NULL;
+    call->search.state = answer->outcome == SM_OUTCOME_SUCCESS ? SEATA_SEARCH_DONE : SEATA_SEARCH_FAILED;
+    if (call->search.state == SEATA_SEARCH_FAILED && !call->search.logged) {
+        log_write(&call->seata->node->logger, LOG_WARNING, "archive_read_failed", "err=%s", answer->error);
+        call->search.logged = true;
+    }
+    if (call->search.state == SEATA_SEARCH_DONE && answer->rows > 0)
+        call->answer.status = bytes_equal(answer->cells[DECISION_STATUS], bytes_of("COMMITTED"))
+                                  ? SEATA_GLOBAL_COMMITTED
+                                  : SEATA_GLOBAL_ROLLBACKED;
+    request_resume(&call->request);
+}
+
+static enum request_next search_archive(struct seata_call *call)
+{
+    struct node *node = call->seata->node;
+    uint8_t resource[RESOURCE_NAME_BYTES_MAX], schema[ARCHIVE_SCHEMA_BYTES_MAX];
+    struct sm_archive archive;
+    if (node->databases == NULL || !node_sm_enter(node))
+        return failed(call, ASSENT_BUSY, bytes_of(""));
+    const bool written = sm_archive_load(node->sm, &archive) && archive.previous_stream != 0;
+    if (written) { /* the names are borrowed from the state, whose lock the search takes itself */
+        assert(archive.resource.size <= sizeof resource && archive.schema.size <= sizeof schema);
+        archive.resource.base = memcpy(resource, archive.resource.base, archive.resource.size);
+        archive.schema.base = memcpy(schema, archive.schema.base, archive.schema.size);
+    }
+    node_sm_leave(node);
+    if (!written)
+        return REQUEST_ANSWERED;
+    json_t *wanted = json_pack("[{ss sI}]", "xid", call->xid, "created", (json_int_t)call->search.created_us);
+    call->search.request =
+        archive_find_decisions(node->databases, &archive, bytes_of(""), wanted, on_archive_searched, call);
+    json_decref(wanted);
+    if (call->search.request == NULL)
+        return failed(call, ASSENT_NOMEM, bytes_of(""));
+    call->request.watch_until_ms = UINT64_MAX; /* the search has its own time limit */
+    return REQUEST_WATCH;
+}
+
+/* A transaction in doubt may have ended after the backup; then the archive has its true status.  The search
+ * starts with the request's next tick, because `data` arrives while the state is locked. */
 static enum request_next status_ended(struct seata_call *call, const struct codec_node *data)
 {
+    if (data == NULL && call->search.state == SEATA_SEARCH_DUE)
+        return search_archive(call);
+    if (data == NULL)
+        return call->search.state == SEATA_SEARCH_DONE
+                   ? REQUEST_ANSWERED
+                   : failed(call, ASSENT_ARCHIVE_UNAVAILABLE, bytes_of(""));
     call->answer.status = status_of(data, false);
-    return REQUEST_ANSWERED;
+    if (!bytes_equal(codec_as_bytes(codec_get(data, "outcome")), bytes_of("IN_DOUBT")))
+        return REQUEST_ANSWERED;
+    call->search.state = SEATA_SEARCH_DUE;
+    call->search.created_us = codec_as_int(codec_get(data, "createdUs"));
+    call->request.watch_until_ms = 0;
+    return REQUEST_WATCH;
 }
 
 static const struct seata_operation begin = {.type = SEATA_BEGIN,
@@ -440,6 +500,9 @@ static void closed(struct request *r)
 {
     struct seata_call *call = r->door;
     event_watch_stop(&r->node->watches, &call->watch);
+    if (call->search.request != NULL && r->node->databases != NULL) /* else it ended with them */
+        databases_drop(call->search.request);
+    call->search.request = NULL;
 }
 
 static const struct request_face face = {

@@ -177,6 +177,13 @@ struct seata_call {
     struct event_watch watch;    /* of a commit or rollback */
     struct client *identity;
     struct request_buffer buffer; /* `bytes` */
+    /* STATUS of a transaction in doubt: its search in the archive. */
+    struct {
+        enum { SEATA_SEARCH_DUE, SEATA_SEARCH_DONE, SEATA_SEARCH_FAILED } state;
+        bool logged; /* a failure, which each repetition meets again */
+        int64_t created_us;
+        struct databases_request *request; /* NULL: none is under way */
+    } search;
     uint64_t until_ms;
     int64_t reported; /* REPORT: the status */
     bool under_way;   /* the request is */
