@@ -11,7 +11,8 @@
 
 extern const struct workload workload_bank, workload_tcc, workload_saga_order, workload_message,
     workload_register, workload_registered, workload_idempotency, workload_vector, workload_freeze,
-    workload_events, workload_append, workload_sessions, workload_tso, workload_sequence, workload_lamport;
+    workload_events, workload_append, workload_sessions, workload_tso, workload_sequence, workload_lamport,
+    workload_archive;
 
 #define MONEY(a, b, reserved)                                                                                \
     ",\"initial\":9,\"lowest\":0,\"reserved\":[" reserved ",0,0,0,0,0,0,0],\"balances\":[" a "," b           \
@@ -23,7 +24,32 @@ extern const struct workload workload_bank, workload_tcc, workload_saga_order, w
 #define SYNC(member, from, vector)                                                                           \
     "0 invoke sync {\"member\":\"" member "\",\"received\":" from "}; 0 ok sync " STAMP(member, vector)
 
+#define ARCHIVED(rows, shown)                                                                                \
+    TXN("saga", "1", "COMMITTED")                                                                            \
+    EFFECTS(R("b0", "action", "done"), ",\"archived\":[" rows "],\"shown\":{\"t\":" shown "}")
+#define GOOD_ROW   "[\"t\",\"COMMITTED\",1]"
+#define GOOD_SHOWN "[\"COMMITTED\",1,true]"
+
 static const struct workload_row rows[] = {
+#ifdef JEPSEN_DATABASES
+    {&workload_archive, VALID, "", ARCHIVED(GOOD_ROW, GOOD_SHOWN)},
+    {&workload_archive, INVALID, "missing from the archive", ARCHIVED("", GOOD_SHOWN)},
+    {&workload_archive, INVALID, "twice", ARCHIVED(GOOD_ROW "," GOOD_ROW, GOOD_SHOWN)},
+    {&workload_archive, INVALID, "nobody began", ARCHIVED(GOOD_ROW ",[\"u\",\"COMMITTED\",1]", GOOD_SHOWN)},
+    {&workload_archive, INVALID, "archive has ROLLED_BACK",
+     ARCHIVED("[\"t\",\"ROLLED_BACK\",1]", GOOD_SHOWN)},
+    {&workload_archive, INVALID, "0 branches in the archive",
+     ARCHIVED("[\"t\",\"COMMITTED\",0]", GOOD_SHOWN)},
+    {&workload_archive, INVALID, "missing from the API", ARCHIVED(GOOD_ROW, "null")},
+    {&workload_archive, INVALID, "API has ROLLED_BACK", ARCHIVED(GOOD_ROW, "[\"ROLLED_BACK\",1,true]")},
+    {&workload_archive, INVALID, "does not read", ARCHIVED(GOOD_ROW, "[\"COMMITTED\",1,false]")},
+    {&workload_archive, INVALID, "steps are not",
+     TXN("saga", "1", "COMMITTED")
+         EFFECTS("", ",\"archived\":[" GOOD_ROW "],\"shown\":{\"t\":" GOOD_SHOWN "}")},
+    {&workload_archive, UNKNOWN, "rows of the archive",
+     TXN("saga", "1", "COMMITTED") EFFECTS(R("b0", "action", "done"), "")},
+#endif
+
     {&workload_bank, VALID, "",
      TRANSFER("COMMITTED") EFFECTS(R("from", "try", "done") "," R("to", "try", "done") "," R(
                                        "from", "confirm", "done") "," R("to", "confirm", "done"),
