@@ -31,7 +31,10 @@ int core_peer_refused(struct core *c, uint64_t now_ms, uint64_t id)
         return ASSENT_STOPPED;
     if (c->raft.state != RAFT_FOLLOWER || id == 0 || id != core_leader(c))
         return 0;
-    c->raft.follower_state.current_leader.id = 0; /* the library frees or replaces the address later */
+    /* The library goes by the id when it votes, and by the address when it reports stored entries. */
+    raft_free(c->raft.follower_state.current_leader.address);
+    c->raft.follower_state.current_leader.address = NULL;
+    c->raft.follower_state.current_leader.id = 0;
     schedule_rounds(c, id);
     return core_settle(c);
 }

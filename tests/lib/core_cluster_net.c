@@ -83,6 +83,7 @@ void io_send(void *data, uint64_t to, const char *address, const struct message 
     struct cluster *c = n->cluster;
     uint32_t size;
     (void)address;
+    assert(to != 0); /* as the transport does */
     if (!lives(n))
         return;
     if (message->type == MESSAGE_RAFT)
