@@ -163,6 +163,8 @@ static void on_connected(uv_connect_t *req, int status)
             callbacks->refused(callbacks->data, p->id);
         return;
     }
+    if (c->closing)
+        return; /* sending the first bytes of TLS has failed, and peer_down() has run */
     p->state = PEER_GREETING;
     transport_hello(p->t, c, p->id);
 }
