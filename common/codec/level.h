@@ -61,7 +61,7 @@ enum {
     LEVEL_COMPRESSED = 10,           /* snapshots and backups are compressed */
     LEVEL_DOUBTS_SETTLED_FIRST = 11, /* presumeAbort is refused while a transaction is in doubt */
     LEVEL_ACKNOWLEDGE_SHRUNK = 11,   /* a committed saga that has shrunk accepts a repeated acknowledgement */
-    LEVEL_NEWEST = 12
+    LEVEL_NEWEST = 13
 };
 
 #endif /* STATEMACHINE_LEVEL_H */

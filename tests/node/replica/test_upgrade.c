@@ -46,7 +46,7 @@ static void a_new_cluster_begins_at_the_newest_level(void **state)
     assert_int_equal(h.node[1].upgrade.holds, LEVEL_NEWEST);
     assert_int_equal(check(0), ASSENT_OK);
     shows("/api/v1/cluster", "\"featureLevel\":12");
-    shows("/metrics", "assent_feature_level 12");
+    shows("/metrics", "assent_feature_level 13");
 }
 
 static void register_database(int status)
