@@ -45,8 +45,11 @@ static void a_new_cluster_begins_at_the_newest_level(void **state)
     harness_start(&h, 2, (const char *const[]){"--drain-ms", "0", NULL});
     assert_int_equal(h.node[1].upgrade.holds, LEVEL_NEWEST);
     assert_int_equal(check(0), ASSENT_OK);
-    shows("/api/v1/cluster", "\"featureLevel\":12");
-    shows("/metrics", "assent_feature_level 13");
+    char text[64];
+    snprintf(text, sizeof text, "\"featureLevel\":%d", LEVEL_NEWEST);
+    shows("/api/v1/cluster", text);
+    snprintf(text, sizeof text, "assent_feature_level %d", LEVEL_NEWEST);
+    shows("/metrics", text);
 }
 
 static void register_database(int status)
