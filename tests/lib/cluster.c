@@ -328,8 +328,25 @@ void cluster_kill(struct cluster_node *node)
     node->pid = 0;
 }
 
+/* A node handles SIGTERM only once it has opened its data directory.  Before that, the signal kills it. */
+static bool is_starting(pid_t pid)
+{
+    char path[40], line[256];
+    bool starting = false;
+    snprintf(path, sizeof path, "/proc/%d/status", (int)pid);
+    FILE *status = fopen(path, "re");
+    while (status != NULL && fgets(line, sizeof line, status) != NULL && strncmp(line, "State:\tZ", 8) != 0)
+        if (strncmp(line, "SigCgt:", 7) == 0)
+            starting = (strtoull(line + 7, NULL, 16) >> (SIGTERM - 1) & 1) == 0;
+    if (status != NULL)
+        fclose(status);
+    return starting;
+}
+
 int cluster_stop(struct cluster_node *node)
 {
+    for (const int64_t end = monotonic_ms() + PATIENCE_MS; is_starting(node->pid) && monotonic_ms() < end;)
+        sleep_ms(10);
     kill(node->pid, SIGTERM);
     return cluster_wait_exit(node);
 }
