@@ -37,6 +37,7 @@ add_library(assent_databases STATIC
     databases/pool.c
     databases/task.c
     databases/hazard.c
+    databases/outbox.c
     databases/prune.c
     databases/redact.c
     databases/rows.c

@@ -258,6 +258,8 @@ static void put_attention(const struct codec_node *data, struct text *out)
           codec_as_uint(codec_get(data, "freezesHeld")));
     gauge(out, "freezes_waiting", "Lock requests that are waiting.",
           codec_as_uint(codec_get(data, "freezesWaiting")));
+    gauge(out, "ordering_keys_blocked", "Ordering keys whose first message is failing, suspended or overdue.",
+          codec_as_uint(codec_get(data, "orderingKeysBlocked")));
 }
 
 /* The rows of QUERY_TXN_COUNTS: [{mode, status, count}, ...] under "counts". */

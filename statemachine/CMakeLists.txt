@@ -69,6 +69,8 @@ add_library(assent_statemachine STATIC
     transactions/fate.c
     transactions/import.c
     transactions/message.c
+    transactions/ordering.c
+    transactions/outbox.c
     transactions/namespaces.c
     transactions/nest.c
     transactions/nest_query.c

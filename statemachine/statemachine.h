@@ -263,9 +263,10 @@ struct sm_work {
     /* filled by sm_work_load() */
     struct incarnation incarnation;
     struct assent_bytes url, payload, traceparent, tracestate, business_type, mode;
-    struct assent_bytes headers;     /* of the branch; walk with sm_work_header(); empty: none */
-    struct assent_bytes txn_headers; /* of all calls of the transaction; the branch's go first */
-    uint32_t timeout_ms;             /* 0: the executor's default */
+    struct assent_bytes ordering_key; /* of a message; empty: none */
+    struct assent_bytes headers;      /* of the branch; walk with sm_work_header(); empty: none */
+    struct assent_bytes txn_headers;  /* of all calls of the transaction; the branch's go first */
+    uint32_t timeout_ms;              /* 0: the executor's default */
     enum sm_style style;
     enum sm_protocol protocol;
     struct assent_bytes callback_name; /* of a CALLBACK: what DTM puts into `op` */

@@ -83,7 +83,7 @@ static int write_txn(struct archive_read *read, struct codec_writer *out)
         TXN_HEAD_NAMES
         " incarnation parent nestedCount nestedOpen traceparent customData concurrent onFailure "
         "retryLimit delayMs queryUrl nextQueryUs queries name callbackUrl data nextCallbackUs "
-        "callbacks result steps suspendedFrom timeline",
+        "orderingKey callbacks result steps suspendedFrom timeline",
         "branches branchesOmitted archived", 0};
     struct codec_writer branches;
     if (read->n_rows == 0)

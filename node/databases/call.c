@@ -110,9 +110,11 @@ static struct databases_request *create_call(struct databases *db, const struct 
     r->call.is_branch = true;
     r->call.at = at;
     r->call.inspects = inspects;
-    if (!known || work->op == SM_OP_QUERY || work->op == SM_OP_CALLBACK)
+    if (!known || work->op == SM_OP_CALLBACK || (work->op == SM_OP_QUERY && (at || work->payload.size == 0)))
         task_refuse(r, SM_OUTCOME_ERROR, "a database cannot be called in this way: %.*s", (int)work->url.size,
                     (const char *)work->url.base);
+    else if (work->op == SM_OP_QUERY)
+        call_query_outbox(r, work);
     else
         call_start(r, work);
     return r;

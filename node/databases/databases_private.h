@@ -15,6 +15,7 @@
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
  *   at_waits.c          finds deadlocks between transactions in AT mode
  *   call_clear.c        confirm of at://, for many at a time
+ *   outbox.c            the query of a message
  *   run.c               scan, run
  *   prune.c             deletes old guard rows
  *   check.c             test
@@ -279,6 +280,8 @@ void databases_sweep(struct databases *db, bool soon);
 void call_resolve(struct databases_request *r, const struct conn_answer *a);
 /* The branch is not prepared: answer by its transaction number and guard row. */
 void call_read_traces(struct databases_request *r);
+/* In place of task_start(). */
+void call_query_outbox(struct databases_request *r, const struct sm_work *work);
 void call_inspect(struct databases_request *r, const struct conn_answer *a);
 void call_end_inspection(struct databases_request *r, enum databases_evidence evidence);
 /* Go on with call_try() when the server has space for all branches of the transaction. */

@@ -14,6 +14,8 @@
 #define SQL_BYTES_MAX (2 * STATEMENTS_MAX * STATEMENT_BYTES_MAX)
 /* Longest wait for a lock outside a try: nobody holds one for long. */
 #define WAIT_MS_MAX 2000
+/* The query of a message is repeated while the sender's transaction is open, so it need not wait for it. */
+#define QUERY_WAIT_MS 100
 
 static uint64_t now_ms(const struct databases_request *r)
 {
@@ -286,7 +288,7 @@ static const char *choose_isolation(const struct databases_request *r)
 
 void task_write(struct databases_request *r, enum dialect_text text)
 {
-    uint32_t limit = left_ms(r) + 1, wait = limit / 2 + 1;
+    uint32_t limit = left_ms(r) + 1, wait = r->call.op == SM_OP_QUERY ? QUERY_WAIT_MS : limit / 2 + 1;
     const struct dialect_branch branch = {.name = &r->call.name,
                                           .alias = &r->call.alias,
                                           .spelling = r->call.spelling,

@@ -25,7 +25,7 @@ static void on_database(void *data, const struct databases_answer *answer)
     char error[CALLER_ERROR_BYTES_MAX] = "";
     c->database = NULL;
     host_judge(c->ex, c, answer->unreachable ? HOST_IS_GONE : HOST_ANSWERS);
-    if (outcome == SM_OUTCOME_FAILURE && c->op != SM_OP_TRY)
+    if (outcome == SM_OUTCOME_FAILURE && c->op != SM_OP_TRY && c->op != SM_OP_QUERY)
         outcome = SM_OUTCOME_ERROR; /* a decision is carried out in the end */
     if (outcome != SM_OUTCOME_SUCCESS || answer->heuristic != DATABASES_AS_DECIDED)
         snprintf(error, sizeof(error), "%s", answer->error);

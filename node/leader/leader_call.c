@@ -470,6 +470,8 @@ static int ask_resource(struct leader_call *call, struct assent_bytes name, stru
         return resource_call_test(resource, call->node, name, on_resource);
     case SPECIAL_RESOURCE_PREPARED:
         return resource_call_prepared(resource, call->node, name, on_resource);
+    case SPECIAL_OUTBOX:
+        return resource_call_set_up_outbox(resource, call->node, name, on_resource);
     case SPECIAL_AT_ENROL:
         return resource_call_enrol(resource, call->node, name, table, on_resource);
     case SPECIAL_AT_DROP:
@@ -672,6 +674,7 @@ static int start_special(struct leader_call *call, uint32_t special, const struc
     case SPECIAL_AT_VERIFY:
     case SPECIAL_AT_TABLES:
     case SPECIAL_AT_RELEASE:
+    case SPECIAL_OUTBOX:
         return start_resource(call, args);
     case SPECIAL_RESOURCE_PRUNE:
         return start_prune(call, args);
@@ -705,6 +708,7 @@ struct need leader_call_needs(uint32_t special)
         [SPECIAL_AT_TABLES] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_AT_RELEASE] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_RESOURCE_PRUNE] = {ROLE_ADMIN, REACH_CLUSTER},
+        [SPECIAL_OUTBOX] = {ROLE_CLIENT, REACH_ANY},
         [SPECIAL_BACKUP_AUDIT] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_OWN_SNAPSHOT] = {ROLE_OPERATOR, REACH_CLUSTER},
         [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},

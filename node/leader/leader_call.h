@@ -43,6 +43,7 @@ enum special {
     SPECIAL_AT_TABLES = 24,      /* arguments: resource, schema */
     SPECIAL_AT_RELEASE = 28,     /* arguments: resource, prepared id, by, reason */
     SPECIAL_RESOURCE_PRUNE = 29, /* arguments: see resource_call.h */
+    SPECIAL_OUTBOX = 30,         /* argument: resource */
 };
 
 /* Position of an argument of RESOURCE_TEST: the member that logs in.  Any can, since any may lead. */

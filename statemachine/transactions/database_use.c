@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/outbox.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Transactions and branches that are looked at, because a command may only take a moment: 10 ms. */
@@ -44,7 +45,8 @@ bool database_used(struct store_txn *store, struct assent_bytes resource, char *
 bool database_has_branches(struct store_txn *store, struct assent_bytes resource, char *who, size_t size)
 {
     struct look l = {resource, LOOKS_MAX, who, size};
-    return txn_unfinished_find(store, TXN_MODE_XA, txn_uses, &l) ||
+    return outbox_uses_resource(store, resource, who, size) ||
+           txn_unfinished_find(store, TXN_MODE_XA, txn_uses, &l) ||
            txn_unfinished_find(store, TXN_MODE_AT, txn_uses, &l) ||
            txn_unfinished_find(store, TXN_MODE_TCC, txn_uses, &l);
 }

@@ -13,7 +13,8 @@
  * asked: the query is a call of the message as a whole, due once the message is `timeoutMs`
  * old.  Without a query URL it is sent then.  Once submitted it never turns back: each delivery
  * is repeated until it succeeds (phase_two.c), one after the other or all at once, none before
- * the message is `delayMs` old.
+ * the message is `delayMs` old.  ordering.h describes ordering keys, and outbox.h the query to a registered
+ * database.
  *
  * A step whose URL is topic://name becomes one branch per subscriber, by the state at the
  * position of the command that brings the steps: NN with one subscriber, else NN-MM.  Source:
@@ -24,6 +25,8 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
+#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/outbox.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/topic.h"
@@ -228,7 +231,8 @@ static int head_parse(struct apply *a, struct txn *t)
     t->order = arg_bool(c, MESSAGE_CONCURRENT, false) ? TXN_PARALLEL : TXN_FORWARD;
     t->delay_ms = arg_uint(c, MESSAGE_DELAY_MS, 0);
     t->callback = url.size > 0;
-    return ASSENT_OK;
+    t->ordering_key = arg_bytes(c, MESSAGE_ORDERING_KEY);
+    return outbox_parse(a, t);
 }
 
 static int match_digest(struct apply *a, struct assent_bytes xid, const struct txn *there,
@@ -237,7 +241,9 @@ static int match_digest(struct apply *a, struct assent_bytes xid, const struct t
     static const struct assent_bytes nothing = {NULL, 0};
     struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
     bool topics = false;
-    txn_digest_callback(&digest, arg_bytes(a->command, MESSAGE_QUERY_URL), nothing, nothing);
+    char url[OUTBOX_URL_BYTES];
+    txn_digest_callback(&digest, outbox_find_query_url(a, url), nothing,
+                        arg_bytes(a->command, MESSAGE_DATABASE_IDENTITY));
     for (uint32_t i = 0; i < codec_size(steps_of(a)); i++) {
         struct branch_plan s;
         struct assent_bytes topic = nothing;
@@ -256,6 +262,7 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
                         const struct txn *t, bool *same)
 {
     struct assent_bytes url = {NULL, 0};
+    char buffer[OUTBOX_URL_BYTES];
     if (there->shrunk)
         return match_digest(a, xid, there, t, same);
     if (there->callback) {
@@ -263,7 +270,8 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
         url = row_take_bytes(&row);
     }
     *same = txn_head_same(a, xid, there, t, MESSAGE_OPTIONS) && there->delay_ms == t->delay_ms &&
-            bytes_equal(url, arg_bytes(a->command, MESSAGE_QUERY_URL));
+            bytes_equal(url, outbox_find_query_url(a, buffer)) &&
+            bytes_equal(there->ordering_key, t->ordering_key);
     if (!*same)
         return ASSENT_OK;
     const int rv = steps_same(a, xid, there, same);
@@ -276,27 +284,40 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
 static void message_write(struct apply *a, struct assent_bytes xid, struct txn *t,
                           const struct message_plan *p, bool prepared)
 {
-    struct assent_bytes url = arg_bytes(a->command, MESSAGE_QUERY_URL);
+    char url[OUTBOX_URL_BYTES];
     int64_t ask_us = t->timeout_ms > 0 ? t->created_us + (int64_t)t->timeout_ms * 1000 : 0;
     if (prepared && !t->callback)
         t->deadline_us = ask_us;
     txn_write(a, xid, t, p->branches, p->n, MESSAGE_OPTIONS);
     if (t->callback)
-        txn_callback_put(a->txn, xid, url, (struct assent_bytes){NULL, 0}, (struct assent_bytes){NULL, 0});
+        txn_callback_put(a->txn, xid, outbox_find_query_url(a, url), (struct assent_bytes){NULL, 0},
+                         arg_bytes(a->command, MESSAGE_DATABASE_IDENTITY));
+    if (t->outbox)
+        outbox_add(a, xid);
+    if (t->ordering_key.size > 0)
+        ordering_append(a, xid, t);
     if (prepared && t->callback && ask_us > 0)
         txn_whole_due(a, xid, t, SM_OP_QUERY, ask_us);
+}
+
+static int respond_to_prepare(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created)
+{
+    return arg_present(a->command, MESSAGE_RESOURCE) ? outbox_respond(a, xid, t, created)
+                                                     : txn_answer_begin(a, xid, t, created);
 }
 
 static int message_create(struct apply *a, struct assent_bytes xid, struct txn *t, bool prepare)
 {
     struct message_plan plan;
     int rv = plan_parse(a, &plan);
+    if (rv == ASSENT_OK && t->outbox)
+        rv = outbox_check_database(a);
     if (rv == ASSENT_OK) {
         message_write(a, xid, t, &plan, prepare);
         if (!prepare)
             txn_decide(a, xid, t, TXN_COMMITTING);
         txn_save(a, xid, t);
-        txn_answer_begin(a, xid, t, true);
+        respond_to_prepare(a, xid, t, true);
     }
     plan_close(&plan);
     return rv;
@@ -334,7 +355,9 @@ static int message_go(struct apply *a, struct assent_bytes xid, struct txn *t, b
         return txn_decided(a, t);
     if (!keep && paused)
         return refuse(a, ASSENT_CONFLICT, "the transaction waits for an operator");
-    if (t->status == TXN_ACTIVE) {
+    if (t->status == TXN_ACTIVE && t->outbox) {
+        txn_hurry(a, xid, t);
+    } else if (t->status == TXN_ACTIVE) {
         int rv = keep ? txn_calls_change(a, xid, t, MESSAGE_OPTIONS + OPTION_HEADERS,
                                          MESSAGE_OPTIONS + OPTION_CALL_TIMEOUT_MS, TXN_BEGIN_RETRY_BASE_MS)
                       : ASSENT_OK;
@@ -362,6 +385,8 @@ static int message_take(struct apply *a, bool prepare)
     bool keep = arg_bool(a->command, MESSAGE_OPTIONS + OPTION_KEEP, false), same = alone || keep;
     if (alone && !arg_present(a->command, TXN_BEGIN_XID))
         return refuse(a, ASSENT_INVALID, "steps: what to send, or xid: a message that was prepared");
+    if (alone && arg_present(a->command, MESSAGE_ORDERING_KEY))
+        return refuse(a, ASSENT_INVALID, "orderingKey: a prepared message gets its key with the prepare");
     if (alone && (!found || there.mode != TXN_MODE_MESSAGE))
         return txn_not_found(a, xid);
     if (!found || !same) {
@@ -376,7 +401,7 @@ static int message_take(struct apply *a, bool prepare)
     if (!same)
         return txn_exists(a, xid, &there);
     if (prepare || there.mode != TXN_MODE_MESSAGE)
-        return txn_answer_begin(a, xid, &there, false);
+        return respond_to_prepare(a, xid, &there, false);
     return message_go(a, xid, &there, keep);
 }
 
@@ -390,6 +415,20 @@ int message_submit(struct apply *a)
     return message_take(a, false);
 }
 
+/* A message that is decided keeps its position. */
+int message_requeue(struct apply *a)
+{
+    const struct assent_bytes xid = arg_bytes(a->command, MESSAGE_REQUEUE_XID);
+    struct txn t;
+    if (!txn_load(a->txn, xid, &t) || t.mode != TXN_MODE_MESSAGE)
+        return txn_not_found(a, xid);
+    if (t.ordering_key.size > 0 && txn_stands(&t) == TXN_ACTIVE && !txn_ended(t.status)) {
+        ordering_append(a, xid, &t);
+        txn_save(a, xid, &t);
+    }
+    return txn_answer(a, xid, &t);
+}
+
 void message_query_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
     if (r->outcome == SM_OUTCOME_SUCCESS || (PLANTED(QUERY_ERROR_SENDS) && r->outcome == SM_OUTCOME_ERROR)) {
@@ -400,7 +439,15 @@ void message_query_report(struct apply *a, struct assent_bytes xid, struct txn *
         char reason[TXN_ERROR_BYTES_MAX + 16];
         snprintf(reason, sizeof(reason), "query: %.*s", (int)t->error.size, (const char *)t->error.base);
         txn_because(a, t, bytes_of(reason));
+        if (t->outbox) { /* the application has rolled back */
+            t->asked = true;
+            t->failures = 0;
+        }
         txn_decide(a, xid, t, TXN_ROLLING_BACK);
+    } else if (t->outbox &&
+               r->outcome == SM_OUTCOME_ONGOING) { /* no back-off: a submit may just have passed */
+        t->whole_attempts++;
+        txn_whole_due(a, xid, t, SM_OP_QUERY, a->now_us + branch_back_off_us(t, NULL, 0, 0));
     } else {
         txn_whole_again(a, xid, t, r, 0);
     }

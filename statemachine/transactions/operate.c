@@ -106,7 +106,8 @@ static int order_check(struct apply *a, const struct order *o)
 static int act_check(struct apply *a, const struct txn *t, enum act act)
 {
     enum txn_status stands = txn_stands(t);
-    if ((acts[act].from & BIT(t->status)) == 0 ||
+    const uint32_t from = acts[act].from | (act == ACT_SKIP && t->outbox ? BIT(TXN_ACTIVE) : 0);
+    if ((from & BIT(t->status)) == 0 ||
         (t->outcome == TXN_OUTCOME_IN_DOUBT && act != ACT_SETTLE && act != ACT_FORCE))
         return txn_decided(a, t);
     if (act == ACT_BACK && t->mode == TXN_MODE_WORKFLOW && a->level >= LEVEL_WORKFLOWS_NOT_BACK)

@@ -36,6 +36,8 @@ struct digest_maker txn_start_digest(const struct txn *t, struct assent_bytes cu
         d.head = hash_number(numbers[i], d.head);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         d.head = store_hash(texts[i], d.head);
+    if (t->ordering_key.size > 0)
+        d.head = store_hash(t->ordering_key, d.head);
     return d;
 }
 
@@ -204,6 +206,7 @@ static void shrink_head(struct apply *a, struct assent_bytes xid, struct txn *t)
         t->business_key = nothing;
     if (!nested && t->mode != TXN_MODE_WORKFLOW)
         t->business_type = nothing;
+    t->ordering_key = nothing;
     t->shrunk = true;
     txn_head_put(a->txn, xid, t);
 }

@@ -21,6 +21,7 @@
 #include "statemachine/audit.h"
 #include "statemachine/settings.h"
 #include "statemachine/timer.h"
+#include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/whole.h"
@@ -239,6 +240,8 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
         branch_done_next(a, xid, t, skipped, skipped_op);
     else if (t->mode == TXN_MODE_SAGA && t->status == TXN_RUNNING)
         saga_settle(a, xid, t); /* the last step was acknowledged meanwhile */
+    else
+        (void)ordering_start(a, xid, t);
     txn_save(a, xid, t);
 }
 
@@ -248,10 +251,25 @@ void txn_unsuspend(struct apply *a, struct assent_bytes xid, struct txn *t)
     go_on(a, xid, t, t->branches);
 }
 
+/* The operator knows that the sender's transaction has committed. */
+static void skip_query(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status == TXN_SUSPENDED)
+        txn_move(t, TXN_ACTIVE);
+    t->suspended_from = (enum txn_status)0;
+    t->failures = 0;
+    txn_decide(a, xid, t, TXN_COMMITTING);
+    txn_save(a, xid, t);
+}
+
 int txn_skip(struct apply *a, struct assent_bytes xid, struct txn *t, struct assent_bytes branch)
 {
     struct kept k;
     uint32_t ordinal;
+    if (t->outbox && txn_stands(t) == TXN_ACTIVE && bytes_equal(branch, bytes_of(SM_WHOLE))) {
+        skip_query(a, xid, t);
+        return ASSENT_OK;
+    }
     if (!branch_find(a->txn, xid, branch, &ordinal))
         return refuse(a, ASSENT_BRANCH_NOT_FOUND, "no branch %.*s", (int)branch.size,
                       (const char *)branch.base);

@@ -32,6 +32,8 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/outbox.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
@@ -147,13 +149,17 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         statistics_move(a, xid, t, t->stored);
         txn_tell(a, xid, t);
     }
+    if (t->outbox && t->stored != t->status)
+        outbox_follow(a, xid, t);
+    if (t->ordering_key.size > 0)
+        ordering_follow(a, xid, t);
     t->stored = t->status;
 }
 
-static uint32_t answer_pairs(const struct txn *t)
+static uint32_t answer_pairs(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     return 13u + txn_incarnation_pairs(t) + (t->style == SM_STYLE_SEATA) + (t->outcome != TXN_OUTCOME_NONE) +
-           result_status_pairs(t);
+           result_status_pairs(t) + ordering_count_pairs(a->txn, xid, t);
 }
 
 static void write_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -177,13 +183,14 @@ static void write_answer(struct apply *a, struct assent_bytes xid, const struct 
     if (t->outcome != TXN_OUTCOME_NONE)
         codec_pair_cstr(a->out, "outcome", txn_outcome_name(t->outcome));
     result_show_status(a, xid, t);
+    ordering_show(a, xid, t);
 }
 
 int txn_answer(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     if (!a->heard)
         return ASSENT_OK;
-    codec_map(a->out, answer_pairs(t));
+    codec_map(a->out, answer_pairs(a, xid, t));
     write_answer(a, xid, t);
     return ASSENT_OK;
 }
@@ -193,7 +200,7 @@ void txn_answer_open(struct apply *a, struct assent_bytes xid, const struct txn 
 {
     if (!a->heard)
         return;
-    codec_map(a->out, answer_pairs(t) + 1 + more);
+    codec_map(a->out, answer_pairs(a, xid, t) + 1 + more);
     write_answer(a, xid, t);
     codec_pair_bool(a->out, "created", created);
 }
@@ -252,7 +259,7 @@ void txn_decide(struct apply *a, struct assent_bytes xid, struct txn *t, enum tx
     t->token = a->token;
     t->decided_us = a->now_us;
     t->pending = to == TXN_COMMITTING ? t->confirmable : t->cancellable;
-    if (to == TXN_ROLLING_BACK && t->children > 0)
+    if ((to == TXN_ROLLING_BACK && t->children > 0) || (t->pending > 0 && ordering_is_behind(a->txn, xid, t)))
         t->waits = true;
     else if (t->pending > 0)
         phase_two_begin(a, xid, t);
@@ -430,6 +437,9 @@ int txn_rollback(struct apply *a)
     if (arg_bool(a->command, TXN_ROLLBACK_OVER, false) && seata_ended(a, xid, &t, TXN_ROLLING_BACK))
         txn_save(a, xid, &t);
     enum txn_status stands = txn_stands(&t);
+    if (t.outbox && stands == TXN_ACTIVE && t.status != TXN_STOPPED)
+        return refuse(a, ASSENT_CONFLICT,
+                      "the sender's database decides this message: submit it to have it queried");
     bool turns = stands == TXN_ACTIVE && t.mode != TXN_MODE_SAGA && t.mode != TXN_MODE_WORKFLOW;
     if (arg_bool(a->command, TXN_ROLLBACK_KEEP, false) && !turns) {
         if (t.status == TXN_ROLLING_BACK && txn_two_phase(t.mode))

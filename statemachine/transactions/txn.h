@@ -15,7 +15,7 @@
  *   PREPARING      it has voted and waits for the transaction around it: token set, nothing
  *                  is due
  *   COMMITTING     decided, which never changes (but see txn_turn()): token and decided_us set,
- *                  no deadline, something pending
+ *                  no deadline, something pending.  Nothing is due while a message `waits` (ordering.h)
  *   ROLLING_BACK   the same; while it `waits` for its children nothing of its own is due
  *   SUSPENDED      nothing is due; suspended_from is the status it goes back to, whose token
  *                  and pending stay
@@ -124,16 +124,17 @@ struct txn {
     enum sm_style style;
     enum sm_protocol protocol;
     enum txn_order order;
-    bool headers;                   /* has headers for all calls */
-    bool callback;                  /* has a URL of its own: a message's query, a workflow's callback */
-    bool execute;                   /* the coordinator calls the tries */
-    bool result;                    /* a workflow left a result */
-    bool keeps_results;             /* a branch has keepResult */
-    bool held;                      /* an ACTIVE saga: prepared only */
-    bool waits;                     /* ROLLING_BACK: its own calls begin when its children are back */
-    bool asked;                     /* to roll back, by the application: nothing went wrong */
-    uint32_t call_timeout_ms;       /* 0: the executor's default */
-    uint32_t failures;              /* failed calls since one succeeded */
+    bool headers;             /* has headers for all calls */
+    bool callback;            /* has a URL of its own: a message's query, a workflow's callback */
+    bool execute;             /* the coordinator calls the tries */
+    bool result;              /* a workflow left a result */
+    bool keeps_results;       /* a branch has keepResult */
+    bool held;                /* an ACTIVE saga: prepared only */
+    bool waits;               /* its calls begin when its children are back, or it is first in its key */
+    bool outbox;              /* a message whose query goes to a registered database: outbox.h */
+    bool asked;               /* to roll back, by the application: nothing went wrong */
+    uint32_t call_timeout_ms; /* 0: the executor's default */
+    uint32_t failures;        /* failed calls since one succeeded */
     enum txn_status suspended_from; /* of SUSPENDED: what an operator may go back to */
     uint32_t open_children;         /* nested in this one and waited for: nest.h */
     uint32_t children;              /* nested in this one at any depth */
@@ -151,11 +152,14 @@ struct txn {
         uint32_t cursor;  /* not concurrent: the step under way, in either direction */
     } saga;
     struct assent_bytes business_type, business_key, owner, traceparent, reason;
-    struct assent_bytes tracestate; /* goes where the traceparent goes */
-    struct assent_bytes error;      /* of the last failed call */
-    struct assent_bytes parent;     /* as stored; empty: nested in nothing */
+    struct assent_bytes tracestate;   /* goes where the traceparent goes */
+    struct assent_bytes error;        /* of the last failed call */
+    struct assent_bytes parent;       /* as stored; empty: nested in nothing */
+    struct assent_bytes ordering_key; /* of a message; empty: none */
+    uint64_t ordering_position;       /* in the queue of that key */
     uint8_t raw[256 + 3 * (4 + ASSENT_NAME_BYTES_MAX) + 4 + TXN_TRACE_BYTES_MAX + 4 + TXN_REASON_BYTES_MAX +
-                4 + TXN_ERROR_BYTES_MAX + 4 + STORED_XID_BYTES_MAX + 4 + TRACESTATE_BYTES_MAX];
+                4 + TXN_ERROR_BYTES_MAX + 4 + STORED_XID_BYTES_MAX + 4 + TRACESTATE_BYTES_MAX + 4 +
+                ASSENT_NAME_BYTES_MAX + 8];
     uint8_t why[TXN_REASON_BYTES_MAX]; /* private: a reason given by this command */
 };
 

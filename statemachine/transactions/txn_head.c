@@ -24,7 +24,8 @@ enum {
     SHRUNK_IS_ASKED = 16,
     SHRUNK_HAS_DEADLINE = 32,
     SHRUNK_IS_EXECUTED = 64
-}; /* with those above */
+};                                                     /* with those above */
+enum { TXN_HAS_ORDERING_KEY = 8, TXN_IS_OUTBOX = 16 }; /* in their place, in a head that has not shrunk */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -223,13 +224,19 @@ static struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t
         row_put_u32(&w, t->saga.cursor);
     }
     options_encode(&w, t);
-    const uint8_t flags = encode_tail_flags(t);
+    const uint8_t flags =
+        (uint8_t)(encode_tail_flags(t) | (t->ordering_key.size > 0 ? TXN_HAS_ORDERING_KEY : 0) |
+                  (t->outbox ? TXN_IS_OUTBOX : 0));
     const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
     if (tail) {
         row_put_u8(&w, (uint8_t)t->outcome);
         row_put_u8(&w, flags);
+    }
+    if (t->ordering_key.size > 0) {
+        row_put_bytes(&w, t->ordering_key);
+        row_put_u64(&w, t->ordering_position);
     }
     return row_written(&w);
 }
@@ -296,7 +303,13 @@ static void txn_decode(struct txn *t, struct assent_bytes value)
         t->tracestate = row_take_bytes(&r);
     if (r.size > 0) {
         t->outcome = t->stored_outcome = (enum txn_outcome)row_take_u8(&r);
-        decode_tail_flags(t, row_take_u8(&r));
+        flags = row_take_u8(&r);
+        decode_tail_flags(t, flags);
+        t->outbox = (flags & TXN_IS_OUTBOX) != 0;
+        if ((flags & TXN_HAS_ORDERING_KEY) != 0) {
+            t->ordering_key = row_take_bytes(&r);
+            t->ordering_position = row_take_u64(&r);
+        }
     }
     assert(r.size == 0);
     assert(t->status > 0 && t->status < TXN_STATUS_NR);

@@ -18,7 +18,13 @@ enum txn_index_kind {
     TXN_INDEX_BUSINESS = 6,
     TXN_INDEX_OUTCOME = 7,
     TXN_INDEX_INCARNATION = 8, /* txn_incarnation.h */
-    TXN_INDEX_OUTCOME_COUNT = 9
+    TXN_INDEX_OUTCOME_COUNT = 9,
+    /* These exist only while a message is unfinished: ordering.h, outbox.h. */
+    TXN_INDEX_QUEUE = 10,
+    TXN_INDEX_KEY = 11,
+    TXN_INDEX_BLOCKED = 12,
+    TXN_INDEX_BLOCKED_COUNT = 13,
+    TXN_INDEX_OUTBOX = 14
 };
 
 /* A transaction goes from one status (0: nowhere yet) to another (0: removed). */

@@ -6,6 +6,7 @@
 #include "statemachine/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Rows a page may look at for one it gives, and at least. */
@@ -313,7 +314,7 @@ int query_txn_counts(struct apply *a)
                     txn_count(a->txn, a->command->session.ns, (enum txn_mode)mode, (enum txn_status)status);
             n += counts[mode][status] > 0;
         }
-    codec_map(a->out, all ? 6 : 2);
+    codec_map(a->out, all ? 7 : 2);
     codec_cstr(a->out, "outcomes");
     codec_map(a->out, TXN_OUTCOME_NR - 1);
     for (enum txn_outcome o = TXN_OUTCOME_UNVERIFIED; o < TXN_OUTCOME_NR; o++)
@@ -325,6 +326,7 @@ int query_txn_counts(struct apply *a)
         wall_pair(a->wall, a->out, "oldestUnfinishedUs", txn_oldest_unfinished_us(a->txn));
         codec_pair_uint(a->out, "freezesHeld", freezes.rows);
         codec_pair_uint(a->out, "freezesWaiting", freezes.waits);
+        codec_pair_uint(a->out, "orderingKeysBlocked", ordering_count_blocked(a->txn));
     }
     codec_cstr(a->out, "counts");
     codec_list(a->out, n);

@@ -3,6 +3,7 @@
 #include "statemachine/archive_lookup.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
@@ -153,12 +154,14 @@ static void write_message(struct apply *a, struct assent_bytes xid, const struct
     codec_pair_text(a->out, "queryUrl", url);
     wall_pair(a->wall, a->out, "nextQueryUs", t->whole_due_us);
     codec_pair_uint(a->out, "queries", t->whole_attempts);
+    ordering_show(a, xid, t);
 }
 
 void txn_write_shown(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t shown)
 {
     bool workflow = t->mode == TXN_MODE_WORKFLOW; /* its branches are its steps */
-    codec_map(a->out, TXN_HEAD_PAIRS + 9 + mode_pairs(t) + txn_incarnation_pairs(t) + (t->shrunk ? 2 : 0));
+    codec_map(a->out, TXN_HEAD_PAIRS + 9 + mode_pairs(t) + txn_incarnation_pairs(t) + (t->shrunk ? 2 : 0) +
+                          ordering_count_pairs(a->txn, xid, t));
     txn_write_head(a, a->out, xid, t, TXN_REASON_BYTES_MAX);
     txn_show_incarnation(a->out, t);
     if (t->shrunk) {

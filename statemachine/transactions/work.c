@@ -230,6 +230,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->traceparent = t->traceparent;
     out->tracestate = t->tracestate;
     out->business_type = t->business_type;
+    out->ordering_key = t->ordering_key;
     out->mode = bytes_of(txn_mode_name(t->mode));
     out->style = t->style;
     out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
@@ -264,7 +265,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->headers = plan.headers;
     out->protocol = plan.protocol_given ? plan.protocol : t->protocol;
     out->callback_name = (struct assent_bytes){NULL, 0};
-    out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL ||
+    out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL || t->ordering_key.size > 0 ||
                   (t->mode == TXN_MODE_SAGA && (!t->saga.concurrent || t->saga.edges) && t->pending > 1);
     return true;
 }

@@ -21,6 +21,7 @@ REFUSED = {
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
     "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
+    "postResourceResourceOutbox",
 }
 
 
@@ -73,7 +74,11 @@ def transactions(c, url):
              {"actionUrl": url, "compensateUrl": url, "after": [0]}]
     c.postTransactionSaga(xid="s1", steps=steps, concurrent=True, onFailure="suspend", waitMs=5000)
     c.getTransactionXid(xid="s1")
-    c.postTransactionMessagePrepare(xid="m1", queryUrl=url, steps=[{"actionUrl": url}])
+    c.postTransactionMessagePrepare(xid="m1", queryUrl=url, steps=[{"actionUrl": url}], orderingKey="k")
+    c.postTransactionMessage(xid="m2", steps=[{"actionUrl": url}], orderingKey="k")
+    c.getTransactionXid(xid="m2")
+    c.getOrderingKeys()
+    c.postTransactionMessageRequeue(xid="m1")
     c.postTransactionMessage(xid="m1", waitMs=5000)
     c.getTransactionXid(xid="m1")
     c.postTransactionWorkflowPrepare(xid="w1", name="n", data={"a": 1})
@@ -156,6 +161,7 @@ def databases(c):
     c.postResourceResourceAtEnrol(resource="bank", table="t", **refused)
     c.postResourceResourceAtDrop(resource="bank", table="t", **refused)
     c.postResourceResourceAtRelease(resource="bank", preparedId="x", reason="a test", expect=(400,))
+    c.postResourceResourceOutbox(resource="bank", **refused)
     c.postResourceResourcePrune(resource="bank", **refused)
     c.putArchive(resource="bank", retentionDays=400)
     c.getArchive()

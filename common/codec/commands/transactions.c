@@ -160,10 +160,18 @@ static const struct field saga_submit_fields[] = {
         [MESSAGE_CONCURRENT] = BOOL("concurrent", 0),                                                        \
         [MESSAGE_QUERY_URL] = TEXT("queryUrl", 0, ASSENT_URL_BYTES_MAX),                                     \
         [MESSAGE_DELAY_MS] = UINT("delayMs", 0, TIME_MS_MAX), OPTION_FIELDS(MESSAGE_OPTIONS),                \
-        [TRACESTATE_AT(MESSAGE_OPTIONS)] = TRACESTATE, END
-static const struct field message_prepare_fields[] = {MESSAGE_FIELDS(FIELD_WANTED)};
+        [TRACESTATE_AT(MESSAGE_OPTIONS)] = TRACESTATE,                                                       \
+        [MESSAGE_ORDERING_KEY] = NAME("orderingKey", SINCE(13))
+static const struct field message_prepare_fields[] = {
+    MESSAGE_FIELDS(FIELD_WANTED),
+    [MESSAGE_RESOURCE] = DATABASE(SINCE(13)),
+    [MESSAGE_DATABASE_IDENTITY] = NAME("databaseIdentity", SINCE(13)),
+    [MESSAGE_DATABASE_LOCATION] = NAME("databaseLocation", SINCE(13)),
+    END,
+};
 /* Without steps it is one that was prepared. */
-static const struct field message_submit_fields[] = {MESSAGE_FIELDS(0)};
+static const struct field message_submit_fields[] = {MESSAGE_FIELDS(0), END};
+static const struct field message_requeue_fields[] = {[MESSAGE_REQUEUE_XID] = XID("xid", REQ), END};
 static const struct field workflow_prepare_fields[] = {
     HEAD_FIELDS("WORKFLOW"),
     [WORKFLOW_PREPARE_NAME] = NAME("name", 0),
@@ -403,6 +411,13 @@ static const struct field query_txn_counts_fields[] = {[QUERY_TXN_COUNTS_ALL] = 
 static const struct field query_namespaces_fields[] = {
     [QUERY_NAMESPACES_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
     [QUERY_NAMESPACES_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
+    END,
+};
+static const struct field query_ordering_keys_fields[] = {
+    [QUERY_ORDERING_KEYS_KEY] = NAME("orderingKey", 0),
+    [QUERY_ORDERING_KEYS_BLOCKED] = BOOL("blocked", 0),
+    [QUERY_ORDERING_KEYS_AFTER] = NAME("after", 0),
+    [QUERY_ORDERING_KEYS_LIMIT] = UINT("limit", 0, ASSENT_PAGE_ROWS_MAX),
     END,
 };
 static const struct field query_topics_fields[] = {

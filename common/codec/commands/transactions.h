@@ -23,6 +23,8 @@
     X(COMMAND_MESSAGE_PREPARE, 57, message_prepare, FOR(CLIENT), 1, EFFECT_BEGINS) \
     /* a prepared message by its xid, or a whole one */ \
     X(COMMAND_MESSAGE_SUBMIT, 58, message_submit, FOR(CLIENT), 1, EFFECT_DECIDES) \
+    /* a prepared message moves to the end of its ordering key's queue */ \
+    X(COMMAND_MESSAGE_REQUEUE, 120, message_requeue, FOR(CLIENT), 13, EFFECT_DECIDES) \
     X(COMMAND_FREEZE, 60, freeze, FOR(CLIENT), 1, EFFECT_BEGINS) \
     X(COMMAND_UNFREEZE, 61, unfreeze, FOR(CLIENT), 1, EFFECT_FREES) \
     X(COMMAND_WORKFLOW_PREPARE, 62, workflow_prepare, FOR(CLIENT), 1, EFFECT_BEGINS) \
@@ -62,6 +64,7 @@
     X(QUERY_FREEZE_LIST, 63, freeze_list, FOR(VIEWER)) \
     X(QUERY_TXN_TREE, 64, txn_tree, FOR(VIEWER)) /* a transaction and those nested in it */ \
     X(QUERY_TOPICS, 66, topics, FOR(VIEWER)) /* one topic or a page of them */ \
+    X(QUERY_ORDERING_KEYS, 120, ordering_keys, FOR(VIEWER)) \
     X(QUERY_BUSINESS, 67, business, FOR(VIEWER)) /* one business type or a page of them */ \
     /* totals, rates and times by business type and mode */ \
     X(QUERY_STATISTICS, 68, statistics, FOR(VIEWER)) \
@@ -160,6 +163,20 @@ enum txn_option {
 /* As TXN_BEGIN up to the custom data; both message commands. */
 enum { MESSAGE_STEPS = TXN_BEGIN_BRANCHES, MESSAGE_CONCURRENT, MESSAGE_QUERY_URL, MESSAGE_DELAY_MS };
 #define MESSAGE_OPTIONS 14
+enum {
+    MESSAGE_ORDERING_KEY = TRACESTATE_AT(MESSAGE_OPTIONS) + 1,
+    /* Of a prepare only: the sender's registered database, and what the sender has read there (binding.h). */
+    MESSAGE_RESOURCE,
+    MESSAGE_DATABASE_IDENTITY,
+    MESSAGE_DATABASE_LOCATION
+};
+enum { MESSAGE_REQUEUE_XID };
+enum {
+    QUERY_ORDERING_KEYS_KEY,
+    QUERY_ORDERING_KEYS_BLOCKED,
+    QUERY_ORDERING_KEYS_AFTER,
+    QUERY_ORDERING_KEYS_LIMIT
+};
 enum { WORKFLOW_PREPARE_NAME = TXN_BEGIN_BRANCHES, WORKFLOW_PREPARE_CALLBACK_URL, WORKFLOW_PREPARE_DATA };
 #define WORKFLOW_PREPARE_OPTIONS 13
 enum { WORKFLOW_STEP_XID, WORKFLOW_STEP_BRANCH, WORKFLOW_STEP_OP, WORKFLOW_STEP_STATUS, WORKFLOW_STEP_DATA };

@@ -81,6 +81,7 @@ const struct field *route_special_fields(uint32_t special)
         return resource_test_fields;
     case SPECIAL_RESOURCE_PREPARED:
     case SPECIAL_AT_VERIFY:
+    case SPECIAL_OUTBOX:
         return resource_fields;
     case SPECIAL_AT_ENROL:
     case SPECIAL_AT_DROP:

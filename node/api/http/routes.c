@@ -81,6 +81,7 @@
         WORD("mode", WORDS_MODE), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"),            \
         TEXT("reason"), TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),        \
         MAYBE(TEXT, "incarnation"), MAYBE(MEMBERS, "results"), MAYBE(UINT, "resultsOmitted"),                \
+        MAYBE(TEXT, "orderingKey"), MAYBE(TEXT, "waitsFor"),                                                 \
     {                                                                                                        \
         "outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME                                                  \
     }
@@ -91,7 +92,7 @@
 SHAPE(standing, "TransactionStatus", STANDING, MAYBE(UINT, "globalStatus"), ARCHIVED);
 /* With waitMs the status answers, which does not know who created it. */
 SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, "preparedIds"),
-      MAYBE(UINT, "globalStatus"));
+      MAYBE(TEXT, "guardKey"), MAYBE(UINT, "globalStatus"));
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
 SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS));
@@ -138,7 +139,7 @@ SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MA
       /* of a saga and a message */
       MAYBE(BOOL, "concurrent"), {"onFailure", ANSWER_TEXT, ANSWER_MAYBE | ANSWER_EMPTY, WORDS_ON_FAILURE},
       MAYBE(UINT, "retryLimit"), MAYBE(UINT, "delayMs"), MAYBE(TEXT, "queryUrl"), MAYBE(TIME, "nextQueryUs"),
-      MAYBE(UINT, "queries"),
+      MAYBE(UINT, "queries"), MAYBE(TEXT, "orderingKey"), MAYBE(TEXT, "waitsFor"),
       /* of a workflow */
       MAYBE(TEXT, "name"), MAYBE(TEXT, "callbackUrl"), MAYBE(JSON, "data"), MAYBE(TIME, "nextCallbackUs"),
       MAYBE(UINT, "callbacks"), MAYBE(JSON, "result"), {"steps", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &step});
@@ -151,7 +152,11 @@ SHAPE(tree, "TransactionTree", TEXT("xid"), TEXT("root"), UINT("omitted"), LIST(
       ARCHIVE_MISSING);
 SHAPE(count, "TransactionCount", WORD("mode", WORDS_MODE), WORD("status", WORDS_STATUS), UINT("count"));
 SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MAYBE(UINT, "callsPending"),
-      MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"));
+      MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"),
+      MAYBE(UINT, "orderingKeysBlocked"));
+SHAPE(ordering_key, "OrderingKey", TEXT("orderingKey"), UINT("messageCount"), BOOL("blocked"), TEXT("xid"),
+      WORD("status", WORDS_STATUS), TIME("createdUs"), UINT("failures"), TEXT("lastError"));
+SHAPE(ordering_keys, "OrderingKeyPage", LIST("keys", ordering_key), NEXT);
 SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
       UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
 SHAPE(summaries, "NamespacePage", LIST("namespaces", summary), NEXT);
@@ -233,6 +238,7 @@ SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
 SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
 SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UINT("examined"),
       UINT("deleted"), MAYBE(TEXT, "after"));
+SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"));
 SHAPE(listed_table, "Table", TEXT("table"));
 SHAPE(listed_tables, "Tables", TEXT("resource"), LIST("tables", listed_table), BOOL("more"));
 SHAPE(problem, "TableProblem", TEXT("table"), TEXT("problem"));
@@ -389,6 +395,10 @@ const struct route routes[] = {
      "Execute a message business type.", .when = "businessData", .says = {"mode=MESSAGE"}},
     {"POST", "/transaction/message/prepare", ROUTE_COMMAND, COMMAND_MESSAGE_PREPARE, &begun,
      "Prepare a message; it is delivered once it is submitted or its status query succeeds."},
+    {"POST", "/transaction/message/requeue", ROUTE_COMMAND, COMMAND_MESSAGE_REQUEUE, &standing,
+     "Move a prepared message behind the other messages of its ordering key."},
+    {"GET", "/ordering-keys", ROUTE_QUERY, QUERY_ORDERING_KEYS, &ordering_keys,
+     "List the ordering keys that have unfinished messages, each with its first message."},
     {"POST", "/transaction/workflow/prepare", ROUTE_COMMAND, COMMAND_WORKFLOW_PREPARE, &workflow,
      "Begin a workflow, or get its recorded steps."},
     {"POST", "/transaction/workflow/step", ROUTE_COMMAND, COMMAND_WORKFLOW_STEP, &recorded,
@@ -515,6 +525,8 @@ const struct route routes[] = {
      "Remove the AT triggers from a table."},
     {"POST", "/resource/{resource}/at/release", ROUTE_LEADER, SPECIAL_AT_RELEASE, &rows_released,
      "Give up the rollback of an AT transaction in a database, and release its rows as they are."},
+    {"POST", "/resource/{resource}/outbox", ROUTE_LEADER, SPECIAL_OUTBOX, &outbox,
+     "Identify a database and create its table of guard rows, for messages from inside its transactions."},
     {"POST", "/resource/{resource}/prune", ROUTE_LEADER, SPECIAL_RESOURCE_PRUNE, &rows_pruned,
      "Delete guard rows that no transaction needs any more. Repeat with `after` while the response has one."},
 

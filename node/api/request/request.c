@@ -272,7 +272,8 @@ static bool is_repeatable(const struct request *r)
 {
     bool reads = r->special == SPECIAL_RESOURCE_TEST || r->special == SPECIAL_RESOURCE_PREPARED ||
                  r->special == SPECIAL_AT_VERIFY || r->special == SPECIAL_PARTICIPANTS ||
-                 r->special == SPECIAL_EVIDENCE || r->special == SPECIAL_FAULTS;
+                 r->special == SPECIAL_EVIDENCE || r->special == SPECIAL_FAULTS ||
+                 r->special == SPECIAL_OUTBOX;
     return r->keyed || r->kind == ROUTE_QUERY || r->special == SPECIAL_TSO || reads ||
            (r->face != NULL && r->face->repeatable);
 }

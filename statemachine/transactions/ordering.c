@@ -1,0 +1,256 @@
+/* The queues of ordering keys, and the query that lists them. */
+#include "statemachine/transactions/ordering.h"
+
+#include "statemachine/transactions/phase_two.h"
+#include "statemachine/transactions/txn_index.h"
+
+#define LIST_LIMIT_DEFAULT 100u
+
+struct queue {
+    struct assent_bytes ns, key;
+};
+
+static struct queue find_queue(struct assent_bytes xid, const struct txn *t)
+{
+    struct queue q = {.key = t->ordering_key};
+    (void)scoped_name(xid, &q.ns);
+    return q;
+}
+
+/* ---- rows ---- */
+
+static struct assent_bytes make_key(struct store_key *k, enum txn_index_kind kind, struct queue q)
+{
+    key_init(k);
+    key_u8(k, (uint8_t)kind);
+    key_text(k, q.ns);
+    key_text(k, q.key);
+    return key_bytes(k);
+}
+
+static struct assent_bytes make_entry_key(struct store_key *k, struct queue q, uint64_t position)
+{
+    make_key(k, TXN_INDEX_QUEUE, q);
+    key_u64(k, position);
+    return key_bytes(k);
+}
+
+static struct assent_bytes make_blocked_count_key(struct store_key *k)
+{
+    key_init(k);
+    key_u8(k, TXN_INDEX_BLOCKED_COUNT);
+    return key_bytes(k);
+}
+
+static uint64_t load_count(struct store_txn *store, struct assent_bytes key)
+{
+    struct assent_bytes row;
+    return store_get(store, STORE_TXN_INDEX, key, &row) ? row_take_u64(&row) : 0;
+}
+
+static void change_count(struct store_txn *store, struct assent_bytes key, bool adds)
+{
+    uint8_t buffer[8];
+    struct row_writer w = {buffer, 0, sizeof buffer};
+    const uint64_t count = load_count(store, key);
+    assert(adds || count > 0);
+    row_put_u64(&w, adds ? count + 1 : count - 1);
+    if (adds || count > 1)
+        store_put(store, STORE_TXN_INDEX, key, row_written(&w));
+    else
+        store_del(store, STORE_TXN_INDEX, key);
+}
+
+static bool has_prefix(struct assent_bytes key, struct assent_bytes prefix)
+{
+    return key.size >= prefix.size && memcmp(key.base, prefix.base, prefix.size) == 0;
+}
+
+/* Copy the xid of the first message.  False: the queue is empty. */
+static bool find_first(struct store_txn *store, struct queue q, struct store_key *xid)
+{
+    struct store_key k;
+    struct store_cursor cursor;
+    struct assent_bytes key, value;
+    const struct assent_bytes prefix = make_key(&k, TXN_INDEX_QUEUE, q);
+    store_cursor_open(&cursor, store, STORE_TXN_INDEX);
+    const bool found = store_cursor_seek(&cursor, prefix, &key, &value) && has_prefix(key, prefix);
+    key_init(xid);
+    if (found)
+        key_tail(xid, value);
+    store_cursor_close(&cursor);
+    return found;
+}
+
+static void set_blocked(struct store_txn *store, struct queue q, bool blocked)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    const struct assent_bytes key = make_key(&k, TXN_INDEX_BLOCKED, q);
+    if (store_get(store, STORE_TXN_INDEX, key, &row) == blocked)
+        return;
+    if (blocked)
+        store_put(store, STORE_TXN_INDEX, key, (struct assent_bytes){NULL, 0});
+    else
+        store_del(store, STORE_TXN_INDEX, key);
+    change_count(store, make_blocked_count_key(&k), blocked);
+}
+
+uint64_t ordering_count_blocked(struct store_txn *store)
+{
+    struct store_key k;
+    return load_count(store, make_blocked_count_key(&k));
+}
+
+/* ---- moves ---- */
+
+static bool is_blocking(const struct txn *t)
+{
+    return t->failures > 0 || t->status == TXN_SUSPENDED ||
+           (t->status == TXN_ACTIVE && t->whole_attempts > 0);
+}
+
+bool ordering_is_behind(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct store_key first;
+    return t->ordering_key.size > 0 && !txn_ended(t->status) &&
+           find_first(store, find_queue(xid, t), &first) && !bytes_equal(key_bytes(&first), xid);
+}
+
+bool ordering_start(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status != TXN_COMMITTING || !t->waits || ordering_is_behind(a->txn, xid, t))
+        return false;
+    t->waits = false;
+    phase_two_begin(a, xid, t);
+    return true;
+}
+
+/* The message that this starts has a delivery to make, so it does not end and start another. */
+static void remove_entry(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    const struct queue q = find_queue(xid, t);
+    struct store_key k, first;
+    struct txn next;
+    const bool was_first = find_first(a->txn, q, &first) && bytes_equal(key_bytes(&first), xid);
+    const bool removed = store_del(a->txn, STORE_TXN_INDEX, make_entry_key(&k, q, t->ordering_position));
+    assert(removed);
+    change_count(a->txn, make_key(&k, TXN_INDEX_KEY, q), false);
+    if (!was_first)
+        return;
+    if (!find_first(a->txn, q, &first)) {
+        set_blocked(a->txn, q, false);
+        return;
+    }
+    const bool loaded = txn_load(a->txn, key_bytes(&first), &next);
+    assert(loaded);
+    if (ordering_start(a, key_bytes(&first), &next))
+        txn_save(a, key_bytes(&first), &next);
+    else
+        set_blocked(a->txn, q, is_blocking(&next));
+}
+
+void ordering_append(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    const struct queue q = find_queue(xid, t);
+    struct store_key k;
+    if (t->ordering_position != 0)
+        remove_entry(a, xid, t);
+    t->ordering_position = a->token;
+    store_put(a->txn, STORE_TXN_INDEX, make_entry_key(&k, q, t->ordering_position), xid);
+    change_count(a->txn, make_key(&k, TXN_INDEX_KEY, q), true);
+}
+
+void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    if (txn_ended(t->stored))
+        return;
+    if (txn_ended(t->status))
+        remove_entry(a, xid, t);
+    else if (!ordering_is_behind(a->txn, xid, t))
+        set_blocked(a->txn, find_queue(xid, t), is_blocking(t));
+}
+
+/* ---- views ---- */
+
+uint32_t ordering_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    return t->ordering_key.size == 0 ? 0 : ordering_is_behind(store, xid, t) ? 2 : 1;
+}
+
+void ordering_show(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct store_key first;
+    if (t->ordering_key.size > 0)
+        codec_pair_text(a->out, "orderingKey", t->ordering_key);
+    if (ordering_is_behind(a->txn, xid, t) && find_first(a->txn, find_queue(xid, t), &first))
+        codec_pair_text(a->out, "waitsFor", scoped_name(key_bytes(&first), NULL));
+}
+
+/* False: the key has no unfinished message. */
+static bool write_queue(const struct apply *a, struct codec_writer *out, struct queue q)
+{
+    struct store_key k, first;
+    struct txn t;
+    if (!find_first(a->txn, q, &first) || !txn_load(a->txn, key_bytes(&first), &t))
+        return false;
+    codec_map(out, 8);
+    codec_pair_text(out, "orderingKey", q.key);
+    codec_pair_uint(out, "messageCount", load_count(a->txn, make_key(&k, TXN_INDEX_KEY, q)));
+    codec_pair_bool(out, "blocked", is_blocking(&t));
+    codec_pair_text(out, "xid", scoped_name(key_bytes(&first), NULL));
+    codec_pair_cstr(out, "status", txn_status_name(t.status));
+    wall_pair(a->wall, out, "createdUs", t.created_us);
+    codec_pair_uint(out, "failures", t.failures);
+    codec_pair_text(out, "lastError", text_cut(t.error, TXN_LISTED_BYTES_MAX));
+    return true;
+}
+
+static void write_page(struct apply *a, enum txn_index_kind kind, struct assent_bytes after, uint64_t limit)
+{
+    struct queue q = {a->command->session.ns, after};
+    struct store_key from, last = {.size = 0};
+    struct store_cursor cursor;
+    struct codec_writer rows;
+    struct assent_bytes key;
+    uint32_t n = 0;
+    make_key(&from, kind, q);
+    const struct assent_bytes prefix = {from.bytes, from.size - after.size - 1};
+    key_u8(&from, 0); /* past the row of `after` */
+    codec_writer_init(&rows);
+    store_cursor_open(&cursor, a->txn, STORE_TXN_INDEX);
+    bool more = store_cursor_seek(&cursor, key_bytes(&from), &key, NULL) && has_prefix(key, prefix);
+    for (; more && n < limit; more = store_cursor_next(&cursor, &key, NULL) && has_prefix(key, prefix)) {
+        key_init(&last);
+        key_tail(&last, (struct assent_bytes){key.base + prefix.size, key.size - prefix.size - 1});
+        q.key = key_bytes(&last);
+        n += write_queue(a, &rows, q);
+    }
+    store_cursor_close(&cursor);
+    codec_pair_page(a->out, "keys", n, &rows, more ? &q.key : NULL);
+}
+
+/* A page of the keys that have unfinished messages, or of the blocked ones, or only one of them. */
+int query_ordering_keys(struct apply *a)
+{
+    const struct command *c = a->command;
+    const struct queue only = {c->session.ns, arg_bytes(c, QUERY_ORDERING_KEYS_KEY)};
+    const uint64_t limit = arg_uint(c, QUERY_ORDERING_KEYS_LIMIT, LIST_LIMIT_DEFAULT);
+    const bool blocked = arg_bool(c, QUERY_ORDERING_KEYS_BLOCKED, false);
+    struct codec_writer rows;
+    struct store_key k;
+    struct assent_bytes row;
+    if (limit == 0)
+        return refuse(a, ASSENT_INVALID, "limit: 1 to %d", ASSENT_PAGE_ROWS_MAX);
+    const enum txn_index_kind kind = blocked ? TXN_INDEX_BLOCKED : TXN_INDEX_KEY;
+    codec_map(a->out, 2);
+    if (only.key.size == 0) {
+        write_page(a, kind, arg_bytes(c, QUERY_ORDERING_KEYS_AFTER), limit);
+        return ASSENT_OK;
+    }
+    codec_writer_init(&rows);
+    const bool found =
+        store_get(a->txn, STORE_TXN_INDEX, make_key(&k, kind, only), &row) && write_queue(a, &rows, only);
+    codec_pair_page(a->out, "keys", found, &rows, NULL);
+    return ASSENT_OK;
+}

@@ -1,0 +1,126 @@
+/* The database of a message's sender: checks, and the rows that keep the resource bound to it. */
+#include "statemachine/transactions/outbox.h"
+
+#include <stdio.h>
+
+#include "statemachine/resources/resource.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn_index.h"
+
+#define TIMEOUT_MS_DEFAULT 10000u /* a query during the sender's transaction does no harm */
+
+struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUTBOX_URL_BYTES])
+{
+    const struct assent_bytes name = arg_bytes(a->command, MESSAGE_RESOURCE);
+    if (name.size == 0)
+        return arg_bytes(a->command, MESSAGE_QUERY_URL);
+    snprintf(buffer, OUTBOX_URL_BYTES, "xa://%.*s", (int)name.size, (const char *)name.base);
+    return bytes_of(buffer);
+}
+
+int outbox_parse(struct apply *a, struct txn *t)
+{
+    const struct command *c = a->command;
+    t->outbox = arg_bytes(c, MESSAGE_RESOURCE).size > 0;
+    if (t->outbox != arg_present(c, MESSAGE_DATABASE_IDENTITY) ||
+        (!t->outbox && arg_present(c, MESSAGE_DATABASE_LOCATION)))
+        return refuse(a, ASSENT_INVALID, "resource, databaseIdentity: the sender's database needs both");
+    if (!t->outbox)
+        return ASSENT_OK;
+    if (arg_present(c, MESSAGE_QUERY_URL))
+        return refuse(a, ASSENT_INVALID, "resource: it stands in place of queryUrl");
+    t->callback = true;
+    t->timeout_ms = arg_uint(c, TXN_BEGIN_TIMEOUT_MS, TIMEOUT_MS_DEFAULT);
+    if (t->timeout_ms == 0)
+        return refuse(a, ASSENT_INVALID,
+                      "timeoutMs: with 0, the message of a sender that dies would be lost");
+    return ASSENT_OK;
+}
+
+static bool is_database(const struct sm_resource *resource)
+{
+    return bytes_equal(resource->kind, bytes_of("postgresql")) ||
+           bytes_equal(resource->kind, bytes_of("mariadb")) || bytes_equal(resource->kind, bytes_of("mysql"));
+}
+
+/* A copy of the database has the same identity, so the location must match too. */
+int outbox_check_database(struct apply *a)
+{
+    const struct assent_bytes name = arg_bytes(a->command, MESSAGE_RESOURCE);
+    struct sm_resource resource;
+    struct sm_binding bound;
+    if (!resource_load(a->txn, name, &resource))
+        return resource_refuse_unknown(a, name);
+    if (!is_database(&resource))
+        return refuse(a, ASSENT_INVALID, "resource: %.*s is not a PostgreSQL, MariaDB or MySQL database",
+                      (int)name.size, (const char *)name.base);
+    binding_load(a->txn, name, &bound);
+    if (bound.identity[0] == 0)
+        return refuse(a, ASSENT_CONFLICT, "the cluster has not identified the database of %.*s yet",
+                      (int)name.size, (const char *)name.base);
+    if (!bytes_equal(bytes_of(bound.identity), arg_bytes(a->command, MESSAGE_DATABASE_IDENTITY)) ||
+        (bound.location[0] != 0 &&
+         !bytes_equal(bytes_of(bound.location), arg_bytes(a->command, MESSAGE_DATABASE_LOCATION))))
+        return refuse(a, ASSENT_CONFLICT,
+                      "the sender's connection is to another database than the resource %.*s", (int)name.size,
+                      (const char *)name.base);
+    return ASSENT_OK;
+}
+
+static struct assent_bytes make_key(struct store_key *k, struct assent_bytes resource,
+                                    struct assent_bytes xid)
+{
+    key_init(k);
+    key_u8(k, TXN_INDEX_OUTBOX);
+    key_text(k, resource);
+    key_tail(k, xid);
+    return key_bytes(k);
+}
+
+void outbox_add(struct apply *a, struct assent_bytes xid)
+{
+    struct store_key k;
+    store_put(a->txn, STORE_TXN_INDEX, make_key(&k, arg_bytes(a->command, MESSAGE_RESOURCE), xid),
+              (struct assent_bytes){NULL, 0});
+}
+
+void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct store_key k;
+    if (txn_stands(t) == TXN_ACTIVE && !txn_ended(t->status))
+        return;
+    struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
+    store_del(a->txn, STORE_TXN_INDEX, make_key(&k, database_of(row_take_bytes(&row)), xid));
+}
+
+int outbox_respond(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created)
+{
+    char scope[INCARNATION_SCOPE_BYTES], key[INCARNATION_KEY_BYTES];
+    struct assent_bytes ns;
+    const struct assent_bytes name = scoped_name(xid, &ns);
+    if (!a->heard)
+        return ASSENT_OK;
+    incarnation_write_scope(scope, t->incarnation, ns, name);
+    incarnation_write_key(key, name, scope);
+    txn_answer_open(a, xid, t, created, 1);
+    codec_pair_cstr(a->out, "guardKey", key);
+    return ASSENT_OK;
+}
+
+bool outbox_uses_resource(struct store_txn *store, struct assent_bytes resource, char *who, size_t size)
+{
+    struct store_key k;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    const struct assent_bytes prefix = make_key(&k, resource, bytes_of(""));
+    store_cursor_open(&cursor, store, STORE_TXN_INDEX);
+    const bool found = store_cursor_seek(&cursor, prefix, &key, NULL) && key.size > prefix.size &&
+                       memcmp(key.base, prefix.base, prefix.size) == 0;
+    if (found) {
+        (void)row_take(&key, prefix.size);
+        const struct assent_bytes name = scoped_name(key, NULL);
+        snprintf(who, size, "the transaction %.*s", (int)name.size, (const char *)name.base);
+    }
+    store_cursor_close(&cursor);
+    return found;
+}

@@ -1,0 +1,31 @@
+/* Messages whose outcome is read from a registered database.  Private to statemachine/.
+ *
+ * The sender prepares the message, then inserts a guard row in its open transaction.  The query goes to
+ * xa://RESOURCE, where the leader finds that row or writes a tombstone in its place.  Only the query and an
+ * operator decide such a message: a submit merely makes the query due.  The query's payload is the identity
+ * of the sender's database, so that no other database can respond.
+ *
+ *   TXN_INDEX  OUTBOX resource 0 xid   -> nothing; while the message is undecided */
+#ifndef STATEMACHINE_OUTBOX_H
+#define STATEMACHINE_OUTBOX_H
+
+#include "statemachine/transactions/txn.h"
+
+#define OUTBOX_URL_BYTES (sizeof("xa://") + RESOURCE_NAME_BYTES_MAX)
+
+/* The query URL of the command, which may be written to `buffer`; empty: it has none. */
+struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUTBOX_URL_BYTES]);
+/* Check the fields of the command that need no state, and set `t->outbox`. */
+int outbox_parse(struct apply *a, struct txn *t);
+/* Is the sender's connection to the database of the command's resource? */
+int outbox_check_database(struct apply *a);
+/* Record that a new message uses the command's resource. */
+void outbox_add(struct apply *a, struct assent_bytes xid);
+/* For txn_save(), when the status of such a message has changed. */
+void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* The response to its prepare, with the key of the guard row.  ASSENT_OK. */
+int outbox_respond(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created);
+/* Does an undecided message use the resource?  Then `who` names it. */
+bool outbox_uses_resource(struct store_txn *store, struct assent_bytes resource, char *who, size_t size);
+
+#endif /* STATEMACHINE_OUTBOX_H */
