@@ -51,6 +51,20 @@ def a_stuck_order_is_found_by_its_number_and_mended(w: World) -> None:
     w.no_complaint()
 
 
+def a_blocked_ordering_key_leads_to_its_first_message(w: World) -> None:
+    for xid, path in ("first-of-key", "old"), ("second-of-key", "action"):
+        w.api("POST", "/transaction/message", {"xid": xid, "orderingKey": "<i>7</i>", "steps": [
+            {"actionUrl": f"{w.bank_a}/{path}", "payload": {"account": "alice", "amount": 0}, "retryLimit": 1}]})
+    w.open("#/overview")
+    w.text(".blocked-keys", "<i>7</i>")
+    w.open("#/transaction/second-of-key")
+    w.click(".waits-for a", "first-of-key")
+    w.text(".note", "Waiting for an operator")
+    for xid in "second-of-key", "first-of-key":
+        w.api("POST", f"/transaction/{xid}/force", {"by": "ann", "reason": "a test"})
+    w.no_complaint()
+
+
 def many_are_mended_by_a_filter(w: World) -> None:
     for i in range(3):
         stuck_order(w, f"many-{i}")
@@ -319,7 +333,7 @@ TESTS = [
     the_list_is_live_and_goes_on_when_the_leader_dies, the_page_waits_for_its_node,
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
     transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
-    a_result_and_a_stack_trace_are_shown, *pages.TESTS,
+    a_result_and_a_stack_trace_are_shown, a_blocked_ordering_key_leads_to_its_first_message, *pages.TESTS,
 ]
 
 

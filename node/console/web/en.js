@@ -657,6 +657,12 @@ export const en = {
     "ns.more": "Only the first {n} namespaces are shown. The export has all.",
     "ns.invalid": "A namespace has at most 47 bytes and no control characters.",
 
+    "ordering.key": "Ordering key",
+    "ordering.blocked": "Blocked ordering keys",
+    "ordering.count": "Messages",
+    "ordering.first": "First message",
+    "ordering.more": "Only the first {n} are shown; assentctl message keys lists all.",
+    "ordering.waits": "Waiting for an earlier message with the same ordering key",
     "nav.locks": "Locks",
     "lock.lead": "Frozen resources and locked rows. Those with the most waiters come first.",
     "lock.prefix": "Resource prefix",

@@ -13,6 +13,7 @@ import {
     nameNamespace,
     summaries,
 } from "./namespaces.js";
+import { drawBlockedKeys, readBlockedKeys } from "./ordering.js";
 import { warnings } from "./outcome.js";
 import {
     badge,
@@ -190,7 +191,8 @@ export function overview() {
 
     const load = serially(async () => {
         try {
-            d = await readOverview();
+            const [figures, blocked] = await Promise.all([readOverview(), readBlockedKeys()]);
+            d = { ...figures, blocked };
             error = null;
         } catch (failure) {
             error = failure;
@@ -205,7 +207,7 @@ export function overview() {
                 h("h1", null, t("nav.overview")),
                 h("a", { href: "#/namespaces", class: "badge bare" }, nameNamespace(session.namespace)),
             ),
-            d && [warnings(d.summary.outcomes), drawFigures(d)],
+            d && [warnings(d.summary.outcomes), drawFigures(d), drawBlockedKeys(d.blocked)],
             h(
                 "div",
                 { class: "two even", "data-key": "cards" },

@@ -24,6 +24,7 @@ import {
     isSealed,
     middle,
 } from "./parts.js";
+import { drawWaitsFor } from "./ordering.js";
 import { evidence, explanation, settleButtons } from "./outcome.js";
 import { gantt, story } from "./timeline.js";
 import { span, t } from "./text.js";
@@ -52,6 +53,7 @@ function stands(tx) {
             h("b", null, t("why.SUSPENDED")),
             tx.reason && reason(tx.reason),
         );
+    if (tx.status === "COMMITTING" && tx.waitsFor) return drawWaitsFor(tx);
     const failing = (tx.branches ?? []).filter((/** @type {any} */ b) => isFailing(tx, b));
     if (tx.status === "ROLLING_BACK" && failing.length > 0)
         return h(
@@ -358,6 +360,7 @@ export function transaction(_, xid) {
                                 [t("mode"), tx.mode],
                                 [t("filter.businessType"), tx.businessType],
                                 [t("filter.businessKey"), tx.businessKey],
+                                [t("ordering.key"), tx.orderingKey],
                                 [t("begun"), since(tx.createdUs)],
                                 [t("decided"), tx.decidedUs > 0 && since(tx.decidedUs)],
                                 [t("ended"), tx.finishedUs > 0 && since(tx.finishedUs)],

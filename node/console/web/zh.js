@@ -642,6 +642,12 @@ export const zh = {
     "ns.more": "仅显示前 {n} 个命名空间，导出可获得全部。",
     "ns.invalid": "命名空间最多 47 字节，且不能包含控制字符。",
 
+    "ordering.key": "顺序键",
+    "ordering.blocked": "被阻塞的顺序键",
+    "ordering.count": "消息数",
+    "ordering.first": "队首消息",
+    "ordering.more": "仅显示前 {n} 个；assentctl message keys 可列出全部。",
+    "ordering.waits": "正在等待同一顺序键的较早消息",
     "nav.locks": "锁",
     "lock.lead": "被冻结的资源和被锁定的行。等待者最多的排在前面。",
     "lock.prefix": "资源前缀",
