@@ -4,6 +4,7 @@ from ._call import Call, Request
 from ._client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._guard import AsyncGuard, Guard
+from ._outbox import AsyncOutbox, Outbox
 from ._state import State
 from ._transaction import AsyncTransaction, Transaction
 
@@ -11,12 +12,14 @@ __all__ = [
     "AlreadyCommitted",
     "AsyncClient",
     "AsyncGuard",
+    "AsyncOutbox",
     "AsyncTransaction",
     "Branch",
     "Call",
     "Client",
     "Error",
     "Guard",
+    "Outbox",
     "OutcomeUnknown",
     "Refused",
     "Request",

@@ -4,14 +4,16 @@ import codecs
 import contextlib
 import dataclasses
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 
 from ._blocking import make_blocking, make_blocking_context, shield
-from ._call import Call, Request, parse_call, verify_signature
+from ._call import ID_BYTES_MAX, Call, Request, parse_call, verify_signature
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._local import Local, open_local
 from ._rows import FIRST_STATES, Rows
+
+Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
 
 KEY_BYTES_MIN = 16
 UTF16_ASCII = rb"\xff\xfe([ -~\t\r\n]\0)*|\xfe\xff(\0[ -~\t\r\n])*"
@@ -116,6 +118,18 @@ def parse_key(key: str | bytes) -> bytes:
     return data
 
 
+def parse_delivery(headers: Headers, consumer: str) -> Call:
+    """A broker's message counts as an action whose xid is the header `id`."""
+    found = dict(headers or {}).get("id")
+    text = found.decode() if isinstance(found, bytes) else found
+    if not isinstance(text, str):
+        raise ValueError("the message has no header `id`, so a repetition cannot be recognized")
+    for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):
+        if not 0 < len(value.encode()) <= limit or re.search(r"[\x00-\x1f\x7f]", value):
+            raise ValueError(f"{name} needs 1 to {limit} bytes without control characters")
+    return Call(xid=text, branch=f"consumer:{consumer}", op="action")
+
+
 class BaseGuard:
     def __init__(self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE) -> None:
         """`key` is the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls."""
@@ -157,9 +171,22 @@ class AsyncGuard(BaseGuard):
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call
             raise Refused(f"{verdict}: {REFUSALS[verdict]}")
 
+    @contextlib.asynccontextmanager
+    async def consume(self, connection: object, headers: Headers, *, consumer: str) -> AsyncIterator[bool]:
+        """Run the block in one local transaction with the record that `consumer` has handled a broker's message.
+
+        Yields True for the first delivery of the message's `id`; do the work only then.  Acknowledge after the block.
+        """
+        call = parse_delivery(headers, consumer)
+        async with run_guarded(await open_local(connection), self._table, call) as verdict:
+            if verdict in REFUSALS:
+                raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
+            yield verdict == "RUN"
+
 
 class Guard(BaseGuard):
     """Makes a participant idempotent, and admits only calls that the nodes have signed.  Threads may share it."""
 
     create_table = make_blocking(AsyncGuard.create_table)
     enter = make_blocking_context(AsyncGuard.enter)
+    consume = make_blocking_context(AsyncGuard.consume)
