@@ -59,6 +59,15 @@ public final class Call {
                 raw.apply("Assent-Op"), token.isEmpty() ? 0 : Long.parseLong(token));
     }
 
+    /** A broker's message counts as an action whose xid is the header {@code id}. */
+    static Call ofDelivery(String consumer, String id) {
+        if (id == null) {
+            throw new IllegalArgumentException("the message has no header id, so a repetition cannot be recognized");
+        }
+        String branch = checkId("consumer", "consumer:" + checkId("consumer", consumer));
+        return new Call("", checkId("id", id), "", branch, "action", 0);
+    }
+
     /** Empty for the default namespace. */
     public String namespace() {
         return namespace;

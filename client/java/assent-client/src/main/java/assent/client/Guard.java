@@ -133,6 +133,28 @@ public final class Guard {
         return new GuardRows(connection, call, call.scopedKey(), 0).enter();
     }
 
+    /**
+     * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with this
+     * header {@code id}. Acknowledge the message afterwards.
+     *
+     * @return whether the effect has run
+     */
+    public boolean consume(String consumer, String id, Effect effect) throws SQLException {
+        return isFirst(run(Call.ofDelivery(consumer, id), effect), id);
+    }
+
+    /** The same in the caller's open transaction: do the work only if this returns true. */
+    public static boolean consume(Connection connection, String consumer, String id) throws SQLException {
+        return isFirst(enter(connection, Call.ofDelivery(consumer, id)), id);
+    }
+
+    private static boolean isFirst(Verdict verdict, String id) throws SQLException {
+        if (!verdict.isSuccess()) {
+            throw new SQLException("the guard row of the message " + id + " is not that of a delivery");
+        }
+        return verdict == Verdict.RUN;
+    }
+
     Verdict run(Call call, Effect effect) throws SQLException {
         return transact(connection -> {
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);

@@ -6,10 +6,12 @@ import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
 import assent.spring.health.HealthConfiguration;
 import java.nio.file.Path;
+import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.jms.XAConnectionFactoryWrapper;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
@@ -52,6 +54,13 @@ public class AssentAutoConfiguration {
             builder.caFile(Path.of(properties.caFile()));
         }
         return builder.build();
+    }
+
+    @Bean
+    @ConditionalOnMissingBean
+    @ConditionalOnProperty("assent.outbox-resource")
+    Outbox assentOutbox(AssentClient client, DataSource dataSource, Environment environment) {
+        return new Outbox(client, AssentProperties.bind(environment).outboxResource(), dataSource);
     }
 
     /** An application that only uses the client keeps its own pool and transaction manager. */

@@ -36,6 +36,7 @@ record AssentProperties(
         @DefaultValue("10s") Duration recoveryInterval,
         @DefaultValue("jms") String jmsResource,
         String datasourceResource,
+        String outboxResource,
         @DefaultValue Map<String, Database> datasources) {
 
     private static final String DATASOURCES = "assent.datasources";
