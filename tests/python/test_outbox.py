@@ -1,6 +1,7 @@
 """Messages from inside an open transaction, and the consumer's guard."""
 import asyncio
 import contextlib
+import hashlib
 import json
 import os
 import secrets
@@ -277,9 +278,10 @@ def test_django_leaves_no_hooks_behind(assent_client, resources, receiver):
 
 
 def test_senders_and_the_leader_are_killed(cluster, postgresql, mariadb, receiver):
-    """All senders use one key, so the dead ones must not hold it up."""
+    """All senders use one key, so the dead ones must not hold it up.  They have only the role `client` in one namespace."""
+    token = secrets.token_hex(16)
     environment = os.environ | {"ASSENT_ENDPOINTS": ",".join(cluster.urls), "ASSENT_CA_FILE": str(cluster.ca),
-                                "ASSENT_TOKEN": cluster.token, "ASSENT_NAMESPACE": "outbox"}
+                                "ASSENT_TOKEN": token, "ASSENT_NAMESPACE": "outbox"}
 
     def start(*runs):
         runs = [{"resource": server.name, "url": server.url, "account": f"{key}-{server.name}-{last}", "last": last}
@@ -291,6 +293,11 @@ def test_senders_and_the_leader_are_killed(cluster, postgresql, mariadb, receive
     with cluster.connect(namespace="outbox") as client:
         key = secrets.token_hex(4)
         register(client, postgresql, mariadb)
+        client.request("PUT", "identities/sender", {"grants": [{"namespace": "outbox", "role": "client"}],
+                                                    "tokenHash": hashlib.sha256(token.encode()).hexdigest()})
+        for node in cluster.urls:
+            with cluster.connect(nodes=node) as admin:
+                admin.request("GET", "identities/sender")  # a linearizable read: the node now knows the token
         steps = json.loads(start((postgresql, 0)))
         assert steps == ["outbox", "select", "prepare", "insert", "requeue", "commit", "message"]
         start(*((server, last) for server in (postgresql, mariadb) for last in range(1, len(steps) + 1)))
