@@ -13,6 +13,7 @@
 #include "common/codec/bytes.h"
 #include "node/databases/at_upgrade.h"
 #include "node/databases/databases.h"
+#include "node/databases/outbox.h"
 #include "node/databases/prune.h"
 #include "node/leader/orphans.h"
 #include "node/node_app.h"
@@ -268,6 +269,13 @@ struct databases_request *prune_resource(struct databases *dbs, struct assent_by
                                          databases_cb cb, void *data)
 {
     (void)dbs, (void)resource, (void)order, (void)timeout_ms, (void)cb, (void)data;
+    abort();
+}
+
+struct databases_request *outbox_set_up(struct databases *dbs, struct assent_bytes resource,
+                                        uint32_t timeout_ms, databases_cb cb, void *data)
+{
+    (void)dbs, (void)resource, (void)timeout_ms, (void)cb, (void)data;
     abort();
 }
 
