@@ -5,72 +5,25 @@
 """
 import json
 import os
-import shutil
 import signal
-import socket
 import subprocess
 import sys
-import tempfile
 import time
-from typing import Any, Dict, Iterable, List, Optional
+from typing import Any, Dict, Iterable, List
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from brokers import RabbitMq  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from processes import PATIENCE_S, free_ports, until  # noqa: E402
+from processes import PATIENCE_S  # noqa: E402
 
-try:
-    import pika
-except ImportError:
-    pika = None
-
-SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 QUEUE = "seen"
-
-
-class Rabbit:
-    """A broker of our own: its ports, data and names are nobody else's."""
-
-    def __init__(self) -> None:
-        self.dir = tempfile.mkdtemp(prefix="assent-rabbit-")
-        port = self.port = free_ports(3)[0]
-        self.url = f"amqp://127.0.0.1:{port}"
-        self.epmd = str(port + 2)
-        self.env: Dict[str, str] = {
-            "PATH": os.environ["PATH"], "HOME": self.dir, "RABBITMQ_NODENAME": f"assent{port}@localhost",
-            "RABBITMQ_NODE_IP_ADDRESS": "127.0.0.1", "RABBITMQ_NODE_PORT": str(port), "RABBITMQ_DIST_PORT": str(port + 1),
-            "ERL_EPMD_PORT": self.epmd, "ERL_EPMD_ADDRESS": "127.0.0.1",
-            "ERL_EPMD_RELAXED_COMMAND_CHECK": "1", "RABBITMQ_MNESIA_BASE": self.dir,
-            "RABBITMQ_LOG_BASE": self.dir, "RABBITMQ_PID_FILE": f"{self.dir}/pid", "RABBITMQ_CONFIG_FILE": f"{self.dir}/none",
-            "RABBITMQ_ENABLED_PLUGINS_FILE": f"{self.dir}/plugins",
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}"}
-        self.process: Optional["subprocess.Popen[Any]"] = None
-
-    def start(self) -> None:
-        with open(f"{self.dir}/out", "a", encoding="utf-8") as out:
-            self.process = subprocess.Popen([SERVER], env=self.env, cwd=self.dir, stdout=out, stderr=out,
-                                            start_new_session=True)
-        until(self.listens, "RabbitMQ listens", tolerate=OSError)
-
-    def listens(self) -> bool:
-        with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S):
-            return True
-
-    def kill(self) -> None:
-        if self.process is not None:
-            os.killpg(self.process.pid, signal.SIGKILL)
-            self.process.wait()
-
-    def close(self) -> None:
-        self.kill()
-        subprocess.run(["epmd", "-port", self.epmd, "-kill"], env=self.env, capture_output=True, check=False)
-        shutil.rmtree(self.dir)
 
 
 class Reader:
     """Takes the messages of a durable queue, in their order."""
 
-    def __init__(self, rabbit: Rabbit) -> None:
+    def __init__(self, rabbit: RabbitMq) -> None:
         self.rabbit = rabbit
         self.events: List[Dict[str, Any]] = []
         self.open()
@@ -78,7 +31,7 @@ class Reader:
         self.channel.queue_bind(QUEUE, "assent", "transaction.#")
 
     def open(self) -> None:
-        self.channel = pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", self.rabbit.port)).channel()
+        self.channel = self.rabbit.connect().channel()
 
     def until_committed(self, xid: str) -> None:
         def there() -> bool:
@@ -95,7 +48,7 @@ class Reader:
             assert time.monotonic() < end, f"{xid} did not come"
 
 
-def publish(cluster: Cluster, rabbit: Rabbit) -> "subprocess.Popen[Any]":
+def publish(cluster: Cluster, rabbit: RabbitMq) -> "subprocess.Popen[Any]":
     """Start the publisher; events count from its answer on."""
     publisher = cluster.spawn(f"{cluster.build}/client/ctl/assentctl", "--endpoints", ",".join(cluster.list_addresses()),
                               "--timeout", str(2 * PATIENCE_S), "events", "--amqp", rabbit.url, "--position",
@@ -125,13 +78,8 @@ def check(events: List[Dict[str, Any]], xids: Iterable[str]) -> None:
 
 
 def main() -> None:
-    if not os.path.exists(SERVER) or pika is None:
-        print("SKIPPED: RabbitMQ is not installed (rabbitmq-server, python3-pika)")
-        sys.exit(77)
     isolate_network()
-    rabbit = Rabbit()
-    try:
-        rabbit.start()
+    with RabbitMq() as rabbit:
         with Cluster(sys.argv[2], 3) as cluster:
             publisher = publish(cluster, rabbit)
             reader = Reader(rabbit)
@@ -155,8 +103,6 @@ def main() -> None:
             assert publisher.wait(PATIENCE_S) == 0
             with open(f"{cluster.folder}/position", encoding="utf-8") as position:
                 assert position.read().strip() == reader.events[-1]["id"]
-    finally:
-        rabbit.close()
 
 
 if __name__ == "__main__":
