@@ -10,6 +10,7 @@ target_link_libraries(assent_value PUBLIC assent_headers)
 
 # Commands, results and frames as bytes.
 add_library(assent_codec STATIC
+    codec/broker_url.c
     codec/codec.c
     codec/command.c
     codec/command_respell.c

@@ -77,6 +77,7 @@ add_library(assent_executor STATIC
     executor/call_limit.c
     executor/pause.c
     executor/executor.c
+    executor/executor_broker.c
     executor/executor_call.c
     executor/executor_database.c
     executor/executor_manager.c
@@ -117,6 +118,7 @@ target_link_libraries(assent_executor PUBLIC assent_call assent_databases assent
                               PkgConfig::LIBBROTLIDEC PkgConfig::LIBZSTD Threads::Threads)
 
 add_subdirectory(archive)
+add_subdirectory(executor/brokers)
 add_subdirectory(databases/at)
 add_subdirectory(console)
 add_subdirectory(api/grpc)
@@ -262,7 +264,7 @@ if(ASSENT_TEST_HOOKS)
     target_compile_definitions(assent_node PUBLIC ASSENT_TEST_HOOKS)
 endif()
 target_link_libraries(assent_node PUBLIC assent_raftlog assent_statemachine assent_json assent_executor assent_seal
-                             assent_history
+                             assent_history assent_brokers
                       PRIVATE assent_value assent_at assent_console assent_protos PkgConfig::LIBMICROHTTPD PkgConfig::LIBNGHTTP2
                               PkgConfig::GNUTLS PkgConfig::JANSSON
                               PkgConfig::NETTLE PkgConfig::YAML_0_1

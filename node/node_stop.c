@@ -137,7 +137,7 @@ static void forget(void *data)
     (void)data;
 }
 
-/* Whoever waits for a database is told; its connections close. */
+/* Whoever waits for a database or a broker is told; its connections close. */
 static void close_databases(struct node *node)
 {
     orphans_close(node->orphans);
@@ -151,6 +151,9 @@ static void close_databases(struct node *node)
     if (node->databases != NULL)
         databases_close(node->databases, forget, NULL);
     node->databases = NULL;
+    if (node->brokers != NULL)
+        brokers_close(node->brokers);
+    node->brokers = NULL;
 }
 
 static void close_certificates(struct node *node)

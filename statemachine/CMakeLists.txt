@@ -61,6 +61,7 @@ add_library(assent_statemachine STATIC
     transactions/acknowledge.c
     transactions/branch.c
     transactions/branch_plan.c
+    transactions/broker.c
     transactions/business.c
     transactions/business_query.c
     transactions/database.c

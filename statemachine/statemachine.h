@@ -100,7 +100,7 @@ struct assent_bytes sm_refusal(struct sm *sm, struct assent_bytes command);
 /* A registered database; all borrowed until the next sm_apply(). */
 struct sm_resource {
     struct assent_bytes name;
-    struct assent_bytes kind; /* "postgresql", "mariadb", "mysql" or RESOURCE_KIND_APPLICATION */
+    struct assent_bytes kind; /* "postgresql", "mariadb", "mysql", "kafka", "rabbitmq" or "application" */
     /* "host:port", "[::1]:port", or the path of a unix socket, which begins with "/" */
     struct assent_bytes address;
     struct assent_bytes database; /* of PostgreSQL; of MariaDB the one that statements begin in */
@@ -110,7 +110,12 @@ struct sm_resource {
     struct assent_bytes tls; /* "disable", "prefer", "require", "verify" */
     uint32_t pool;           /* connections at a time */
     uint64_t revision;       /* another one after every change */
+    /* Of Kafka with a user: the SASL mechanism.  Of RabbitMQ: the virtual host.  Otherwise empty. */
+    struct assent_bytes sasl, virtual_host;
 };
+bool sm_resource_is_broker(const struct sm_resource *resource);
+/* Neither a broker nor an application resource. */
+bool sm_resource_is_database(const struct sm_resource *resource);
 /* Only applications can reach it; it has no address and no login. */
 bool sm_resource_is_application(const struct sm_resource *resource);
 /* False: no such resource. */

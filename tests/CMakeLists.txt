@@ -2,7 +2,7 @@ if(NOT CMOCKA_FOUND)
     message(FATAL_ERROR "the tests need cmocka: run 'make setup' (it installs deploy/packages.txt)")
 endif()
 
-# Debian's own Python has the modules that are Debian packages: selenium, pika, jsonschema.
+# Debian's own Python has the modules that are Debian packages: selenium, pika, confluent_kafka, jsonschema.
 find_program(PYTHON3 python3 REQUIRED)
 find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 
@@ -86,7 +86,7 @@ target_include_directories(certs PUBLIC lib)
 target_link_libraries(certs PUBLIC assent_tls PkgConfig::GNUTLS)
 
 foreach(folder statemachine common raftlog node client cluster console interface fuzz sim bench jepsen docs deploy packages
-        java python released seata archive)
+        java python released seata archive brokers)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
         add_subdirectory(${folder})
     endif()

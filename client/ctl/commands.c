@@ -217,14 +217,14 @@ static const struct row rows[] = {
      "unsubscribe a URL from a topic", .command = COMMAND_TOPIC_UNSUBSCRIBE},
     {"topic", "remove", "DELETE", BASE "/topics/{topic}", "topic", "remove a topic with all its subscribers",
      .command = COMMAND_TOPIC_REMOVE},
-    {"resource", "list", "GET", BASE "/resources", "", "list registered databases",
+    {"resource", "list", "GET", BASE "/resources", "", "list registered databases and brokers",
      .columns = "resource kind address database user tls pool changedUs", .fields = PAGE,
      .query = QUERY_RESOURCES},
     {"resource", "show", "GET", BASE "/resource/{resource}", "resource",
-     "show a database's connection settings", .query = QUERY_RESOURCES},
+     "show a resource's connection settings", .query = QUERY_RESOURCES},
     {"resource", "add", "POST", BASE "/resource/{resource}", "resource",
-     "register a database, or replace its registration",
-     .fields = "kind address database user passwordFile passwordVariable tls pool force",
+     "register a database or broker, or replace its registration",
+     .fields = "kind address database user passwordFile passwordVariable tls pool force sasl virtualHost",
      .example = "bank-a kind=postgresql address=127.0.0.1:5432 \\\n"
                 "      database=bank user=assent passwordFile=/etc/assent/bank-a.pw",
      .more =
@@ -232,11 +232,15 @@ static const struct row rows[] = {
          "the writable server is used, or the path of a Unix socket. Each node reads the password from "
          "passwordFile, or from the environment variable passwordVariable. tls is disable, prefer "
          "(default), require or verify. pool limits the connections per node (default 16). "
+         "kind=kafka and kind=rabbitmq register a broker for messages; its tls is verify (default), require "
+         "or "
+         "disable. sasl is Kafka's mechanism: plain (default with a user), scram-sha-256 or scram-sha-512. "
+         "virtualHost is RabbitMQ's (default /). "
          "kind=application, without other fields, registers a resource that only applications connect to. "
          "force=true moves a resource although its open branches may be in another database.",
      .command = COMMAND_RESOURCE_PUT},
     {"resource", "test", "POST", BASE "/resource/{resource}/test", "resource",
-     "test a database's connection from every node", .looks = true,
+     "test a resource's connection from every node", .looks = true,
      .more = "Any node may become the leader, so each needs the password. Warns of missing privileges and of "
              "settings that can lose branches."},
     {"resource", "prepared", "GET", BASE "/resource/{resource}/prepared", "resource",
@@ -248,9 +252,11 @@ static const struct row rows[] = {
          "Deletes rows older than olderThanMs (30 days) and than every transaction that the cluster keeps. "
          "With exclusive=true, also those that do not name this cluster.",
      .fields = "olderThanMs# exclusive: after", .once = true, .repeats = true},
-    {"resource", "remove", "DELETE", BASE "/resource/{resource}", "resource", "unregister a database",
-     .more = "Refused while a business type or an unfinished transaction uses it. With force=true its "
-             "branches wait until it is registered again.",
+    {"resource", "remove", "DELETE", BASE "/resource/{resource}", "resource",
+     "unregister a database or broker",
+     .more =
+         "Refused while a business type, a topic or an unfinished transaction uses it. With force=true its "
+         "branches wait until it is registered again.",
      .fields = "force", .command = COMMAND_RESOURCE_REMOVE},
     {"identity", "list", "GET", BASE "/identities", "", "list identities and their roles",
      .columns = "identity role grants tokens subject changedUs", .fields = PAGE, .query = QUERY_IDENTITIES},

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/codec/broker_url.h"
 #include "common/codec/commands/admin.h"
 #include "common/codec/commands/transactions.h"
 #include "common/codec/text.h"
@@ -327,17 +328,24 @@ static int check_calls(const struct check *c, const struct command *command, con
     return ASSENT_OK;
 }
 
-/* Only a resource of kind "application" has no address and user, which older nodes require. */
+static bool is_kind(struct assent_bytes kind, const char *name)
+{
+    return kind.size == strlen(name) && strncasecmp((const char *)kind.base, name, kind.size) == 0;
+}
+
+/* Older nodes require address and user.  An application resource has neither, and Kafka may need no user. */
 static int check_resource(const struct check *c, const struct command *command, const struct schema *schema)
 {
     const struct assent_bytes kind = arg_bytes(command, RESOURCE_PUT_KIND);
     const uint32_t missing =
         !arg_present(command, RESOURCE_PUT_ADDRESS) ? RESOURCE_PUT_ADDRESS : RESOURCE_PUT_USER;
-    if (kind.size == strlen(RESOURCE_KIND_APPLICATION) &&
-        strncasecmp((const char *)kind.base, RESOURCE_KIND_APPLICATION, kind.size) == 0 &&
-        !arg_present(command, missing))
+    if (arg_present(command, missing))
+        return ASSENT_OK;
+    if (is_kind(kind, RESOURCE_KIND_APPLICATION))
         require_level(c, LEVEL_APPLICATION_RESOURCES);
-    else if (!arg_present(command, missing))
+    else if (is_kind(kind, BROKER_KIND_KAFKA) && missing == RESOURCE_PUT_USER)
+        require_level(c, LEVEL_BROKERS);
+    else
         return fail(c, ASSENT_INVALID, &schema->fields[missing], "is missing");
     return ASSENT_OK;
 }

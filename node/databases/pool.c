@@ -106,6 +106,11 @@ struct pool *pool_get(struct databases *db, struct assent_bytes name, char error
                  (const char *)name.base);
         return NULL;
     }
+    if (sm_resource_is_broker(&def)) {
+        snprintf(error, DATABASES_ERROR_BYTES_MAX, "%.*s is a broker, not a database", (int)name.size,
+                 (const char *)name.base);
+        return NULL;
+    }
     struct pool *pool = find(db, name);
     if (pool == NULL)
         pool = make(db, name);

@@ -457,6 +457,8 @@ void executor_stop(struct executor *ex)
                     discovery_drop(c->discovered);
                 if (c->database != NULL) /* with neither it only pretends */
                     databases_drop(c->database);
+                if (c->broker != NULL)
+                    ex->config.drop_publication(c->broker);
                 if (c->manager != NULL)
                     ex->config.manager_drop(ex->config.data, c->manager);
                 ex->metrics.in_flight--;

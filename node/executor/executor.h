@@ -31,6 +31,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "node/executor/brokers/brokers.h"
 #include "node/executor/discovery/discovery_config.h"
 #include "statemachine/statemachine.h"
 
@@ -106,6 +107,13 @@ struct executor_config {
     /* Calls branches whose URLs begin with xa:// or at://.  Borrowed until the executor is gone; NULL: such
      * calls fail, and are made again. */
     struct databases *databases;
+    /* Delivers messages to kafka:// and rabbitmq:// URLs; likewise.  The functions are brokers_publish() and
+     * brokers_drop(), given here so that the executor links without the client libraries. */
+    struct brokers *brokers;
+    struct broker_request *(*publish)(struct brokers *brokers, const struct sm_resource *resource,
+                                      const struct broker_message *message, uint32_t timeout_ms,
+                                      brokers_cb cb, void *data, const char **why);
+    void (*drop_publication)(struct broker_request *request);
 
     /* A report nobody waits for may wait so long, while other calls are under way or due, to share a command
      * with theirs; 0: it never waits. */

@@ -437,13 +437,15 @@ static const char *service_call(struct call *c, const struct sm_work *work, char
     return why;
 }
 
-/* Have a database do it, or a resource manager of Seata's clients.  Likewise. */
-static const char *resource_call(struct call *c, const struct sm_work *work)
+/* Have a database do it, a broker, or a resource manager of Seata's clients.  Likewise. */
+static const char *resource_call(struct call *c, const struct sm_work *work, char buffer[WHY_BYTES])
 {
     uint32_t timeout_ms = c->slot.timeout_ms;
     c->fault = (uint8_t)simulate_pick(c->ex->config.simulate, work, &c->rule);
     if (pretend(c, timeout_ms))
         return NULL;
+    if (broker_url_is(work->url))
+        return broker_call(c, work, timeout_ms, buffer, WHY_BYTES);
     return manager_url(work->url) ? manager_call(c, work, timeout_ms) : database_call(c, work, timeout_ms);
 }
 
@@ -462,8 +464,9 @@ static const char *any_call(struct call *c, const struct sm_work *work, char buf
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
     if (call_unseal(c->ex->config.seal, ns, &open.payload, room, buffer, WHY_BYTES))
-        why = database_url(open.url) || manager_url(open.url) ? resource_call(c, &open)
-                                                              : service_call(c, &open, buffer);
+        why = database_url(open.url) || manager_url(open.url) || broker_url_is(open.url)
+                  ? resource_call(c, &open, buffer)
+                  : service_call(c, &open, buffer);
     if (room != small)
         free(room);
     return why;

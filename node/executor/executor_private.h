@@ -4,6 +4,7 @@
  *   executor_call.c    one call, until it has its outcome
  *   executor_database.c  the call itself, of a branch that is a database
  *   executor_manager.c   of one at a resource manager of Seata's clients
+ *   executor_broker.c    of a message to Kafka or RabbitMQ
  *   executor_form.h    its request, and what the response means
  *   executor_report.c  outcomes on their way into the log
  *   schedule.h         queues, fairness, limits and circuit breakers
@@ -69,6 +70,7 @@ struct call {
     enum sm_result_kind result_kind;
     struct caller_call *http; /* while CALLING; of a database `database` instead */
     struct databases_request *database;
+    struct broker_request *broker;
     struct discovery_call *discovered; /* instead of `http`, for a service URL */
     bool keeps_result;                 /* its response is a step result */
     bool prepares;                     /* it is the try of a service for a branch at a database */
@@ -208,6 +210,12 @@ void database_verify_try(struct call *c);
 bool manager_url(struct assent_bytes url);
 /* Call it.  NULL, or why the call cannot be made. */
 const char *manager_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms);
+
+/* ---- executor_broker.c: messages to brokers ---- */
+
+/* Publish it.  NULL, or why the call cannot be made, perhaps in `why`. */
+const char *broker_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms, char *why,
+                        size_t why_size);
 
 /* ---- executor_report.c ---- */
 

@@ -281,7 +281,7 @@ static void search_next(struct resource_call *call)
         }
         const bool postgresql = bytes_equal(resource.kind, bytes_of("postgresql"));
         const enum search search = e->next++;
-        if (sm_resource_is_application(&resource))
+        if (!sm_resource_is_database(&resource))
             continue;
         if (search == SEARCH_PREPARED)
             call->request = databases_scan(call->node->databases, bytes_of(e->resource), SCAN_ROWS_MAX,

@@ -467,7 +467,7 @@ static int ask_resource(struct leader_call *call, struct assent_bytes name, stru
     resource->data = call;
     switch (call->special) {
     case SPECIAL_RESOURCE_TEST:
-        return resource_call_test(resource, call->node, name, on_resource);
+        return resource_call_test(resource, call->node, name, on_resource, &call->why);
     case SPECIAL_RESOURCE_PREPARED:
         return resource_call_prepared(resource, call->node, name, on_resource);
     case SPECIAL_OUTBOX:
@@ -517,7 +517,7 @@ static void on_test_current(struct read_wait *wait, int status)
         status = ask_resource(call, bytes_of(call->address), (struct assent_bytes){NULL, 0});
     }
     if (status != ASSENT_OK)
-        fail(call, status, status == ASSENT_NOT_FOUND ? "no such resource is registered" : NULL);
+        fail(call, status, status == ASSENT_NOT_FOUND ? "no such resource is registered" : call->why);
 }
 
 static int start_test(struct leader_call *call, const struct codec_node *args)

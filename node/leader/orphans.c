@@ -474,7 +474,7 @@ static void place(struct orphans *o, struct assent_bytes after)
         return;
     }
     bool more = sm_resource_next(node->sm, after, &resource);
-    while (more && sm_resource_is_application(&resource))
+    while (more && !sm_resource_is_database(&resource))
         more = sm_resource_next(node->sm, resource.name, &resource);
     if (more) {
         o->at = place_of_name(o, resource.name);

@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/databases/at/at.h"
 #include "node/databases/outbox.h"
 #include "node/databases/prune.h"
+#include "node/executor/brokers/brokers.h"
 #include "node/leader/prepared_row.h"
 #include "node/replica/context.h"
 
@@ -44,7 +46,10 @@ void resource_calls_fail(struct node *node, int status)
     while (node->resource_calls != NULL) {
         struct resource_call *call = node->resource_calls;
         resource_call_unlist(call);
-        databases_drop(call->request);
+        if (call->broker != NULL)
+            brokers_drop(call->broker);
+        else
+            databases_drop(call->request);
         free(call->evidence);
         call->cb(call, status, NULL, NULL);
     }
@@ -98,6 +103,22 @@ static void on_tested(void *data, const struct databases_answer *answer)
     for (uint32_t i = 2; i < answer->rows; i++)
         codec_text(&w, cell_of(answer, i));
     call->cb(call, ASSENT_OK, &w, NULL);
+}
+
+static void on_broker_tested(void *data, const struct broker_response *response)
+{
+    struct resource_call *call = data;
+    const bool works = response->outcome == BROKER_ACKNOWLEDGED;
+    char text[BROKERS_ERROR_BYTES_MAX], warning[BROKERS_ERROR_BYTES_MAX];
+    text_clean(text, sizeof(text), bytes_of(response->text));
+    text_clean(warning, sizeof(warning), bytes_of(response->warning));
+    const struct assent_bytes cells[] = {bytes_of(text), {NULL, 0}, bytes_of(warning)};
+    call->broker = NULL;
+    on_tested(call, &(struct databases_answer){.outcome = works ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR,
+                                               .error = text,
+                                               .rows = warning[0] != 0 ? 3 : 1,
+                                               .columns = 1,
+                                               .cells = cells});
 }
 
 static void put_row(struct codec_writer *w, const struct prepared_row *row, struct assent_bytes mode)
@@ -301,13 +322,29 @@ static int begun(struct resource_call *call, struct node *node, resource_call_cb
 }
 
 int resource_call_test(struct resource_call *call, struct node *node, struct assent_bytes resource,
-                       resource_call_cb cb)
+                       resource_call_cb cb, const char **why)
 {
+    struct sm_resource definition;
     int status = check(call, node, resource);
     if (status != ASSENT_OK)
         return status;
-    call->request = databases_test(node->databases, resource, TIMEOUT_MS, on_tested, call);
-    return begun(call, node, cb);
+    const bool isolated = node_is_isolated(node);
+    if (!node_sm_enter(node))
+        return ASSENT_BUSY;
+    const bool broker = sm_resource(node->sm, resource, &definition) && sm_resource_is_broker(&definition);
+    if (broker && !isolated)
+        call->broker = brokers_test(node->brokers, &definition, TIMEOUT_MS, on_broker_tested, call, why);
+    node_sm_leave(node);
+    if (!broker) {
+        call->request = databases_test(node->databases, resource, TIMEOUT_MS, on_tested, call);
+        return begun(call, node, cb);
+    }
+    if (isolated)
+        *why = "this cluster is an isolated copy and uses no broker";
+    if (call->broker == NULL)
+        return ASSENT_CONFLICT;
+    resource_call_enlist(call, node, cb);
+    return ASSENT_OK;
 }
 
 int resource_call_prepared(struct resource_call *call, struct node *node, struct assent_bytes resource,

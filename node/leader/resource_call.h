@@ -9,6 +9,7 @@
 #include "common/codec/prepared.h"
 
 struct at_sql;
+struct broker_request;
 struct databases_request;
 struct evidence;
 struct node;
@@ -30,6 +31,7 @@ struct resource_call {
     struct node *node;
     resource_call_cb cb;
     struct databases_request *request;
+    struct broker_request *broker;          /* in its place, in the test of a broker */
     struct resource_call *next, *prev;      /* all of the node */
     char name[PREPARED_PART_BYTES_MAX + 1]; /* of the resource */
     uint64_t started_us;
@@ -41,10 +43,10 @@ struct resource_call {
 };
 
 /* Log in anew, and see whether it can prepare transactions: {resource, version, tookUs, warnings}, and
- * perhaps `advice`.
- * Non-zero, with `cb` never called: NOT_FOUND, BUSY, NOMEM. */
+ * perhaps `advice`.  Of a broker: log in anew.
+ * Non-zero, with `cb` never called: NOT_FOUND, BUSY, NOMEM; CONFLICT sets `*why`. */
 int resource_call_test(struct resource_call *call, struct node *node, struct assent_bytes resource,
-                       resource_call_cb cb);
+                       resource_call_cb cb, const char **why);
 /* What is prepared there: {resource, prepared: [...], more}, the rows as
  * docs/how-to/register-databases.md shows
  * them.  Likewise. */

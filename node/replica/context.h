@@ -38,6 +38,7 @@ struct archive_writer;
 struct spans;
 struct certificates;
 struct clients;
+struct brokers;
 struct databases;
 struct dtm;
 struct dtm_registry;
@@ -109,6 +110,7 @@ struct node {
     struct seal *seal;         /* keys of sealed texts; NULL: there are none */
     struct seal_watch seal_watch;
     struct databases *databases;
+    struct brokers *brokers;
     struct resource_call *resource_calls;      /* under way; NULL: none */
     struct resource_left *resource_left;       /* of resource_call.c; NULL: nothing */
     LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */

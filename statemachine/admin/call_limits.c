@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/broker_url.h"
 #include "common/codec/service_url.h"
 #include "statemachine/admin/call_limits.h"
 #include "statemachine/audit.h"
@@ -107,6 +108,9 @@ int call_limit_parse_prefix(struct apply *a, char text[CALL_LIMIT_PREFIX_BYTES_M
         return refuse(a, ASSENT_INVALID, "prefix: no credentials, query, fragment, wildcard or white space");
     if (a->level >= LEVEL_DISCOVERY && service_url_classify(given) != SERVICE_NONE)
         return ASSENT_OK;
+    if (a->level >= LEVEL_BROKERS && broker_url_is(bytes_of(text)) &&
+        strchr("/", strstr(text, "://")[3]) == NULL)
+        return ASSENT_OK; /* the name of a resource follows the scheme */
     for (size_t i = 0; i < sizeof(schemes) / sizeof(schemes[0]); i++) {
         const size_t size = strlen(schemes[i]);
         if (given.size > size && memcmp(text, schemes[i], size) == 0 && text[size] != '/')

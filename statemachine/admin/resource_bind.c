@@ -3,16 +3,25 @@
 
 #include "statemachine/apply_admin.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 
 #define USER_BYTES_MAX 200
 
 int resource_put(struct apply *a)
 {
+    const struct assent_bytes name = arg_bytes(a->command, RESOURCE_PUT_RESOURCE);
+    struct sm_resource old;
     char user[USER_BYTES_MAX];
-    const bool used =
-        a->level >= LEVEL_BINDINGS &&
-        database_has_branches(a->txn, arg_bytes(a->command, RESOURCE_PUT_RESOURCE), user, sizeof user);
+    const bool known = resource_load(a->txn, name, &old);
+    const bool converted = known && !bytes_equal(old.kind, arg_bytes(a->command, RESOURCE_PUT_KIND));
+    if (converted && !arg_bool(a->command, RESOURCE_PUT_FORCE, false)) {
+        const int rv = broker_check_unused(a, name);
+        if (rv != ASSENT_OK)
+            return rv;
+    }
+    const bool used = a->level >= LEVEL_BINDINGS && !(known && sm_resource_is_broker(&old)) &&
+                      database_has_branches(a->txn, name, user, sizeof user);
     return resource_register(a, used ? user : NULL);
 }
 

@@ -1,8 +1,9 @@
-/* Unregistering a database that neither the archive nor a transaction uses. */
+/* Unregistering a resource that neither the archive nor a transaction uses. */
 #include "statemachine/apply_admin.h"
 #include "statemachine/archive_queue.h"
 #include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 
 int resource_remove(struct apply *a)
@@ -14,7 +15,11 @@ int resource_remove(struct apply *a)
         return resource_refuse_unknown(a, name);
     if (archive_uses_resource(a->txn, name))
         return refuse(a, ASSENT_CONFLICT, "the archive uses it; disable the archive first");
-    if (a->level >= 4 && !arg_bool(a->command, RESOURCE_REMOVE_FORCE, false) &&
+    const bool force = arg_bool(a->command, RESOURCE_REMOVE_FORCE, false);
+    const int rv = force ? ASSENT_OK : broker_check_unused(a, name);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (a->level >= 4 && !force && !sm_resource_is_broker(&there) &&
         database_used(a->txn, name, who, sizeof(who)))
         return refuse(a, ASSENT_CONFLICT, "%s uses it; `force` removes it all the same", who);
     resource_delete(a->txn, name);

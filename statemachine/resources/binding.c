@@ -83,7 +83,8 @@ int binding_move(struct apply *a, const struct sm_resource *from, const struct s
     }
     if (from == NULL)
         return ASSENT_OK;
-    if (!bytes_equal(from->database, to->database) || is_postgresql(from) != is_postgresql(to))
+    if (sm_resource_is_broker(to) || !bytes_equal(from->database, to->database) ||
+        is_postgresql(from) != is_postgresql(to))
         return refuse(a, ASSENT_CONFLICT,
                       "%s has a branch in the present database; `force` abandons that branch", user);
     if (!bytes_equal(from->address, to->address) && !is_identified(&binding))

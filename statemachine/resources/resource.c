@@ -1,10 +1,11 @@
-/* Registered databases: put, ask; and what the leader reads of them. */
+/* Registered databases and brokers: put, ask; and what the leader reads of them. */
 #include "statemachine/resources/resource.h"
 
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/codec/broker_url.h"
 #include "common/codec/prepared.h"
 #include "common/codec/values.h"
 #include "statemachine/apply_admin.h"
@@ -38,8 +39,11 @@ static const size_t texts[] = {
     offsetof(struct sm_resource, password_file),
     offsetof(struct sm_resource, password_variable),
     offsetof(struct sm_resource, tls),
+    offsetof(struct sm_resource, sasl),
+    offsetof(struct sm_resource, virtual_host),
 };
-#define TEXTS (sizeof(texts) / sizeof(texts[0]))
+#define TEXTS        (sizeof(texts) / sizeof(texts[0]))
+#define BROKER_TEXTS 2 /* the last ones, which only the row of a broker has */
 
 static struct assent_bytes text_of(const struct sm_resource *r, size_t i)
 {
@@ -67,13 +71,13 @@ static struct store_key resource_key(struct assent_bytes name)
 
 static struct sm_resource resource_decode(struct assent_bytes row, int64_t *changed_us)
 {
-    struct sm_resource r;
+    struct sm_resource r = {0};
     uint8_t format = row_take_u8(&row);
     assert(format == RESOURCE_FORMAT);
     r.revision = row_take_u64(&row);
     *changed_us = (int64_t)row_take_u64(&row);
     r.pool = row_take_u32(&row);
-    for (size_t i = 0; i < TEXTS; i++) {
+    for (size_t i = 0; i < TEXTS && row.size > 0; i++) {
         struct assent_bytes text = row_take_bytes(&row);
         memcpy((char *)&r + texts[i], &text, sizeof(text));
     }
@@ -83,8 +87,9 @@ static struct sm_resource resource_decode(struct assent_bytes row, int64_t *chan
 
 static void resource_save(struct apply *a, const struct sm_resource *r)
 {
+    const size_t count = sm_resource_is_broker(r) ? TEXTS : TEXTS - BROKER_TEXTS;
     size_t room = 1 + 8 + 8 + 4;
-    for (size_t i = 0; i < TEXTS; i++)
+    for (size_t i = 0; i < count; i++)
         room += row_bytes_size(text_of(r, i));
     struct row_writer w = {malloc(room), 0, room};
     assert(w.base != NULL);
@@ -92,7 +97,7 @@ static void resource_save(struct apply *a, const struct sm_resource *r)
     row_put_u64(&w, r->revision);
     row_put_u64(&w, (uint64_t)a->now_us);
     row_put_u32(&w, r->pool);
-    for (size_t i = 0; i < TEXTS; i++)
+    for (size_t i = 0; i < count; i++)
         row_put_bytes(&w, text_of(r, i));
     struct store_key k = resource_key(r->name);
     store_put(a->txn, STORE_RESOURCES, key_bytes(&k), row_written(&w));
@@ -201,7 +206,9 @@ static int read_server(struct apply *a, struct sm_resource *r, char room[ADDRESS
         kind++;
     if (kind->name == NULL)
         return refuse(a, ASSENT_INVALID, "kind: postgresql, mariadb or mysql%s",
-                      a->level >= LEVEL_APPLICATION_RESOURCES ? "; or application" : "");
+                      a->level >= LEVEL_BROKERS                 ? "; kafka or rabbitmq; or application"
+                      : a->level >= LEVEL_APPLICATION_RESOURCES ? "; or application"
+                                                                : "");
     if (kind == kinds && r->database.size == 0)
         return refuse(a, ASSENT_INVALID, "database: a connection to PostgreSQL needs one");
     return read_address(a, kind, r, room);
@@ -237,6 +244,44 @@ static int read_connections(struct apply *a, struct sm_resource *r)
     return ASSENT_OK;
 }
 
+static int read_kafka_login(struct apply *a, struct sm_resource *r)
+{
+    const bool password = r->password_file.size > 0 || r->password_variable.size > 0;
+    uint32_t position;
+    r->sasl = arg_bytes(a->command, RESOURCE_PUT_SASL);
+    if (password != (r->user.size > 0) || (r->sasl.size > 0 && !password))
+        return refuse(a, ASSENT_INVALID, "user: a login to Kafka needs both a user and a password");
+    if (!values_find_word(WORDS_SASL, r->sasl, &position))
+        return refuse(a, ASSENT_INVALID, "sasl: plain, scram-sha-256 or scram-sha-512");
+    if (password && r->sasl.size == 0)
+        r->sasl = bytes_of("plain");
+    return ASSENT_OK;
+}
+
+/* A broker's port speaks TLS or does not, so there is nothing to prefer. */
+static int read_broker(struct apply *a, struct sm_resource *r, char room[ADDRESS_ROOM])
+{
+    const struct command *c = a->command;
+    const bool kafka = bytes_equal(r->kind, bytes_of(BROKER_KIND_KAFKA));
+    uint32_t position;
+    if (arg_present(c, RESOURCE_PUT_DATABASE) || arg_present(c, RESOURCE_PUT_POOL))
+        return refuse(a, ASSENT_INVALID, "database, pool: a broker has neither");
+    if (arg_bytes(c, RESOURCE_PUT_ADDRESS).base[0] == '/')
+        return refuse(a, ASSENT_INVALID, "address: a broker is reached by host:port");
+    r->pool = 1;
+    r->tls = arg_bytes(c, RESOURCE_PUT_TLS).size > 0 ? arg_bytes(c, RESOURCE_PUT_TLS) : bytes_of("verify");
+    if (!values_find_word(WORDS_DATABASE_TLS, r->tls, &position) || bytes_equal(r->tls, bytes_of("prefer")))
+        return refuse(a, ASSENT_INVALID, "tls: verify, require or disable for a broker");
+    const struct kind kind = {.port = kafka ? 9092 : bytes_equal(r->tls, bytes_of("disable")) ? 5672 : 5671};
+    int rv = read_address(a, &kind, r, room);
+    if (rv == ASSENT_OK)
+        rv = read_login(a, r);
+    if (!kafka)
+        r->virtual_host = arg_present(c, RESOURCE_PUT_VIRTUAL_HOST) ? arg_bytes(c, RESOURCE_PUT_VIRTUAL_HOST)
+                                                                    : bytes_of("/");
+    return rv == ASSENT_OK && kafka ? read_kafka_login(a, r) : rv;
+}
+
 static int check_no_connection(struct apply *a)
 {
     for (uint32_t i = RESOURCE_PUT_ADDRESS; i <= RESOURCE_PUT_POOL; i++)
@@ -245,6 +290,23 @@ static int check_no_connection(struct apply *a)
                 a, ASSENT_INVALID,
                 "kind: no node connects to an application resource, so it takes no connection fields");
     return ASSENT_OK;
+}
+
+static int read_resource(struct apply *a, struct sm_resource *r, char room[ADDRESS_ROOM])
+{
+    r->kind = arg_bytes(a->command, RESOURCE_PUT_KIND);
+    if (arg_present(a->command, RESOURCE_PUT_SASL) && !bytes_equal(r->kind, bytes_of(BROKER_KIND_KAFKA)))
+        return refuse(a, ASSENT_INVALID, "sasl: only for kind kafka");
+    if (arg_present(a->command, RESOURCE_PUT_VIRTUAL_HOST) &&
+        !bytes_equal(r->kind, bytes_of(BROKER_KIND_RABBITMQ)))
+        return refuse(a, ASSENT_INVALID, "virtualHost: only for kind rabbitmq");
+    if (a->level >= LEVEL_BROKERS && sm_resource_is_broker(r))
+        return read_broker(a, r, room);
+    const bool application = a->level >= LEVEL_APPLICATION_RESOURCES && sm_resource_is_application(r);
+    int rv = application ? check_no_connection(a) : read_server(a, r, room);
+    if (rv == ASSENT_OK)
+        rv = read_login(a, r);
+    return rv == ASSENT_OK ? read_connections(a, r) : rv;
 }
 
 /* ---- commands ---- */
@@ -261,6 +323,10 @@ static void put_on_record(struct apply *a, const struct sm_resource *r)
     if (sm_resource_is_application(r))
         snprintf(text, sizeof(text), "%.*s: " RESOURCE_KIND_APPLICATION, (int)r->name.size,
                  (const char *)r->name.base);
+    else if (r->user.size == 0)
+        snprintf(text, sizeof(text), "%.*s: %.*s at %.*s", (int)r->name.size, (const char *)r->name.base,
+                 (int)r->kind.size, (const char *)r->kind.base, (int)r->address.size,
+                 (const char *)r->address.base);
     else
         snprintf(text, sizeof(text), "%.*s: %.*s, %.*s at %.*s", (int)r->name.size,
                  (const char *)r->name.base, (int)r->kind.size, (const char *)r->kind.base, (int)r->user.size,
@@ -276,13 +342,7 @@ int resource_register(struct apply *a, const char *user)
     char address[ADDRESS_ROOM];
     if (!values_check_characters(r.name, PUNCTUATION_RESOURCE))
         return refuse(a, ASSENT_INVALID, "resource: letters, digits, dots, _ and -");
-    r.kind = arg_bytes(a->command, RESOURCE_PUT_KIND);
-    const bool application = a->level >= LEVEL_APPLICATION_RESOURCES && sm_resource_is_application(&r);
-    int rv = application ? check_no_connection(a) : read_server(a, &r, address);
-    if (rv == ASSENT_OK)
-        rv = read_login(a, &r);
-    if (rv == ASSENT_OK)
-        rv = read_connections(a, &r);
+    int rv = read_resource(a, &r, address);
     if (rv != ASSENT_OK)
         return rv;
     if (!bytes_equal(r.kind, bytes_of("postgresql")) && archive_uses_resource(a->txn, r.name))
@@ -312,7 +372,7 @@ static void write_resource(const struct apply *a, struct codec_writer *out, stru
 {
     int64_t changed_us;
     const struct sm_resource r = resource_decode(row, &changed_us);
-    codec_map(out, 11);
+    codec_map(out, 11u + (r.sasl.size > 0) + (r.virtual_host.size > 0));
     codec_pair_text(out, "resource", r.name);
     codec_pair_text(out, "kind", r.kind);
     codec_pair_text(out, "address", r.address);
@@ -321,6 +381,10 @@ static void write_resource(const struct apply *a, struct codec_writer *out, stru
     codec_pair_text(out, "passwordFile", r.password_file);
     codec_pair_text(out, "passwordVariable", r.password_variable);
     codec_pair_text(out, "tls", r.tls);
+    if (r.sasl.size > 0)
+        codec_pair_text(out, "sasl", r.sasl);
+    if (r.virtual_host.size > 0)
+        codec_pair_text(out, "virtualHost", r.virtual_host);
     codec_pair_uint(out, "pool", r.pool);
     codec_pair_uint(out, "revision", r.revision);
     wall_pair(a->wall, out, "changedUs", changed_us);
@@ -428,6 +492,17 @@ bool sm_resource(struct sm *sm, struct assent_bytes name, struct sm_resource *ou
 bool sm_resource_is_application(const struct sm_resource *resource)
 {
     return bytes_equal(resource->kind, bytes_of(RESOURCE_KIND_APPLICATION));
+}
+
+bool sm_resource_is_broker(const struct sm_resource *resource)
+{
+    return bytes_equal(resource->kind, bytes_of(BROKER_KIND_KAFKA)) ||
+           bytes_equal(resource->kind, bytes_of(BROKER_KIND_RABBITMQ));
+}
+
+bool sm_resource_is_database(const struct sm_resource *resource)
+{
+    return !sm_resource_is_application(resource) && !sm_resource_is_broker(resource);
 }
 
 bool sm_resource_next(struct sm *sm, struct assent_bytes after, struct sm_resource *out)

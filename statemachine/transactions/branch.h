@@ -61,6 +61,7 @@ struct branch_plan {
     uint32_t timeout_ms;
     enum sm_protocol protocol;
     bool protocol_given;
+    bool of_message;                /* from a command: it may go to a broker */
     bool business_data;             /* at a database: the payload is the businessData of an execution */
     struct retry_policy retry;      /* base 0: the transaction's */
     uint32_t retry_given;           /* from a command: the values it names, as retry_given() has them */

@@ -7,6 +7,7 @@
 #include "common/codec/mask.h"
 #include "common/codec/service_url.h"
 #include "common/codec/text.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
@@ -55,6 +56,8 @@ int branch_url_check(struct apply *a, const char *field, struct assent_bytes url
 {
     if (url_ok(a, url))
         return ASSENT_OK;
+    if (broker_is_target(a, url))
+        return refuse(a, ASSENT_INVALID, "%s: only a step of a message or a topic can go to a broker", field);
     if (a->level >= LEVEL_MASKED && mask_finds_placeholder(url))
         return refuse(a, ASSENT_INVALID, "%s: its credentials are masked; give the real ones", field);
     if (a->level >= LEVEL_DISCOVERY && service_url_classify(url) != SERVICE_NONE)
@@ -153,6 +156,8 @@ static int url_check(struct apply *a, const struct branch_plan *p, enum sm_op op
         return seata_url_read(&url, p->url[op])
                    ? ASSENT_OK
                    : refuse(a, ASSENT_INVALID, "%sUrl: " SEATA_URL_FORM, sm_op_name(op));
+    if (p->of_message && broker_is_target(a, p->url[op]))
+        return broker_check_url(a, "actionUrl", p->url[op]);
     bool database = a->level >= 3 && database_of(p->url[op]).size > 0;
     if (database && p->forward != SM_OP_CONFIRM)
         return refuse(a, ASSENT_INVALID, "%sUrl: databases take part in TCC, XA and AT only", sm_op_name(op));

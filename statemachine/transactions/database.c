@@ -110,6 +110,9 @@ int database_check(struct apply *a, struct assent_bytes xid, const struct txn *t
         return ASSENT_OK;
     if (!resource_load(a->txn, name, &resource))
         return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)name.size, (const char *)name.base);
+    if (sm_resource_is_broker(&resource))
+        return refuse(a, ASSENT_INVALID, "resource: %.*s is a broker, which takes messages only",
+                      (int)name.size, (const char *)name.base);
     if (sm_resource_is_application(&resource) &&
         (p->statements.size > 0 || codec_size(p->statement_list) > 0 ||
          memcmp(p->url[SM_OP_CONFIRM].base, "at:", 3) == 0))

@@ -25,6 +25,7 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/outbox.h"
 #include "statemachine/transactions/shrink.h"
@@ -78,6 +79,9 @@ static int plan_add(struct apply *a, struct message_plan *p, const struct branch
 {
     if (p->n == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "more than %d deliveries", ASSENT_BRANCHES_MAX);
+    const int rv = broker_check_target(a, "actionUrl", url);
+    if (rv != ASSENT_OK)
+        return rv;
     p->bytes += copy_size(step);
     if (number > 0 && p->bytes > COPIES_BYTES_MAX)
         return refuse(a, ASSENT_LIMIT, "the copies for all subscribers are larger than %u bytes",
@@ -109,6 +113,7 @@ static int parse_step(struct apply *a, uint32_t i, char name[12], struct branch_
     *s = (struct branch_plan){
         .registered_us = a->now_us,
         .forward = SM_OP_ACTION,
+        .of_message = true,
         .name = codec_as_bytes(codec_at(args, SAGA_STEP_BRANCH)),
         .payload = codec_as_bytes(codec_at(args, SAGA_STEP_PAYLOAD)),
         .header_map = codec_at(args, SAGA_STEP_HEADERS),
@@ -332,6 +337,8 @@ int message_submit_check(struct apply *a)
         struct assent_bytes topic;
         char name[12];
         rv = parse_step(a, i, name, &s, &topic);
+        if (rv == ASSENT_OK)
+            rv = broker_check_target(a, "actionUrl", s.url[SM_OP_ACTION]);
     }
     return rv;
 }

@@ -16,6 +16,7 @@
 
 #include "common/planted.h"
 #include "statemachine/audit.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
@@ -348,7 +349,8 @@ static int correct_check(struct apply *a, const struct txn *t)
         return refuse(a, ASSENT_INVALID, "url, payload: what to call the branch with from now on");
     struct assent_bytes url = arg_bytes(c, TXN_CORRECT_URL);
     if (arg_present(c, TXN_CORRECT_URL) && (a->level < 3 || !database_url_ok(url))) {
-        int rv = branch_url_check(a, "url", url);
+        int rv = t->mode == TXN_MODE_MESSAGE && broker_is_target(a, url) ? broker_check_target(a, "url", url)
+                                                                         : branch_url_check(a, "url", url);
         if (rv != ASSENT_OK)
             return rv;
     }

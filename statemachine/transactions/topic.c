@@ -8,6 +8,7 @@
 #include "common/codec/mask.h"
 #include "statemachine/audit.h"
 #include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/broker.h"
 #include "statemachine/usage.h"
 
 enum { TOPIC_FORMAT = 1 };
@@ -156,7 +157,7 @@ int topic_subscribe(struct apply *a)
     struct assent_bytes ns, name = scoped_name(arg_bytes(a->command, TOPIC_TOPIC), &ns);
     struct assent_bytes url = arg_bytes(a->command, TOPIC_URL);
     struct topic t;
-    int rv = branch_url_check(a, "url", url);
+    int rv = broker_is_target(a, url) ? broker_check_target(a, "url", url) : branch_url_check(a, "url", url);
     if (rv != ASSENT_OK)
         return rv;
     if (!topic_load(a, ns, name, &t)) {

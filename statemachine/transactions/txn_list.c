@@ -1,4 +1,5 @@
 /* Many transactions at a time: pages of those a filter finds, and counts. */
+#include "common/codec/broker_url.h"
 #include "statemachine/archive_lookup.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
@@ -162,9 +163,12 @@ static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, cons
                           struct assent_bytes resource, uint64_t *bytes)
 {
     struct branch_plan plan;
-    for (uint32_t i = 0; i < t->branches && txn_two_phase(t->mode); i++)
+    struct broker_url url;
+    for (uint32_t i = 0; i < t->branches && (txn_two_phase(t->mode) || t->mode == TXN_MODE_MESSAGE); i++)
         if (scan_branch(store, xid, i, &plan, bytes) &&
-            bytes_equal(database_of(plan.url[SM_OP_CONFIRM]), resource))
+            bytes_equal(broker_url_parse(plan.url[SM_OP_ACTION], &url) ? url.resource
+                                                                       : database_of(plan.url[SM_OP_CONFIRM]),
+                        resource))
             return true;
     return false;
 }

@@ -1,7 +1,8 @@
-/* Fuzzer of service URLs and of etcd's responses: only addresses become instances. */
+/* Fuzzer of the URLs of services and brokers, and of etcd's responses: only addresses become instances. */
 #include <assert.h>
 #include <stdlib.h>
 
+#include "common/codec/broker_url.h"
 #include "common/codec/bytes.h"
 #include "common/codec/mask.h"
 #include "node/executor/discovery/etcd_wire.h"
@@ -23,6 +24,9 @@ static void check_key(void *data, struct assent_bytes key)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct assent_bytes input = {data, size};
+    struct broker_url broker;
+    if (broker_url_parse(input, &broker))
+        assert(broker_url_is(input) && strlen(broker.destination) + strlen(broker.routing_key) < size);
     struct service_url url;
     if (service_url_parse(input, &url))
         assert(url.name.size > 0 && url.method.base + url.method.size == data + size);

@@ -258,7 +258,7 @@ class RabbitMq(Broker):
             "RABBITMQ_PID_FILE": f"{self.folder}/pid", "RABBITMQ_ENABLED_PLUGINS_FILE": f"{self.folder}/plugins",
             "RABBITMQ_CONFIG_FILE": str(self.write_file("rabbitmq.conf", "\n".join(lines) + "\n")),
             "RUNNING_UNDER_SYSTEMD": "true",  # the script then becomes the server, which dies with the test
-            # Erlang's schedulers spin and yield by default, which starves them on a busy machine.
+            # By default, idle schedulers of Erlang spin.
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS":
                 "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}"}
 

@@ -102,6 +102,8 @@ static const struct field resource_put_fields[] = {
     [RESOURCE_PUT_POOL] = UINT("pool", 0, RESOURCE_POOL_MAX),
     WHO_AND_WHY(RESOURCE_PUT_BY),
     [RESOURCE_PUT_FORCE] = BOOL("force", SINCE(11)),
+    [RESOURCE_PUT_SASL] = WORD("sasl", SINCE(13), WORDS_SASL),
+    [RESOURCE_PUT_VIRTUAL_HOST] = NAME("virtualHost", SINCE(13)),
     END,
 };
 static const struct field resource_bind_fields[] = {

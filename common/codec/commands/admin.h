@@ -121,7 +121,9 @@ enum {
     RESOURCE_PUT_POOL,
     RESOURCE_PUT_BY,
     RESOURCE_PUT_REASON,
-    RESOURCE_PUT_FORCE /* although open branches may be in another database */
+    RESOURCE_PUT_FORCE, /* although open branches may be in another database */
+    RESOURCE_PUT_SASL,
+    RESOURCE_PUT_VIRTUAL_HOST
 };
 #define BINDING_TEXT_BYTES_MAX 255
 enum {

@@ -34,8 +34,15 @@
     ")?(" SEGMENT ")+)"
 #define KEY_IN_QUERY "([Ee][Tt][Cc][Dd]|[Dd][Ii][Ss][Cc][Oo][Vv]):///" INSTANCES "[?]key=[!\\\"$%'-.0->@-~]+"
 #define PARTICIPANT  "(" HTTP "://[!-~]+|(" SERVICE "|" KEY_IN_QUERY ")" SEGMENT SEGMENT ")"
-#define URL          "^" PARTICIPANT "$"
 #define URL_OR_NONE  "^" PARTICIPANT "?$"
+
+/* As broker_url_parse() accepts them. */
+#define BROKER_NAME    "[A-Za-z0-9" PUNCTUATION_RESOURCE "]+"
+#define AMQP_CHARACTER "[!\\\"$&-.0->@-~]|%(2[0-9A-Fa-f]|[3-6][0-9A-Fa-f]|7[0-9A-Ea-e]|[89A-Fa-f][0-9A-Fa-f])"
+#define BROKER_URL                                                                                           \
+    "kafka://" BROKER_NAME "/[A-Za-z0-9._-]{1,249}|rabbitmq://" BROKER_NAME "/(" AMQP_CHARACTER              \
+    ")+(/(/|" AMQP_CHARACTER ")*)?"
+#define TARGET_URL "^(" PARTICIPANT "|" BROKER_URL ")$"
 
 /* As seata_url_read() takes them: %XX stands for what would end the part or is in no URL. */
 #define PART     "([!\\\"$&-.0->@-~]|%([01][0-9A-F]|2[035F]|[37]F))+"
@@ -46,8 +53,8 @@
 /* The URL prefix of a call limit. */
 #define PREFIX_CHARACTER "[^\\\\x00-\\\\x20\\\\x7f?#*"
 #define CALL_PREFIX                                                                                          \
-    "^((" HTTP "|" GRPC ")://" PREFIX_CHARACTER "@/]+|(" DNS "|" DIRECT "|" REGISTRY ")://" PREFIX_CHARACTER \
-    "@/]*)(/" PREFIX_CHARACTER "]*)?$"
+    "^((" HTTP "|" GRPC "|kafka|rabbitmq)://" PREFIX_CHARACTER "@/]+|(" DNS "|" DIRECT "|" REGISTRY          \
+    ")://" PREFIX_CHARACTER "@/]*)(/" PREFIX_CHARACTER "]*)?$"
 
 /* How a text looks; `place` is the pattern of the path, or the name of the list whose objects hold it. */
 static const struct {
@@ -55,7 +62,7 @@ static const struct {
 } patterns[] = {
     {"steps", "actionUrl", "^([a-z]+://[!-~]+)?$"},
     {"steps", "compensateUrl", "^([a-z]+://[!-~]+)?$"},
-    {"/topics/{topic}", "url", URL},
+    {"/topics/{topic}", "url", TARGET_URL},
     {"/call-limits", "prefix", CALL_PREFIX},
     {"/call-limits/remove", "prefix", CALL_PREFIX},
     {"/calls/pause", "prefix", CALL_PREFIX},
@@ -68,7 +75,7 @@ static const struct {
     {"/timestamp/events", "after", "^[0-9]{1,18}$"},
     {"/transactions", "after", TRANSACTION},
     {"/transactions/{act}", "after", TRANSACTION},
-    {"/transaction/{xid}/correct", "url", URL},
+    {"/transaction/{xid}/correct", "url", TARGET_URL},
     {"/transaction/workflow/prepare", "callbackUrl", URL_OR_NONE},
     {"/transaction/message", "queryUrl", URL_OR_NONE},
     {"/transaction/message/prepare", "queryUrl", URL_OR_NONE},
@@ -140,7 +147,19 @@ static const struct {
     {"/resource/{resource}", "passwordFile passwordVariable"},
     {"/resource/{resource}", "kind=postgresql !database"},
     {"/resource/{resource}", "!kind=application !address"},
-    {"/resource/{resource}", "!kind=application !user"},
+    {"/resource/{resource}", "!kind=application !kind=kafka !user"},
+    {"/resource/{resource}", "!kind=kafka sasl"},
+    {"/resource/{resource}", "!kind=rabbitmq virtualHost"},
+    {"/resource/{resource}", "kind=kafka database"},
+    {"/resource/{resource}", "kind=kafka pool"},
+    {"/resource/{resource}", "kind=kafka tls=prefer"},
+    {"/resource/{resource}", "kind=kafka user !passwordFile !passwordVariable"},
+    {"/resource/{resource}", "kind=kafka !user passwordFile"},
+    {"/resource/{resource}", "kind=kafka !user passwordVariable"},
+    {"/resource/{resource}", "!user sasl"},
+    {"/resource/{resource}", "kind=rabbitmq database"},
+    {"/resource/{resource}", "kind=rabbitmq pool"},
+    {"/resource/{resource}", "kind=rabbitmq tls=prefer"},
     {"/resource/{resource}", "kind=application address"},
     {"/resource/{resource}", "kind=application database"},
     {"/resource/{resource}", "kind=application user"},

@@ -218,7 +218,8 @@ SHAPE(resource_changed, "ResourceChanged", TEXT("resource"), UINT("revision"), B
 SHAPE(resource_removed, "ResourceRemoved", TEXT("resource"));
 SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), TEXT("address"),
       TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
-      WORD("tls", WORDS_DATABASE_TLS), UINT("pool"), UINT("revision"), TIME("changedUs"));
+      WORD("tls", WORDS_DATABASE_TLS), MAYBE(TEXT, "sasl"), MAYBE(TEXT, "virtualHost"), UINT("pool"),
+      UINT("revision"), TIME("changedUs"));
 SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), MAYBE(TEXT, "user"),
       MAYBE(TEXT, "database"), MAYBE(TEXT, "location"), TEXT("identity"), TEXT("tag"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));
@@ -501,18 +502,18 @@ const struct route routes[] = {
     {"GET", "/business", ROUTE_QUERY, QUERY_BUSINESS, &businesses, "List business types."},
 
     /* registered databases */
-    {"GET", "/resources", ROUTE_QUERY, QUERY_RESOURCES, &resources, "List registered databases."},
+    {"GET", "/resources", ROUTE_QUERY, QUERY_RESOURCES, &resources, "List registered databases and brokers."},
     {"PUT", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT, &resource_changed,
-     "Register a database, or replace its registration."},
+     "Register a database or a broker, or replace its registration."},
     {"POST", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_PUT, &resource_changed,
-     "Register a database, or replace its registration."},
-    {"GET", "/resource/{resource}", ROUTE_QUERY, QUERY_RESOURCES, &resource, "Get a registered database."},
+     "Register a database or a broker, or replace its registration."},
+    {"GET", "/resource/{resource}", ROUTE_QUERY, QUERY_RESOURCES, &resource, "Get a registered resource."},
     {"GET", "/resource/{resource}/kind", ROUTE_QUERY, QUERY_RESOURCE_KIND, &resource_kind,
      "Get the kind of a resource and the tag of prepared ids, as client libraries need them."},
     {"DELETE", "/resource/{resource}", ROUTE_COMMAND, COMMAND_RESOURCE_REMOVE, &resource_removed,
-     "Unregister a database; its branches wait until it is registered again."},
+     "Unregister a resource; its branches wait until it is registered again."},
     {"POST", "/resource/{resource}/test", ROUTE_LEADER, SPECIAL_RESOURCE_TEST, &resource_tested,
-     "Test the connection, settings and privileges of a registered database."},
+     "Test the connection, settings and privileges of a registered database or broker."},
     {"GET", "/resource/{resource}/prepared", ROUTE_LEADER, SPECIAL_RESOURCE_PREPARED, &prepared,
      "List the prepared and AT branches of a database, with their owners and next actions."},
     {"GET", "/resource/{resource}/at", ROUTE_LEADER, SPECIAL_AT_VERIFY, &problems,

@@ -1,0 +1,74 @@
+/* URLs of Kafka topics and RabbitMQ exchanges. */
+#include "common/codec/broker_url.h"
+
+#include "common/codec/text.h"
+#include "common/codec/values.h"
+
+#define TOPIC_BYTES_MAX   249 /* Kafka's */
+#define PUNCTUATION_TOPIC "._-"
+
+/* Remove "KIND://" from the front of `url`. */
+static bool take_scheme(struct assent_bytes *url, const char *kind)
+{
+    const size_t size = strlen(kind);
+    if (url->size < size + 3 || memcmp(url->base, kind, size) != 0 || memcmp(url->base + size, "://", 3) != 0)
+        return false;
+    *url = (struct assent_bytes){url->base + size + 3, url->size - size - 3};
+    return true;
+}
+
+bool broker_url_is(struct assent_bytes url)
+{
+    return take_scheme(&url, BROKER_KIND_KAFKA) || take_scheme(&url, BROKER_KIND_RABBITMQ);
+}
+
+static int parse_digit(uint8_t c)
+{
+    if (c >= '0' && c <= '9')
+        return c - '0';
+    c |= 0x20;
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+static bool decode_name(struct assent_bytes text, char out[BROKER_NAME_BYTES_MAX + 1])
+{
+    size_t size = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        int c = text.base[i];
+        if (size == BROKER_NAME_BYTES_MAX || c <= ' ' || c == '?' || c == '#')
+            return false;
+        if (c == '%') {
+            const int high = text.size - i > 2 ? parse_digit(text.base[i + 1]) : -1;
+            const int low = high >= 0 ? parse_digit(text.base[i + 2]) : -1;
+            if (low < 0)
+                return false;
+            c = high * 16 + low;
+            i += 2;
+        }
+        out[size++] = (char)c;
+    }
+    out[size] = 0;
+    const struct assent_bytes name = {(const uint8_t *)out, size};
+    return text_is_utf8(name) && !text_has_control(name);
+}
+
+bool broker_url_parse(struct assent_bytes url, struct broker_url *out)
+{
+    const bool kafka = take_scheme(&url, BROKER_KIND_KAFKA);
+    if (!kafka && !take_scheme(&url, BROKER_KIND_RABBITMQ))
+        return false;
+    out->kind = bytes_of(kafka ? BROKER_KIND_KAFKA : BROKER_KIND_RABBITMQ);
+    out->resource = bytes_take_to(&url, '/');
+    out->routing_key[0] = 0;
+    if (!values_check_characters(out->resource, PUNCTUATION_RESOURCE))
+        return false;
+    if (kafka)
+        return url.size <= TOPIC_BYTES_MAX && values_check_characters(url, PUNCTUATION_TOPIC) &&
+               decode_name(url, out->destination);
+    const struct assent_bytes exchange = bytes_take_to(&url, '/');
+    if (exchange.size == 0 || !decode_name(exchange, out->destination) || !decode_name(url, out->routing_key))
+        return false;
+    if (strcmp(out->destination, "amq.default") == 0)
+        out->destination[0] = 0;
+    return true;
+}

@@ -1,0 +1,503 @@
+/* Links to brokers, and the way of a request between the loop and a link's thread:
+ *
+ *   loop: brokers_publish() -> inbox -> thread: link_take() ... link_finish() -> finished -> loop: callback
+ *
+ * A request that times out or is dropped leaves the inbox at once.  If the driver has taken it, it only loses
+ * its callback, and is freed when it comes back.  One mutex guards all that the threads share. */
+#include <assert.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/codec/bytes.h"
+#include "node/executor/brokers/link.h"
+#include "node/executor/transport/networks.h"
+
+#define TICK_MS 100u /* how often deadlines are checked */
+#define IDLE_MS 60000u
+/* An older error explains no timeout.  librdkafka repeats a lasting one every 30 seconds. */
+#define ERROR_AGE_MS_MAX 60000u
+
+#ifdef ASSENT_KAFKA
+#define KAFKA_DRIVER &kafka_driver
+#else
+#define KAFKA_DRIVER NULL
+#endif
+#ifdef ASSENT_RABBITMQ
+#define RABBITMQ_DRIVER &rabbitmq_driver
+#else
+#define RABBITMQ_DRIVER NULL
+#endif
+
+#define MISSING(library)                                                                                     \
+    "this assentd was built without " library "; install the package " library "-dev and build it again"
+
+static const struct kind {
+    const char *name, *missing;
+    const struct broker_driver *driver; /* NULL: not built */
+} kinds[] = {{BROKER_KIND_KAFKA, MISSING("librdkafka"), KAFKA_DRIVER},
+             {BROKER_KIND_RABBITMQ, MISSING("librabbitmq"), RABBITMQ_DRIVER}};
+
+struct link {
+    struct brokers *brokers;
+    const struct broker_driver *driver;
+    struct link_target target;
+    bool tests; /* it serves one test, and ends */
+    /* the loop's */
+    LIST_ENTRY(link) next;
+    pthread_t thread;
+    char name[RESOURCE_NAME_BYTES_MAX + 1];
+    uint64_t revision, used_ms;
+    uint32_t requests; /* that have a callback */
+    bool retired;      /* it gets no further requests */
+    /* under the mutex */
+    struct broker_queue inbox;
+    bool stopping, ended;
+    int socket;
+    uint64_t error_ms;
+    char error[BROKERS_ERROR_BYTES_MAX];
+};
+
+struct brokers {
+    struct brokers_config config;
+    struct networks *networks;
+    uv_async_t async;
+    uv_timer_t timer;
+    bool closing;
+    LIST_HEAD(, link) links;
+    struct broker_queue active; /* requests that have a callback */
+    pthread_mutex_t mutex;
+    struct broker_queue finished; /* under the mutex */
+};
+
+/* ---- the thread of a link ---- */
+
+struct broker_request *link_take(struct link *link)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    struct broker_request *request = TAILQ_FIRST(&link->inbox);
+    if (request != NULL) {
+        TAILQ_REMOVE(&link->inbox, request, queue);
+        request->queued = false;
+    }
+    pthread_mutex_unlock(&link->brokers->mutex);
+    return request;
+}
+
+void link_finish(struct broker_request *request, enum broker_outcome outcome, const char *text)
+{
+    struct link *link = request->link;
+    struct brokers *brokers = link->brokers;
+    pthread_mutex_lock(&brokers->mutex);
+    if (text == NULL)
+        text = link->error[0] != 0 ? link->error : "the connection to the broker was closed";
+    request->outcome = outcome;
+    request->text = text[0] != 0 ? strdup(text) : NULL;
+    TAILQ_INSERT_TAIL(&brokers->finished, request, queue);
+    pthread_mutex_unlock(&brokers->mutex);
+    uv_async_send(&brokers->async);
+}
+
+/* Has the link to end, or is a request waiting? */
+static bool has_news(struct link *link, bool *stopping)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    *stopping = link->stopping;
+    const bool news = link->stopping || !TAILQ_EMPTY(&link->inbox);
+    pthread_mutex_unlock(&link->brokers->mutex);
+    return news;
+}
+
+bool link_wait(struct link *link, int fd)
+{
+    struct pollfd fds[] = {{.fd = link->target.wake_fd, .events = POLLIN}, {.fd = fd, .events = POLLIN}};
+    eventfd_t count;
+    bool stopping;
+    if (!has_news(link, &stopping) && poll(fds, 2, 1000) > 0 && fds[0].revents != 0)
+        (void)eventfd_read(link->target.wake_fd, &count);
+    return !stopping;
+}
+
+void link_note_error(struct link *link, const char *format, ...)
+{
+    char text[BROKERS_ERROR_BYTES_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    pthread_mutex_lock(&link->brokers->mutex);
+    memcpy(link->error, text, strlen(text) + 1);
+    link->error_ms = link_now_ms();
+    pthread_mutex_unlock(&link->brokers->mutex);
+}
+
+void link_set_socket(struct link *link, int fd)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    link->socket = fd;
+    pthread_mutex_unlock(&link->brokers->mutex);
+}
+
+bool link_read_password(struct link *link, char out[LINK_PASSWORD_SIZE])
+{
+    char error[CONN_ERROR_BYTES_MAX];
+    if (conn_password(&link->target.conn, out, LINK_PASSWORD_SIZE, error))
+        return true;
+    link_note_error(link, "%s", error);
+    return false;
+}
+
+/* One connection, from the first request until it fails.  Requests that wait then fail with it. */
+static void run_session(struct link *link)
+{
+    struct broker_request *request = link->tests ? link_take(link) : NULL;
+    link_note_error(link, "%s", "");
+    if (!link->tests)
+        link->driver->serve(link, &link->target);
+    else if (request != NULL && !link->driver->test(link, &link->target, request))
+        link_finish(request, BROKER_UNREACHABLE, NULL);
+    while ((request = link_take(link)) != NULL)
+        link_finish(request, BROKER_UNREACHABLE, NULL);
+}
+
+static void *run_thread(void *data)
+{
+    struct link *link = data;
+    bool stopping;
+    while (link_wait(link, -1))
+        if (has_news(link, &stopping) && !stopping)
+            run_session(link);
+    pthread_mutex_lock(&link->brokers->mutex);
+    link->ended = true;
+    pthread_mutex_unlock(&link->brokers->mutex);
+    uv_async_send(&link->brokers->async); /* the handle stays open until this thread is joined */
+    return NULL;
+}
+
+/* ---- requests ---- */
+
+static void free_request(struct broker_request *request)
+{
+    free(request->text);
+    free(request->warning);
+    free(request);
+}
+
+static void stop_link(struct link *link)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    link->stopping = true;
+    if (link->socket >= 0)
+        (void)shutdown(link->socket, SHUT_RDWR);
+    pthread_mutex_unlock(&link->brokers->mutex);
+    (void)eventfd_write(link->target.wake_fd, 1);
+}
+
+static void retire_link(struct link *link)
+{
+    link->retired = true;
+    if (link->requests == 0)
+        stop_link(link);
+}
+
+static void deactivate_request(struct broker_request *request)
+{
+    struct link *link = request->link;
+    TAILQ_REMOVE(&link->brokers->active, request, active);
+    request->cb = NULL;
+    link->used_ms = uv_now(link->brokers->config.loop);
+    if (--link->requests == 0 && link->retired)
+        stop_link(link);
+}
+
+void brokers_drop(struct broker_request *request)
+{
+    struct link *link = request->link;
+    pthread_mutex_lock(&link->brokers->mutex);
+    const bool queued = request->queued;
+    if (queued)
+        TAILQ_REMOVE(&link->inbox, request, queue);
+    pthread_mutex_unlock(&link->brokers->mutex);
+    deactivate_request(request);
+    if (queued)
+        free_request(request);
+}
+
+static void expire_request(struct broker_request *request)
+{
+    struct link *link = request->link;
+    const brokers_cb cb = request->cb;
+    void *data = request->data;
+    char text[BROKERS_ERROR_BYTES_MAX + 64];
+    pthread_mutex_lock(&link->brokers->mutex);
+    const bool explained = link->error[0] != 0 && link_now_ms() - link->error_ms < ERROR_AGE_MS_MAX;
+    snprintf(text, sizeof(text), "the broker did not respond within %u ms%s%s", request->timeout_ms,
+             explained ? ": " : "", explained ? link->error : "");
+    pthread_mutex_unlock(&link->brokers->mutex);
+    brokers_drop(request);
+    cb(data, &(struct broker_response){BROKER_TIMED_OUT, text, ""});
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct brokers *brokers = timer->data;
+    const uint64_t now_ms = uv_now(timer->loop);
+    struct link *link;
+    /* A callback may drop any request, so the walk keeps its position by a placeholder. */
+    struct broker_request position = {.deadline_ms = UINT64_MAX};
+    for (struct broker_request *request = TAILQ_FIRST(&brokers->active); request != NULL;) {
+        if (request->deadline_ms > now_ms) {
+            request = TAILQ_NEXT(request, active);
+            continue;
+        }
+        TAILQ_INSERT_AFTER(&brokers->active, request, &position, active);
+        expire_request(request);
+        request = TAILQ_NEXT(&position, active);
+        TAILQ_REMOVE(&brokers->active, &position, active);
+    }
+    LIST_FOREACH (link, &brokers->links, next)
+        if (!link->retired && link->requests == 0 && now_ms - link->used_ms > IDLE_MS)
+            retire_link(link);
+    if (LIST_EMPTY(&brokers->links))
+        uv_timer_stop(timer);
+}
+
+static void deliver_finished(struct brokers *brokers)
+{
+    struct broker_queue finished = TAILQ_HEAD_INITIALIZER(finished);
+    pthread_mutex_lock(&brokers->mutex);
+    TAILQ_CONCAT(&finished, &brokers->finished, queue);
+    pthread_mutex_unlock(&brokers->mutex);
+    for (struct broker_request *next, *request = TAILQ_FIRST(&finished); request != NULL; request = next) {
+        const brokers_cb cb = request->cb;
+        next = TAILQ_NEXT(request, queue);
+        if (cb != NULL) {
+            deactivate_request(request);
+            cb(request->data,
+               &(struct broker_response){request->outcome, request->text != NULL ? request->text : "",
+                                         request->warning != NULL ? request->warning : ""});
+        }
+        free_request(request);
+    }
+}
+
+static struct assent_bytes copy_bytes(uint8_t **at, struct assent_bytes bytes)
+{
+    const struct assent_bytes copy = {*at, bytes.size};
+    if (bytes.size > 0)
+        memcpy(*at, bytes.base, bytes.size);
+    *at += bytes.size;
+    return copy;
+}
+
+static struct broker_request *copy_message(const struct broker_message *message)
+{
+    size_t size = message->key.size + message->id.size + message->body.size;
+    for (uint32_t i = 0; i < message->n_headers; i++)
+        size += sizeof(struct caller_header) + message->headers[i].name.size + message->headers[i].value.size;
+    struct broker_request *request = malloc(sizeof(*request) + size);
+    assert(request != NULL);
+    struct caller_header *headers = (struct caller_header *)(request + 1);
+    uint8_t *at = (uint8_t *)(headers + message->n_headers);
+    *request = (struct broker_request){.message = *message};
+    request->message.url.kind = request->message.url.resource = bytes_of("");
+    request->message.headers = headers;
+    request->message.key = copy_bytes(&at, message->key);
+    request->message.id = copy_bytes(&at, message->id);
+    request->message.body = copy_bytes(&at, message->body);
+    for (uint32_t i = 0; i < message->n_headers; i++) {
+        headers[i].name = copy_bytes(&at, message->headers[i].name);
+        headers[i].value = copy_bytes(&at, message->headers[i].value);
+    }
+    return request;
+}
+
+static struct broker_request *submit_request(struct link *link, const struct broker_message *message,
+                                             uint32_t timeout_ms, brokers_cb cb, void *data)
+{
+    struct brokers *brokers = link->brokers;
+    struct broker_request *request = copy_message(message);
+    request->link = link;
+    request->timeout_ms = timeout_ms;
+    request->deadline_ms = uv_now(brokers->config.loop) + timeout_ms;
+    request->cb = cb;
+    request->data = data;
+    request->queued = true;
+    TAILQ_INSERT_TAIL(&brokers->active, request, active);
+    link->requests++;
+    pthread_mutex_lock(&brokers->mutex);
+    const bool first = TAILQ_EMPTY(&link->inbox);
+    TAILQ_INSERT_TAIL(&link->inbox, request, queue);
+    pthread_mutex_unlock(&brokers->mutex);
+    if (first)
+        (void)eventfd_write(link->target.wake_fd, 1);
+    return request;
+}
+
+/* ---- links ---- */
+
+static bool copy_text(char *out, size_t size, struct assent_bytes text)
+{
+    if (text.size >= size)
+        return false;
+    if (text.size > 0)
+        memcpy(out, text.base, text.size);
+    out[text.size] = 0;
+    return true;
+}
+#define COPY(out, text) copy_text(out, sizeof(out), text)
+
+static bool define_link(struct link *link, const struct sm_resource *resource)
+{
+    const struct brokers_config *config = &link->brokers->config;
+    struct conn_target *conn = &link->target.conn;
+    link->revision = resource->revision;
+    link->target.cert_file = config->cert_file;
+    link->target.key_file = config->key_file;
+    link->target.networks = link->brokers->networks;
+    return COPY(link->name, resource->name) && COPY(conn->servers, resource->address) &&
+           COPY(conn->database, resource->virtual_host) && COPY(conn->user, resource->user) &&
+           COPY(conn->password_file, resource->password_file) &&
+           COPY(conn->password_variable, resource->password_variable) && COPY(conn->tls, resource->tls) &&
+           COPY(conn->ca_file, bytes_of(config->ca_file != NULL ? config->ca_file : "")) &&
+           COPY(link->target.sasl, resource->sasl);
+}
+
+static bool start_thread(struct link *link)
+{
+    sigset_t all, before;
+    link->target.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (link->target.wake_fd < 0)
+        return false;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &before);
+    const bool started = pthread_create(&link->thread, NULL, run_thread, link) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (!started)
+        close(link->target.wake_fd);
+    return started;
+}
+
+static struct link *open_link(struct brokers *brokers, const struct sm_resource *resource, bool tests,
+                              const char **why)
+{
+    const struct kind *kind = &kinds[!bytes_equal(resource->kind, bytes_of(kinds[0].name))];
+    assert(bytes_equal(resource->kind, bytes_of(kind->name)) && !brokers->closing);
+    if (kind->driver == NULL) {
+        *why = kind->missing;
+        return NULL;
+    }
+    struct link *link = malloc(sizeof(*link));
+    assert(link != NULL);
+    *link = (struct link){
+        .brokers = brokers, .driver = kind->driver, .tests = tests, .retired = tests, .socket = -1};
+    TAILQ_INIT(&link->inbox);
+    const bool defined = define_link(link, resource);
+    if (!defined || !start_thread(link)) {
+        *why = defined ? "the node has no thread or file descriptor left for a broker"
+                       : "the address of the broker or the name of a file is too long";
+        free(link);
+        return NULL;
+    }
+    LIST_INSERT_HEAD(&brokers->links, link, next);
+    if (!uv_is_active((uv_handle_t *)&brokers->timer))
+        uv_timer_start(&brokers->timer, on_tick, TICK_MS, TICK_MS);
+    return link;
+}
+
+struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_resource *resource,
+                                       const struct broker_message *message, uint32_t timeout_ms,
+                                       brokers_cb cb, void *data, const char **why)
+{
+    struct link *link;
+    LIST_FOREACH (link, &brokers->links, next)
+        if (!link->retired && bytes_equal(bytes_of(link->name), resource->name))
+            break;
+    if (link != NULL && link->revision != resource->revision)
+        retire_link(link);
+    if (link == NULL || link->retired)
+        link = open_link(brokers, resource, false, why);
+    return link != NULL ? submit_request(link, message, timeout_ms, cb, data) : NULL;
+}
+
+struct broker_request *brokers_test(struct brokers *brokers, const struct sm_resource *resource,
+                                    uint32_t timeout_ms, brokers_cb cb, void *data, const char **why)
+{
+    static const struct broker_message nothing;
+    struct link *link = open_link(brokers, resource, true, why);
+    return link != NULL ? submit_request(link, &nothing, timeout_ms, cb, data) : NULL;
+}
+
+/* ---- open and close ---- */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    struct brokers *brokers = handle->data;
+    networks_close(brokers->networks);
+    pthread_mutex_destroy(&brokers->mutex);
+    free(brokers);
+}
+
+static void on_async_closed(uv_handle_t *handle)
+{
+    struct brokers *brokers = handle->data;
+    uv_close((uv_handle_t *)&brokers->timer, on_timer_closed);
+}
+
+/* A link that has ended has no request with a callback, so those that come back no longer refer to it. */
+static void on_async(uv_async_t *async)
+{
+    struct brokers *brokers = async->data;
+    for (struct link *next, *link = LIST_FIRST(&brokers->links); link != NULL; link = next) {
+        next = LIST_NEXT(link, next);
+        if (!link->retired)
+            continue;
+        pthread_mutex_lock(&brokers->mutex);
+        const bool ended = link->ended;
+        pthread_mutex_unlock(&brokers->mutex);
+        if (!ended)
+            continue;
+        pthread_join(link->thread, NULL);
+        close(link->target.wake_fd);
+        LIST_REMOVE(link, next);
+        free(link);
+    }
+    deliver_finished(brokers);
+    if (brokers->closing && LIST_EMPTY(&brokers->links))
+        uv_close((uv_handle_t *)async, on_async_closed);
+}
+
+struct brokers *brokers_open(const struct brokers_config *config)
+{
+    struct brokers *brokers = calloc(1, sizeof(*brokers));
+    assert(brokers != NULL);
+    brokers->config = *config;
+    brokers->networks = networks_retain(config->networks);
+    LIST_INIT(&brokers->links);
+    TAILQ_INIT(&brokers->active);
+    TAILQ_INIT(&brokers->finished);
+    pthread_mutex_init(&brokers->mutex, NULL);
+    const int status = uv_async_init(config->loop, &brokers->async, on_async);
+    assert(status == 0);
+    uv_timer_init(config->loop, &brokers->timer);
+    brokers->async.data = brokers->timer.data = brokers;
+    return brokers;
+}
+
+void brokers_close(struct brokers *brokers)
+{
+    struct link *link;
+    brokers->closing = true;
+    uv_timer_stop(&brokers->timer);
+    while (!TAILQ_EMPTY(&brokers->active))
+        brokers_drop(TAILQ_FIRST(&brokers->active));
+    LIST_FOREACH (link, &brokers->links, next)
+        retire_link(link);
+    uv_async_send(&brokers->async);
+}

@@ -1,0 +1,71 @@
+/* Publishes messages to registered Kafka and RabbitMQ brokers.
+ *
+ * Each broker in use has a link (link.h): a thread that owns the connection, so no client library runs on the
+ * event loop.  A link begins with the first message, and ends when it is idle or the registration changes.
+ * Nothing is kept for later: a message that the broker has not acknowledged is an error, and the executor
+ * repeats the call.
+ *
+ * All functions and callbacks run on the loop thread. */
+#ifndef NODE_BROKERS_H
+#define NODE_BROKERS_H
+
+#include <uv.h>
+
+#include "common/codec/broker_url.h"
+#include "node/executor/transport/caller.h"
+#include "statemachine/statemachine.h"
+
+#define BROKERS_ERROR_BYTES_MAX 512
+
+struct brokers;
+struct broker_request;
+
+enum broker_outcome {
+    BROKER_ACKNOWLEDGED,
+    BROKER_REFUSED,    /* the broker works, but did not take this message */
+    BROKER_TIMED_OUT,  /* the message may have arrived, as with the next */
+    BROKER_UNREACHABLE /* there is no connection, or it was lost */
+};
+
+/* Borrowed until the callback returns. */
+struct broker_response {
+    enum broker_outcome outcome;
+    const char *text;    /* the cause of a failure; of a successful test, a description of the broker */
+    const char *warning; /* of a successful test; may be "" */
+};
+typedef void (*brokers_cb)(void *data, const struct broker_response *response);
+
+struct broker_message {
+    struct broker_url url;
+    struct assent_bytes key; /* empty: none */
+    struct assent_bytes id;  /* the value of its header `id` */
+    struct assent_bytes body;
+    const struct caller_header *headers;
+    uint32_t n_headers;
+};
+
+/* The texts are borrowed until the loop ends, and may be NULL. */
+struct brokers_config {
+    uv_loop_t *loop;
+    const char *ca_file;              /* PEM, in place of the system's */
+    const char *cert_file, *key_file; /* PEM, shown to brokers that ask */
+    const struct networks *networks;  /* where connections may go; retained */
+};
+
+/* Copies `config`. */
+struct brokers *brokers_open(const struct brokers_config *config);
+/* Requests under way end without their callbacks.  The loop stays alive until all threads have ended. */
+void brokers_close(struct brokers *brokers);
+
+/* Copies `resource` and `message`.  `cb` fires exactly once, later, unless the request is dropped.  NULL:
+ * `*why`, a static text, says why nothing was sent. */
+struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_resource *resource,
+                                       const struct broker_message *message, uint32_t timeout_ms,
+                                       brokers_cb cb, void *data, const char **why);
+/* Log in on a new connection.  Likewise. */
+struct broker_request *brokers_test(struct brokers *brokers, const struct sm_resource *resource,
+                                    uint32_t timeout_ms, brokers_cb cb, void *data, const char **why);
+/* The callback never fires.  The message may still arrive. */
+void brokers_drop(struct broker_request *request);
+
+#endif /* NODE_BROKERS_H */

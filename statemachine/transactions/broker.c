@@ -1,0 +1,106 @@
+/* Checks the URLs of brokers, and finds what still names a broker. */
+#include "statemachine/transactions/broker.h"
+
+#include <stdio.h>
+
+#include "statemachine/resources/resource.h"
+#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/txn_index.h"
+
+/* Rows that one search may read, because a command must be brief. */
+#define ROWS_MAX       10000
+#define USER_BYTES_MAX 200
+
+bool broker_is_target(const struct apply *a, struct assent_bytes url)
+{
+    return a->level >= LEVEL_BROKERS && broker_url_is(url);
+}
+
+static int parse_url(struct apply *a, const char *field, struct assent_bytes url, struct broker_url *out)
+{
+    if (broker_url_parse(url, out) && url.size <= ASSENT_URL_BYTES_MAX)
+        return ASSENT_OK;
+    return refuse(a, ASSENT_INVALID, "%s: kafka://RESOURCE/TOPIC or rabbitmq://RESOURCE/EXCHANGE/ROUTING_KEY",
+                  field);
+}
+
+int broker_check_url(struct apply *a, const char *field, struct assent_bytes url)
+{
+    struct broker_url parsed;
+    return parse_url(a, field, url, &parsed);
+}
+
+int broker_check_target(struct apply *a, const char *field, struct assent_bytes url)
+{
+    struct broker_url parsed;
+    struct sm_resource resource;
+    if (!broker_is_target(a, url))
+        return ASSENT_OK;
+    const int rv = parse_url(a, field, url, &parsed);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (!resource_load(a->txn, parsed.resource, &resource))
+        return resource_refuse_unknown(a, parsed.resource);
+    if (bytes_equal(resource.kind, parsed.kind))
+        return ASSENT_OK;
+    return refuse(a, ASSENT_INVALID, "%s: the resource %.*s is of kind %.*s", field, (int)resource.name.size,
+                  (const char *)resource.name.base, (int)resource.kind.size,
+                  (const char *)resource.kind.base);
+}
+
+struct search {
+    char prefix[sizeof(BROKER_KIND_RABBITMQ ":///") + RESOURCE_NAME_BYTES_MAX]; /* of the broker's URLs */
+    uint32_t rows_left;
+    char user[USER_BYTES_MAX];
+};
+
+static bool names_broker(struct search *s, struct assent_bytes text, const char *what,
+                         struct assent_bytes name)
+{
+    s->rows_left--;
+    if (text.size == 0 || memmem(text.base, text.size, s->prefix, strlen(s->prefix)) == NULL)
+        return false;
+    snprintf(s->user, sizeof(s->user), "%s %.*s", what, (int)name.size, (const char *)name.base);
+    return true;
+}
+
+/* Topics and business types have keys of a namespace and a name, and rows that hold their URLs as given. */
+static bool search_table(struct search *s, struct store_txn *store, enum store_table table, const char *what)
+{
+    struct store_cursor cursor;
+    struct assent_bytes key, row, ns;
+    bool found = false;
+    store_cursor_open(&cursor, store, table);
+    for (bool there = store_cursor_seek(&cursor, (struct assent_bytes){NULL, 0}, &key, &row);
+         there && !found && s->rows_left > 0; there = store_cursor_next(&cursor, &key, &row))
+        found = key_take_text(&key, &ns) && names_broker(s, row, what, key);
+    store_cursor_close(&cursor);
+    return found;
+}
+
+static bool search_message(void *data, struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct search *s = data;
+    struct branch_plan plan;
+    for (uint32_t i = 0; i < t->branches && s->rows_left > 0; i++)
+        if (branch_plan_load_head(store, xid, i, &plan) &&
+            names_broker(s, plan.url[SM_OP_ACTION], "the transaction", scoped_name(xid, NULL)))
+            return true;
+    return s->rows_left == 0;
+}
+
+int broker_check_unused(struct apply *a, struct assent_bytes name)
+{
+    struct sm_resource resource;
+    struct search s = {.rows_left = ROWS_MAX, .user = "perhaps one of very many topics, types or messages"};
+    if (!resource_load(a->txn, name, &resource) || !sm_resource_is_broker(&resource))
+        return ASSENT_OK;
+    snprintf(s.prefix, sizeof(s.prefix), "%.*s://%.*s/", (int)resource.kind.size,
+             (const char *)resource.kind.base, (int)name.size, (const char *)name.base);
+    if (search_table(&s, a->txn, STORE_TOPICS, "the topic") ||
+        search_table(&s, a->txn, STORE_BUSINESS, "the business type") ||
+        txn_unfinished_find(a->txn, TXN_MODE_MESSAGE, search_message, &s) || s.rows_left == 0)
+        return refuse(a, ASSENT_CONFLICT, "%s publishes to this broker; `force` overrides this check",
+                      s.user);
+    return ASSENT_OK;
+}

@@ -1,0 +1,17 @@
+/* Registered brokers as the targets of messages.  Private to statemachine/. */
+#ifndef STATEMACHINE_BROKER_H
+#define STATEMACHINE_BROKER_H
+
+#include "common/codec/broker_url.h"
+#include "statemachine/apply.h"
+
+/* Is it a broker's URL by its scheme, at a feature level that has brokers? */
+bool broker_is_target(const struct apply *a, struct assent_bytes url);
+/* The syntax of such a URL; `field` names it in the refusal. */
+int broker_check_url(struct apply *a, const char *field, struct assent_bytes url);
+/* Its syntax, and that it names a registered broker of its kind.  Any other URL passes. */
+int broker_check_target(struct apply *a, const char *field, struct assent_bytes url);
+/* Refuses if the resource is a broker that a topic, a business type or an unfinished message names. */
+int broker_check_unused(struct apply *a, struct assent_bytes resource);
+
+#endif /* STATEMACHINE_BROKER_H */
