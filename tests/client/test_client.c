@@ -175,11 +175,8 @@ static void pauses_are_short_only_just_after_the_loss_of_the_leader(void **state
         uv_run(&w->loop, UV_RUN_NOWAIT);
     struct retry_backoff pauses[] = {w->c->backoff, w->c->patience};
     for (size_t i = 0; i < 2; i++) {
-        for (uint32_t waited_ms = 0; waited_ms < 50;) {
-            const uint32_t pause_ms = retry_backoff_next(&pauses[i]);
-            assert_in_range(pause_ms, 3, 15);
-            waited_ms += pause_ms;
-        }
+        for (int k = 0; k < 6; k++)
+            assert_in_range(retry_backoff_next(&pauses[i]), 3, 14);
         for (int k = 0; k < 15; k++)
             (void)retry_backoff_next(&pauses[i]);
         assert_in_range(retry_backoff_next(&pauses[i]), 500, 1000);
