@@ -10,9 +10,10 @@ extern const struct workload workload_lamport, workload_tso, workload_sequence, 
 
 #ifdef JEPSEN_DATABASES
 extern const struct workload workload_xa, workload_xfer, workload_at, workload_orphan_db, workload_archive,
-    workload_money_plain, workload_money_pooler, workload_money_failover, workload_money_lagging,
-    workload_money_switchover, workload_money_tenants, workload_money_reuse, workload_money_instances,
-    workload_money_cutoff, workload_money_settings, workload_money_migration, workload_money_procedures;
+    workload_outbox, workload_money_plain, workload_money_pooler, workload_money_failover,
+    workload_money_lagging, workload_money_switchover, workload_money_tenants, workload_money_reuse,
+    workload_money_instances, workload_money_cutoff, workload_money_settings, workload_money_migration,
+    workload_money_procedures;
 #endif
 
 const struct workload *const workloads[] = {
@@ -50,6 +51,7 @@ const struct workload *const workloads[] = {
     &workload_at,
     &workload_orphan_db,
     &workload_archive,
+    &workload_outbox,
     &workload_money_plain,
     &workload_money_pooler,
     &workload_money_failover,

@@ -28,3 +28,13 @@ set_tests_properties(jepsen_closed PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSO
 # A judge that ends early, however it ends, leaves nothing running or mounted.
 add_test(NAME jepsen_cleanup COMMAND ${CMAKE_CURRENT_LIST_DIR}/cleanup.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
 set_tests_properties(jepsen_cleanup PROPERTIES LABELS jepsen TIMEOUT 400 PROCESSORS 2 SKIP_RETURN_CODE 77)
+
+# Senders, nodes, databases and a real broker are killed.
+if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
+    foreach(broker kafka rabbitmq)
+        add_test(NAME jepsen_outbox_${broker} COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/jepsen/outbox.py ${CMAKE_BINARY_DIR}
+            ${broker} --out ${CMAKE_BINARY_DIR}/jepsen-runs --seconds 35 --fault-ms 2500 --rate 30)
+        set_tests_properties(jepsen_outbox_${broker} PROPERTIES LABELS "jepsen;integration" TIMEOUT 900 PROCESSORS 2
+            SKIP_RETURN_CODE 77)
+    endforeach()
+endif()
