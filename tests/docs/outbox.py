@@ -1,0 +1,40 @@
+#!/usr/bin/env python3
+"""Follows docs/tutorial/outbox.md as written, with its servers on their usual ports in a private network.
+
+    outbox.py SOURCES BUILD"""
+import glob
+import os
+import re
+import sys
+from pathlib import Path
+
+import commands
+from brokers import SYSTEM_MODULES, Kafka
+from databases import Postgres
+from isolation import isolate_network
+
+PAGE = "docs/tutorial/outbox.md"
+
+
+def main(sources, build):
+    program = re.search(r"cat > shop.py.*?\n(.*?)^EOF", (Path(sources) / PAGE).read_text(), re.DOTALL | re.MULTILINE)[1]
+    ours = [line for line in program.splitlines() if re.search(r"assent|outbox|first", line)]
+    assert len(ours) <= 5 and all(line.endswith("# assent") for line in ours), ours
+    kafka = Kafka(build, port=9092)
+    isolate_network()
+    postgresql = Postgres(["max_prepared_transactions=0"])
+    postgresql.port = 5432
+    with kafka, postgresql:
+        kafka.create_topic("orders")
+        postgresql.execute("create role shop login; create database shop owner shop")
+        # The page's pip works offline, and finds Debian's build of the Kafka client installed.
+        (kafka.folder / "modules").mkdir()
+        for path in map(Path, glob.glob(f"{SYSTEM_MODULES}/confluent_kafka*")):
+            (kafka.folder / "modules" / path.name).symlink_to(path)
+        os.environ["PYTHONPATH"] = str(kafka.folder / "modules")
+        commands.SECONDS = 600  # Kafka competes for the processor
+        return commands.main([sources, build, PAGE])
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
