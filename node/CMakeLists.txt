@@ -228,6 +228,7 @@ add_library(assent_node STATIC
     leader/orphans.c
     leader/prepared_row.c
     leader/read_gate.c
+    leader/repeat_check.c
     leader/resource_call.c
     leader/tso_service.c
     replica/backup.c

@@ -37,6 +37,7 @@ add_library(assent_statemachine STATIC
     clocks/tso.c
     clocks/vector.c
     clocks/version.c
+    dispatch/repeat.c
     dispatch/statemachine.c
     freeze/freeze.c
     freeze/freeze_query.c

@@ -33,6 +33,7 @@ struct apply {
     uint32_t audits;                   /* put on record by this command */
     bool catalogue;                    /* `command` was made of a business type (business.c) */
     struct assent_bytes business_data; /* with `catalogue`: what the execution has brought */
+    uint64_t original; /* the leader has verified that the command repeats it (repeat.h); or 0 */
 };
 
 /* Tell whoever listens; fills position, number and time.  Inside a query: never. */

@@ -549,7 +549,8 @@ static enum session_verdict check_key(struct apply *a, struct assent_bytes *repl
     struct assent_bytes row;
     if (!store_get(a->txn, STORE_REPLIES, key_bytes(&k), &row) || PLANTED(REPLY_NOT_KEPT))
         return SESSION_EXECUTE;
-    if (row_take_u64(&row) != fingerprint(a->command))
+    const uint64_t stored = row_take_u64(&row);
+    if (stored != fingerprint(a->command) && (a->original == 0 || a->original != stored))
         return refused(code, ASSENT_KEY_REUSED);
     row_take_u64(&row);
     MARK(KEY_REPEATED);
@@ -585,6 +586,19 @@ enum session_verdict session_check(struct apply *a, struct assent_bytes *reply, 
         return refused(code, ASSENT_LIMIT);
     }
     return SESSION_EXECUTE;
+}
+
+bool session_compare_key(const struct apply *a, uint64_t *stored, bool *differs)
+{
+    struct assent_bytes row;
+    if (a->command->session.kind != SESSION_KEY)
+        return false;
+    const struct store_key k = remembered_key(a->command->session.key);
+    if (!store_get(a->txn, STORE_REPLIES, key_bytes(&k), &row))
+        return false;
+    *stored = row_take_u64(&row);
+    *differs = *stored != fingerprint(a->command);
+    return true;
 }
 
 bool session_has_reply(struct store_txn *txn, const struct command_session *s)

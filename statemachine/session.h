@@ -47,6 +47,9 @@ enum session_verdict {
  *   LIMIT            too many unacknowledged replies; nothing happened, the sequence stays unused
  *   KEY_REUSED       the key named another request */
 enum session_verdict session_check(struct apply *a, struct assent_bytes *reply, int *code);
+/* If the command's idempotency key is stored, returns true, the stored fingerprint, and whether the command's
+ * is another one. */
+bool session_compare_key(const struct apply *a, uint64_t *stored, bool *differs);
 /* Is a reply stored under this key or sequence? */
 bool session_has_reply(struct store_txn *txn, const struct command_session *s);
 /* After the execution: keep the reply. */

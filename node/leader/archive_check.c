@@ -10,6 +10,7 @@
 #include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 #include "node/archive/decisions.h"
+#include "node/leader/repeat_check.h"
 #include "node/replica/context.h"
 
 struct archive_check {
@@ -280,7 +281,7 @@ int archive_check_propose(struct node *node, struct raftlog_propose *req, struct
     struct sm_archive archive;
     if (node->role != RAFTLOG_LEADER ||
         (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT && type != COMMAND_TXN_ACT_MANY))
-        return raftlog_propose(node->log, req, command, cb);
+        return repeat_check_propose(node, req, command, cb);
     if (!node->ready ||
         upgrade_holds_calls(&node->upgrade)) /* its state does not show yet what is in doubt */
         return ASSENT_NO_LEADER;

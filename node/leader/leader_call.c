@@ -15,6 +15,7 @@
 #include "node/leader/fault_call.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
+#include "node/leader/repeat_check.h"
 #include "node/replica/context.h"
 
 /* ---- answers as encoded results ---- */
@@ -160,9 +161,9 @@ static int propose_execution(struct leader_call *call)
     memset(&call->wait, 0, sizeof call->wait);
     call->wait.propose.data = call;
     if (status == ASSENT_OK)
-        status = raftlog_propose(node->log, &call->wait.propose,
-                                 codec_written(&checked).size > 0 ? codec_written(&checked) : call->execution,
-                                 on_executed);
+        status = repeat_check_propose(
+            node, &call->wait.propose,
+            codec_written(&checked).size > 0 ? codec_written(&checked) : call->execution, on_executed);
     codec_writer_close(&checked);
     if (status != ASSENT_OK)
         free((void *)call->execution.base);

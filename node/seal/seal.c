@@ -230,6 +230,24 @@ static size_t head_read(struct assent_bytes text, uint32_t *key, bool *bound)
     return at + 1;
 }
 
+void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES])
+{
+    enum { ENCODED = BASE64_ENCODE_RAW_LENGTH(SEAL_PLACE_BYTES) };
+    uint8_t decoded[BASE64_DECODE_LENGTH(ENCODED)];
+    struct base64_decode_ctx ctx;
+    uint32_t key;
+    bool bound;
+    size_t size = 0;
+    if (text.size < MARK_SIZE || memcmp(text.base, SEAL_MARK, MARK_SIZE) != 0)
+        return;
+    const size_t head = head_read(text, &key, &bound);
+    base64_decode_init(&ctx);
+    if (head > 0 && text.size - head >= ENCODED &&
+        base64_decode_update(&ctx, &size, decoded, ENCODED, (const char *)text.base + head) &&
+        size >= SEAL_PLACE_BYTES)
+        memcpy(place, decoded, SEAL_PLACE_BYTES);
+}
+
 enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes ns, struct assent_bytes text,
                              uint8_t *out, size_t *out_size, uint32_t *number)
 {

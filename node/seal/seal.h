@@ -51,10 +51,15 @@ size_t seal_room(size_t size);
 struct seal_form {
     uint32_t key; /* 0, or one that is gone: the newest */
     bool bound;   /* to the namespace */
+    bool plain;   /* for seal_command_as(): not sealed at all */
+    bool strings; /* with `plain`: payloads were given as strings, even if they hold JSON */
 };
 /* Seal a text of the namespace `ns`; returns its size as sealed. */
 size_t seal_text(const struct seal *seal, struct seal_form form, struct assent_bytes ns,
                  const uint8_t place[SEAL_PLACE_BYTES], struct assent_bytes text, char *out);
+
+/* Copies the place of a sealed text, and leaves `place` unchanged for any other text. */
+void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES]);
 
 enum seal_answer {
     SEAL_IS_NONE, /* not a sealed text */

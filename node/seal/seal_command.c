@@ -61,14 +61,28 @@ static int refuse(const struct sealing *s, int code, const char *field, uint64_t
     return code;
 }
 
+/* A sealed text keeps its place, which for the values of a business type is not that of the transaction. */
+static bool reopen(struct sealing *s, const struct codec_node *n, bool as_text,
+                   uint8_t place[SEAL_PLACE_BYTES])
+{
+    if (!s->reseals)
+        return true;
+    struct assent_bytes text = codec_as_bytes(n);
+    if (codec_kind(n) == CODEC_JSON && text.size > 0) /* a string: without its first quote */
+        text = (struct assent_bytes){text.base + 1, text.size - 1};
+    seal_read_place(text, place);
+    return open_one(s->seal, s->ns, &s->arena, n, as_text);
+}
+
 /* `json`: only JSON may stand there, so it becomes a string. */
 static int seal_one(struct sealing *s, const struct codec_node *n, const uint8_t place[SEAL_PLACE_BYTES],
                     bool json, const char *field, uint64_t max)
 {
-    if (s->reseals && !open_one(s->seal, s->ns, &s->arena, n, false))
-        return ASSENT_INVALID;
     struct assent_bytes text = codec_as_bytes(n);
     if (text.size == 0)
+        return ASSENT_OK;
+    s->sealed++;
+    if (s->form.plain)
         return ASSENT_OK;
     char small[1024],
         *out = seal_room(text.size) + 2 <= sizeof(small) ? small : malloc(seal_room(text.size) + 2);
@@ -83,7 +97,6 @@ static int seal_one(struct sealing *s, const struct codec_node *n, const uint8_t
                       (struct assent_bytes){(const uint8_t *)out, size});
     if (out != small)
         free(out);
-    s->sealed++;
     return size <= max ? ASSENT_OK : refuse(s, ASSENT_TOO_LARGE, field, max);
 }
 
@@ -100,6 +113,8 @@ static int seal_headers(struct sealing *s, const struct codec_node *map, struct 
             return ASSENT_INVALID;
         }
         place_make(s, "headers", branch, codec_as_bytes(codec_key_at(map, i)), place);
+        if (!reopen(s, value, true, place))
+            return ASSENT_INVALID;
         int rv = seal_one(s, value, place, false, "headers", ASSENT_URL_BYTES_MAX);
         if (rv != ASSENT_OK)
             return rv;
@@ -113,6 +128,12 @@ static bool has_secrets(const struct field *fields)
         if ((f->flags & FIELD_SECRET) != 0 || (f->kind == FIELD_OBJECTS && has_secrets(f->fields)))
             return true;
     return false;
+}
+
+bool seal_covers_command(uint32_t type)
+{
+    const struct schema *schema = command_schema(type);
+    return schema != NULL && has_secrets(schema->fields);
 }
 
 static int seal_fields(struct sealing *s, const struct field *fields, const struct codec_node *list,
@@ -145,8 +166,10 @@ static int seal_fields(struct sealing *s, const struct field *fields, const stru
         } else if ((f->flags & FIELD_SECRET) != 0 && f->kind == FIELD_TEXTS) {
             rv = seal_headers(s, n, branch);
         } else if ((f->flags & FIELD_SECRET) != 0) {
+            const bool body = (f->flags & FIELD_BODY) != 0;
             place_make(s, f->name, branch, none, place);
-            rv = seal_one(s, n, place, (f->flags & FIELD_BODY) == 0, f->name, f->max);
+            rv = reopen(s, n, body && s->form.strings, place) ? seal_one(s, n, place, !body, f->name, f->max)
+                                                              : ASSENT_INVALID;
         }
     }
     return rv;

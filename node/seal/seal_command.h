@@ -19,8 +19,11 @@
 int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
                  char *why, size_t why_size);
 
-/* Seal a sealed command in another form, as the same request was sealed before a key rotation or an upgrade.
- * False: not all of it opens. */
+/* Can a command of this type hold secrets? */
+bool seal_covers_command(uint32_t type);
+
+/* Converts a command to the form that the same request had before a key rotation, an upgrade, or the start of
+ * encryption.  False: it has no secrets, or not all of them open. */
 bool seal_command_as(const struct seal *seal, struct seal_form form, struct assent_bytes *bytes,
                      void **memory);
 

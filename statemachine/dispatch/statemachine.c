@@ -17,6 +17,7 @@
 #include "statemachine/apply_admin.h"
 #include "statemachine/apply_clocks.h"
 #include "statemachine/apply_transactions.h"
+#include "statemachine/repeat.h"
 #include "statemachine/restores.h"
 #include "statemachine/session.h"
 #include "statemachine/sm_private.h"
@@ -286,7 +287,9 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
 {
     struct command command;
     char why[128] = "";
-    if (command_decode_committed(&sm->arena, c->command, &command, why, sizeof why) != ASSENT_OK)
+    struct assent_bytes bytes = c->command;
+    const uint64_t original = repeat_take_prefix(&bytes);
+    if (command_decode_committed(&sm->arena, bytes, &command, why, sizeof why) != ASSENT_OK)
         undecodable(c, why);
     assert(c->slot < ASSENT_ENTRY_COMMANDS_MAX);
     if (sm->place.time_us == 0 && command.type == COMMAND_FEATURE_LEVEL)
@@ -314,6 +317,7 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     a.nest = sm->nest;
     a.audits = 0;
     a.catalogue = false;
+    a.original = original;
     const int64_t previous_us = sm->place.time_us;
     const bool restores = feature_level_restores(&sm->names, &command);
     sm->place.time_us = time_us;

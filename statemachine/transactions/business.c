@@ -389,27 +389,42 @@ static void put_execution(struct apply *a, struct codec_writer *w, const struct 
     }
 }
 
-static int execute(struct apply *a, const struct business *b)
+static int write_execution(struct apply *a, const struct business *b, struct codec_writer *w)
 {
-    const struct kind *kind = &kinds[b->mode];
     struct codec_arena arena;
     codec_arena_init(&arena);
     const struct codec_node *stored = codec_parse(&arena, b->arguments);
     assert(codec_kind(stored) == CODEC_LIST);
     uint64_t members = codec_size(codec_at(stored, TXN_BEGIN_BRANCHES));
-    int rv;
-    if (members * arg_bytes(a->command, BUSINESS_EXECUTE_DATA).size > ASSENT_COMMAND_BYTES_MAX) {
+    int rv = ASSENT_OK;
+    if (members * arg_bytes(a->command, BUSINESS_EXECUTE_DATA).size > ASSENT_COMMAND_BYTES_MAX)
         rv = refuse(a, ASSENT_TOO_LARGE, "businessData: %llu branches get a copy each, %u bytes in all",
                     (unsigned long long)members, ASSENT_COMMAND_BYTES_MAX);
-    } else {
-        struct codec_writer w;
-        codec_writer_init(&w);
-        put_execution(a, &w, kind, stored);
-        rv = run_inner(a, codec_written(&w), kind->apply);
-        codec_writer_close(&w);
-    }
+    else
+        put_execution(a, w, &kinds[b->mode], stored);
     codec_arena_close(&arena);
     return rv;
+}
+
+static int execute(struct apply *a, const struct business *b)
+{
+    struct codec_writer w;
+    codec_writer_init(&w);
+    int rv = write_execution(a, b, &w);
+    if (rv == ASSENT_OK)
+        rv = run_inner(a, codec_written(&w), kinds[b->mode].apply);
+    codec_writer_close(&w);
+    return rv;
+}
+
+void business_expand(struct apply *a, struct codec_writer *w)
+{
+    const struct store_key key = business_key(arg_bytes(a->command, BUSINESS_EXECUTE_TYPE));
+    struct assent_bytes value;
+    if (!store_get(a->txn, STORE_BUSINESS, key_bytes(&key), &value))
+        return;
+    const struct business b = business_decode(value);
+    (void)write_execution(a, &b, w);
 }
 
 static uint64_t digest_parameters(struct assent_bytes parameters)

@@ -1,4 +1,4 @@
-/* The rows of the business catalogue.  Private to business.c and business_query.c. */
+/* The rows of the business catalogue.  Private to statemachine/. */
 #ifndef STATEMACHINE_BUSINESS_H
 #define STATEMACHINE_BUSINESS_H
 
@@ -18,6 +18,8 @@ struct business business_decode(struct assent_bytes value);
 int business_not_found(struct apply *a, struct assent_bytes type);
 /* The fields of the mode's command, which name `arguments`. */
 const struct field *business_fields(enum txn_mode mode);
+/* Writes the command that an execution stands for; nothing if its type is unknown or it is too large. */
+void business_expand(struct apply *a, struct codec_writer *w);
 /* Write a copy of a value in its stored encoding. */
 void business_put_node(struct codec_writer *w, const struct codec_node *n);
 

@@ -285,6 +285,13 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
     return match_digest(a, xid, there, t, same);
 }
 
+bool message_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    struct txn t;
+    bool same;
+    return head_parse(a, &t) != ASSENT_OK || message_same(a, xid, there, &t, &same) != ASSENT_OK || !same;
+}
+
 /* Write a new message, ACTIVE; `prepared`: until something submits it.  Does not save. */
 static void message_write(struct apply *a, struct assent_bytes xid, struct txn *t,
                           const struct message_plan *p, bool prepared)
@@ -405,7 +412,7 @@ static int message_take(struct apply *a, bool prepare)
     }
     if (!found)
         return message_create(a, xid, &t, prepare);
-    if (!same)
+    if (!same && !txn_is_original(a, &there))
         return txn_exists(a, xid, &there);
     if (prepare || there.mode != TXN_MODE_MESSAGE)
         return respond_to_prepare(a, xid, &there, false);

@@ -270,6 +270,28 @@ static bool submit_same(struct apply *a, struct assent_bytes xid, const struct t
            (!t->saga.edges || saga_edges_same(a, xid, p));
 }
 
+static void note_unsaid_policy(const struct apply *a, struct txn *t, const struct saga_plan *plan)
+{
+    if (t->saga.on_failure == SAGA_COMPENSATE && !arg_present(a->command, SAGA_SUBMIT_ON_FAILURE) &&
+        saga_plan_asynchronous(plan))
+        t->saga.on_failure = SAGA_UNSAID;
+}
+
+bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    struct txn t;
+    struct saga_plan plan;
+    if (submit_parse(a, &t) != ASSENT_OK)
+        return true;
+    bool differs = saga_plan_parse(a, &t, &plan) != ASSENT_OK;
+    if (!differs) {
+        note_unsaid_policy(a, &t, &plan);
+        differs = !submit_same(a, xid, there, &t, &plan);
+    }
+    saga_plan_close(&plan);
+    return differs;
+}
+
 /* Submit a saga: begin, plan and first steps in one entry.  Idempotent by xid and content, as
  * begin is.  Held: the plan alone; the first submission of its xid that is not held starts it,
  * whatever plan comes along. */
@@ -285,9 +307,7 @@ int saga_submit(struct apply *a)
     rv = saga_plan_parse(a, &t, &plan);
     if (rv == ASSENT_OK) {
         bool keep = arg_bool(a->command, SAGA_SUBMIT_OPTIONS + OPTION_KEEP, false);
-        if (t.saga.on_failure == SAGA_COMPENSATE && !arg_present(a->command, SAGA_SUBMIT_ON_FAILURE) &&
-            saga_plan_asynchronous(&plan))
-            t.saga.on_failure = SAGA_UNSAID;
+        note_unsaid_policy(a, &t, &plan);
         if (!txn_load(a->txn, xid, &there)) {
             rv = nest_check(a, &t);
             if (rv != ASSENT_OK)

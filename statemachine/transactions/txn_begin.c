@@ -233,12 +233,23 @@ bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there,
     bool same = !there->shrunk && there->begun == n && txn_head_same(a, xid, there, t, options);
     for (uint32_t i = 0; same && i < n; i++)
         same = branch_same(a, xid, there, i, &plans[i]);
-    if (same)
+    if (same || txn_is_original(a, there))
         return true;
     struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
     for (uint32_t i = 0; i < n; i++)
         txn_digest_branch(&digest, &plans[i]);
     return txn_match_digest(a->txn, xid, there, &digest, false);
+}
+
+bool txn_begin_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    struct txn t;
+    struct branch_plan *plans;
+    uint32_t n;
+    const bool differs = begin_parse(a, &t, &n, &plans) != ASSENT_OK ||
+                         !txn_same(a, xid, there, &t, plans, n, TXN_BEGIN_OPTIONS);
+    free(plans);
+    return differs;
 }
 
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,
@@ -357,6 +368,14 @@ static int branch_answer(struct apply *a, struct assent_bytes xid, const struct 
     return ASSENT_OK;
 }
 
+bool txn_branch_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    struct branch_plan plan;
+    uint32_t ordinal;
+    return branch_parse(a, a->command->args, 0, there->mode, &plan) != ASSENT_OK ||
+           (branch_find(a->txn, xid, plan.name, &ordinal) && !branch_same(a, xid, there, ordinal, &plan));
+}
+
 /* Register one more branch.  Idempotent by name and content. */
 int txn_branch(struct apply *a)
 {
@@ -380,7 +399,7 @@ int txn_branch(struct apply *a)
     if (!txn_two_phase(t.mode))
         return refuse(a, ASSENT_INVALID, "a %s takes no branches", txn_mode_name(t.mode));
     bool there = branch_find(a->txn, xid, plan.name, &ordinal);
-    if (there && !branch_same(a, xid, &t, ordinal, &plan))
+    if (there && !txn_is_original(a, &t) && !branch_same(a, xid, &t, ordinal, &plan))
         return refuse(a, ASSENT_BRANCH_EXISTS, "branch %.*s is there with other content", (int)plan.name.size,
                       (const char *)plan.name.base);
     if (!there && t.branches == ASSENT_BRANCHES_MAX)

@@ -20,6 +20,18 @@ bool txn_head_same(struct apply *a, struct assent_bytes xid, const struct txn *t
                    uint32_t options);
 bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there, const struct txn *t,
               const struct branch_plan *plans, uint32_t n, uint32_t options);
+/* Has the leader verified that the command repeats what `there` has stored (repeat.h)? */
+static inline bool txn_is_original(const struct apply *a, const struct txn *there)
+{
+    return a->original != 0 && a->original == (uint64_t)there->created_us;
+}
+/* The comparison that each command makes when its xid exists, without any write.  An invalid command differs,
+ * and a new branch does not. */
+bool txn_begin_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool txn_branch_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool message_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool workflow_prepare_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 /* Write the first branches of a new transaction, its custom data and its deadline.  Does not
  * save the head. */
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,

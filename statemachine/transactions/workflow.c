@@ -130,6 +130,12 @@ static bool prepare_same(struct apply *a, struct assent_bytes xid, const struct 
            bytes_equal(row_take_bytes(&row), arg_bytes(a->command, WORKFLOW_PREPARE_DATA));
 }
 
+bool workflow_prepare_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    struct txn t;
+    return prepare_parse(a, &t) != ASSENT_OK || !prepare_same(a, xid, there, &t);
+}
+
 static int prepare_answer(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created)
 {
     if (t->mode != TXN_MODE_WORKFLOW)
@@ -159,7 +165,7 @@ int workflow_prepare(struct apply *a)
     rv = prepare_parse(a, &t);
     if (rv != ASSENT_OK)
         return rv;
-    if (found && !prepare_same(a, xid, &there, &t))
+    if (found && !txn_is_original(a, &there) && !prepare_same(a, xid, &there, &t))
         return txn_exists(a, xid, &there);
     if (found)
         return prepare_answer(a, xid, &there, false);

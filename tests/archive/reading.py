@@ -6,11 +6,13 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import socket
 import struct
 import subprocess
 import sys
 import time
+import uuid
 from urllib.parse import quote, urlencode
 
 from fixture import Cluster, Participant, Postgres, until
@@ -89,10 +91,19 @@ def await_shrunk(cluster, xid, namespace=""):
     until(lambda: read(cluster, f"/transaction/{quote(xid)}", namespace, archive="false").get("archived"), f"{xid} shrinks")
 
 
+def encode_natively(number, *texts):
+    """A command or query whose first fields are short texts."""
+    request = bytes([1, 0x93, number, 0xc0, 0x90 + len(texts)]) + b"".join(bytes([0xa0 + len(t)]) + t.encode() for t in texts)
+    return bytes([0xc4, len(request)]) + request
+
+
 def ask_natively(cluster, xid):
     """The response to QUERY_TXN in the C library's protocol."""
-    query = b"\x01\x93\x31\xc0\x91" + bytes([0xa0 + len(xid)]) + xid.encode()
-    frames = [b"\x95\x01\x01\xa6assent\x01\xa1t", b"\x94\x04\x02\xc4" + bytes([len(query)]) + query + b"\xc2"]
+    return exchange_natively(cluster, b"\x94\x04\x02" + encode_natively(0x31, xid) + b"\xc2")
+
+
+def exchange_natively(cluster, request):
+    frames = [b"\x95\x01\x01\xa6assent\x01\xa1t", request]
     host, port = cluster.list_addresses("rpc")[0].split(":")
     with socket.create_connection((host, int(port)), timeout=60) as link, link.makefile("rb") as incoming:
         for frame in frames:
@@ -410,6 +421,71 @@ def check_access(pg, participant):
             assert [(row["archived"], row.get("hidden"), bool(row["subject"])) for row in rows] == [
                 (True, hidden, not hidden)] * 4
             assert run(role, "", "audit", "verify")["whole"]
+
+
+def list_repeatable_requests(url, era, secret):
+    """Requests that compare their content with what is stored: path, body and Idempotency-Key."""
+    data, headers = {"secret": secret}, {"X-Key": secret, "X-Number": "7"}
+    step = {"actionUrl": url, "payload": data, "headers": headers}
+    branch = {"confirmUrl": url, "cancelUrl": url, "payload": secret}
+    by_xid = {
+        "open": ("begin", {"timeoutMs": 0, "customData": data, "headers": headers, "branches": [{"branch": "a", **branch}]}),
+        "saga": ("saga", {"steps": [step, step]}),
+        "large": ("saga", {"steps": [{"payload": secret + "." * 100000}]}),
+        "prepared": ("message/prepare", {"timeoutMs": 0, "steps": [step]}),
+        "sent": ("message", {"steps": [step]}),
+        "flow": ("workflow/prepare", {"name": "n", "data": data}),
+        "typed": ("saga", {"businessType": "pay", "businessData": data})}
+    return [*((path, {"xid": f"{name}-{era}", **body}, None) for name, (path, body) in by_xid.items()),
+            ("branch", {"xid": f"open-{era}", "branch": "b", **branch}, None),
+            ("saga", {"steps": [step]}, f"object-{era}"),
+            ("saga", {"steps": [{"payload": json.dumps(data)}]}, f"string-{era}")]
+
+
+def check_repeats(pg, participant):
+    """Requests are repeated after encryption is enabled, after each new key, and after they have shrunk."""
+    keys, url, xids = pg.folder / "repeat-keys", participant.url, {}
+    kind = {"mode": "SAGA", "headers": {"X-Key": "k"}, "steps": [{"actionUrl": url, "payload": 1}, {"actionUrl": url}]}
+
+    def send(era, secret, new_keys=False):
+        for path, body, key in list_repeatable_requests(url, era, secret):
+            headers = {"Idempotency-Key": key or uuid.uuid4().hex} if key or new_keys else {}
+            status, text = node.request("POST", f"/api/v1/transaction/{path}", body, headers)
+            yield status, json.loads(text)["data"]["xid"] if status == 200 else json.loads(text)["error"]["code"]
+        response = exchange_natively(cluster, b"\x93\x03\x02" + encode_natively(49, f"open-{era}", "c", url, url, secret))
+        yield (200, "native") if b"branchCount" in response else (409, "BRANCH_EXISTS" if b"other content" in response else response)
+
+    def repeat_all():
+        for era, first in xids.items():
+            for new_keys in False, True:
+                assert list(send(era, f"secret-{era}", new_keys)) == first, (era, new_keys)
+            assert [code for _, code in send(era, "secret-other")] == [
+                *["EXISTS"] * 7, "BRANCH_EXISTS", "KEY_REUSED", "KEY_REUSED", "BRANCH_EXISTS"], era
+
+    with Cluster(BUILD) as cluster:
+        node = cluster.nodes[0]
+        for era in range(4):  # without encryption, then under three keys
+            cluster.call("PUT", "/business/pay", kind)
+            xids[era] = list(send(era, f"secret-{era}"))
+            assert {status for status, _ in xids[era]} == {200}, xids[era]
+            subprocess.run([f"{BUILD}/client/ctl/assentctl", "key", "new", keys], check=True, stdout=subprocess.DEVNULL)
+            node.stop()
+            cluster.options = ["--seal-key-file", keys]
+            cluster.start()
+            if era in (0, 3):
+                repeat_all()
+        cluster.register(pg.address)
+        enable(cluster, "repeats")
+        for era in xids:
+            body = list_repeatable_requests(url, era, f"secret-{era}")[3][1]
+            cluster.call("POST", "/transaction/message", body)  # submits the prepared message
+            cluster.call("POST", "/transaction/workflow/end", {"xid": f"flow-{era}", "status": "SUCCEEDED"})
+            for name in "saga", "large", "prepared", "sent", "flow", "typed":
+                await_shrunk(cluster, f"{name}-{era}")
+        repeat_all()
+        node.stop()
+        stored = b"".join(file.read_bytes() for file in node.data.rglob("*") if file.is_file())
+        assert set(re.findall(rb"secret-(\d|other)", stored)) == {b"0"}
 
 
 def main():
