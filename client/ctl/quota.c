@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #define FIGURE_BYTES 32
 
@@ -59,6 +60,18 @@ enum exit_code quota_show(const struct ctl *ctl, const struct answer *a)
     return EXIT_DONE;
 }
 
+/* The time since `since_us` in its largest unit, such as "5m". */
+static json_t *format_age(json_int_t since_us)
+{
+    const json_int_t seconds = time(NULL) - since_us / 1000000;
+    if (seconds < 120)
+        return json_sprintf("%llds", seconds > 0 ? seconds : 0);
+    if (seconds < 2 * 3600)
+        return json_sprintf("%lldm", seconds / 60);
+    return seconds < 2 * 86400 ? json_sprintf("%lldh", seconds / 3600)
+                               : json_sprintf("%lldd", seconds / 86400);
+}
+
 enum exit_code quota_show_pauses(const struct ctl *ctl, const struct answer *a)
 {
     if (a->code != EXIT_DONE || ctl->json)
@@ -68,8 +81,10 @@ enum exit_code quota_show_pauses(const struct ctl *ctl, const struct answer *a)
         json_t *row = json_array_get(rows, i), *prefix = json_object_get(row, "prefix");
         (void)json_object_set(row, "paused", prefix != NULL ? prefix : json_object_get(row, "businessType"));
         (void)json_object_set_new(row, "namespace", json_string(get_namespace(row)));
+        (void)json_object_set_new(row, "age",
+                                  format_age(json_integer_value(json_object_get(row, "sinceUs"))));
     }
-    show_value(rows, "paused namespace by reason sinceUs");
+    show_value(rows, "paused namespace by reason age");
     json_decref(rows);
     return EXIT_DONE;
 }

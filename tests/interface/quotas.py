@@ -6,6 +6,7 @@ complete while another one exhausts one resource after the other.
 import http.server
 import itertools
 import json
+import re
 import sys
 import threading
 
@@ -97,7 +98,8 @@ def check_failover(cluster, node, url):
     cluster.kill_leader()
     await_commit(cluster, submit(cluster, url, "other"), "other")
     assert not [path for path in Participant.calls if "paused" in path or "refund" in path]
-    expect(ctl("pause", "list"), "maintenance")
+    listing = ctl("pause", "list")
+    assert re.search(r"maintenance +\d+[sm]$", listing, re.MULTILINE) and max(map(len, listing.splitlines())) <= 80
     listing = ctl("quota", "list")
     assert "2 of 2" in listing and max(map(len, listing.splitlines())) <= 80
     refused = cluster.ctl("--namespace", "shop", "txn", "begin")
