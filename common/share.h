@@ -12,7 +12,7 @@
 /* What `used` never exceeds. */
 #define SHARE_CAPACITY(limit) ((limit) + ((limit) + 3) / 4)
 
-/* May somebody who holds `held` of the `used` units take one more? */
+/* May a namespace that holds `held` of the `used` units take one more? */
 static inline bool share_admits(uint64_t limit, uint64_t used, uint64_t held)
 {
     const uint64_t capacity = SHARE_CAPACITY(limit);

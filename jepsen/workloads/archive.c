@@ -133,13 +133,7 @@ static bool choose_operation(struct run *r, uint32_t worker, bool final, struct 
     }
     if (run_random(r, 3) == 0 && pool_recent(r, &a->pool, 100, invoke))
         return true;
-    const char *xid = pool_new(r, &a->pool);
-    if (xid == NULL)
-        return false;
-    snprintf(invoke->f, sizeof invoke->f, "saga");
-    invoke->key = json_string(xid);
-    invoke->value = json_integer(STEPS);
-    return true;
+    return pool_begin_saga(r, &a->pool, STEPS, invoke);
 }
 
 static bool enable_archive(const struct archive *a, const struct sut_node *node, struct op *done)

@@ -123,13 +123,7 @@ static bool async_next(struct run *r, uint32_t worker, bool final, struct op *in
         return pool_final(r, &s->pool, invoke);
     if (run_random(r, 5) == 0 && pool_old(r, &s->pool, invoke))
         return true;
-    const char *xid = pool_new(r, &s->pool);
-    if (xid == NULL)
-        return false;
-    snprintf(invoke->f, sizeof invoke->f, "saga");
-    invoke->key = json_string(xid);
-    invoke->value = json_integer(STEPS);
-    return true;
+    return pool_begin_saga(r, &s->pool, STEPS, invoke);
 }
 
 static json_t *saga_body(const struct asyncs *s, const json_t *xid)

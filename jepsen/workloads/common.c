@@ -69,6 +69,17 @@ const char *pool_new(struct run *r, struct pool *p)
     return t->xid;
 }
 
+bool pool_begin_saga(struct run *r, struct pool *p, int steps, struct op *invoke)
+{
+    const char *xid = pool_new(r, p);
+    if (xid == NULL)
+        return false;
+    snprintf(invoke->f, sizeof invoke->f, "saga");
+    invoke->key = json_string(xid);
+    invoke->value = json_integer(steps);
+    return true;
+}
+
 static void ask_status(const struct pooled *t, struct op *invoke)
 {
     snprintf(invoke->f, sizeof invoke->f, "status");

@@ -42,6 +42,8 @@ void pool_open(struct pool *p, struct stub *stub);
 void pool_close(struct pool *p);
 /* A new name; NULL: no more.  Under the run's lock, as `next` is. */
 const char *pool_new(struct run *r, struct pool *p);
+/* Invokes a new saga of so many steps; false: no name is left. */
+bool pool_begin_saga(struct run *r, struct pool *p, int steps, struct op *invoke);
 /* Ask for the status of an old one; false: there is none. */
 bool pool_old(struct run *r, struct pool *p, struct op *invoke);
 /* Ask for the status of one of the last `n`; false: there is none. */
