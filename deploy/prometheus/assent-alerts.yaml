@@ -67,8 +67,9 @@ groups:
             from a snapshot.
           runbook: docs/how-to/alerts.md#assentnodelags
       - alert: AssentClockDrift
+        # The gauge keeps its value while there are no writes, also after a repair.
         expr: >-
-          assent_clock_leader_ahead_seconds > 0.25
+          assent_clock_leader_ahead_seconds > 0.25 and changes(assent_clock_leader_ahead_seconds[10m]) > 0
           or max_over_time(assent_clock_leader_ahead_seconds[10m]) < -0.25
           and changes(assent_clock_leader_ahead_seconds[10m]) > 3
         for: 5m

@@ -54,10 +54,10 @@ tests:
       - {expr: *firing, eval_time: 10m}
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentNodeLags"}', value: 1}]}
       - {expr: *firing, eval_time: 29m}
-  - name: the leader's clock is ahead
+  - name: the leader's clock is ahead, and no write follows the repair
     interval: 1m
     input_series:
-      - {series: 'assent_clock_leader_ahead_seconds{job="assent", instance="b"}', values: -0.001x5 0.4x10 0x12}
+      - {series: 'assent_clock_leader_ahead_seconds{job="assent", instance="b"}', values: -0.001x5 0.4x23}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m}
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentClockDrift"}', value: 1}]}
