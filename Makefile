@@ -124,6 +124,11 @@ test-integration: build-dev ## run the other tests: Java, Seata's and DTM's clie
 	$(call say,"running the integration tests")
 	@status=0; $(call run_tests,dev) -L integration || status=1; $(call summarize,dev); exit $$status
 
+.PHONY: test-alerts
+test-alerts: build ## cause the incident of each alert, and see it fire and clear in a real Prometheus (minutes)
+	@deploy/setup.sh integration
+	@tests/deploy/live_alerts.py $(RELEASE)
+
 test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 

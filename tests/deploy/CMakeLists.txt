@@ -9,7 +9,6 @@ function(assent_deploy_test name script)
 endfunction()
 
 assent_deploy_test(deploy_metrics_exist metrics_exist.py)
-assent_deploy_test(deploy_participant_dies participant_dies.py LABELS integration)
 assent_deploy_test(deploy_pods pods.py TIMEOUT 600 COST 40)
 assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40 LABELS integration)
 
@@ -17,9 +16,13 @@ add_test(NAME deploy_pods_mutual
     COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/pods.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} mutual)
 set_tests_properties(deploy_pods_mutual PROPERTIES LABELS integration TIMEOUT 600 SKIP_RETURN_CODE 77)
 
+# `make test-alerts` runs the other incidents.
+add_test(NAME deploy_live_alerts
+    COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/live_alerts.py ${CMAKE_BINARY_DIR} outage dead_participant)
+
 add_test(NAME deploy_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.sh ${CMAKE_SOURCE_DIR})
 
 add_test(NAME deploy_alerts COMMAND sh -c
     "command -v promtool >/dev/null || { echo 'SKIPPED: promtool is not installed (prometheus)' && exit 77; }
      promtool test rules '${CMAKE_CURRENT_SOURCE_DIR}/alerts.yaml'")
-set_tests_properties(deploy_alerts deploy_chart PROPERTIES LABELS integration TIMEOUT 240 SKIP_RETURN_CODE 77)
+set_tests_properties(deploy_alerts deploy_live_alerts deploy_chart PROPERTIES LABELS integration TIMEOUT 240 SKIP_RETURN_CODE 77)

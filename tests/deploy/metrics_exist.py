@@ -92,6 +92,15 @@ def bound_label_sets(cluster: Cluster) -> None:
     assert len(counts) == 200 and counts[-1] == ("*", "11"), counts
 
 
+def test_new_resources(cluster: Cluster) -> None:
+    """A follower must know a resource that was just added."""
+    for i in range(5):
+        cluster.call("PUT", f"/resource/r{i}", {"kind": "postgresql", "address": f"127.0.0.1:{free_ports(1)[0]}",
+                                                "database": "d", "user": "u"})
+        for node in cluster.nodes:
+            assert node.request("POST", f"/api/v1/resource/r{i}/test", {"node": node.number})[0] == 409
+
+
 def leave_unverified(cluster: Cluster, xid: str) -> None:
     cluster.call("POST", "/transaction/begin", {"xid": xid, "mode": "XA", "branches": [{"branch": "b", "resource": "mail"}]},
                  "shop")
@@ -174,6 +183,7 @@ def main(sources: str, build: str) -> int:
         assert f'assent_participant_calls_total{{{labels},outcome="success"}} 0' in page
         bound_label_sets(cluster)
         run_suggested_commands(sources, cluster, pg)
+        test_new_resources(cluster)
     there = exposed(page)
     wrong = histograms(page) + runbooks(sources) + [w for file in FILES for w in uses(sources, file, there)]
     ended = 'assent_transactions_ended_total{outcome="committed"} 20'

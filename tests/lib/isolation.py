@@ -1,4 +1,5 @@
 """A network namespace with nothing but loopback, for tests that start programs which might contact other hosts."""
+import contextlib
 import ctypes
 import fcntl
 import os
@@ -9,7 +10,7 @@ from pathlib import Path
 
 CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
-CLONE_NEWNS, MS_BIND, MS_REC, MS_PRIVATE = 0x20000, 0x1000, 0x4000, 0x40000
+CLONE_NEWNS, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 0x20000, 0x20, 0x1000, 0x4000, 0x40000, 2
 
 
 def isolate_network():
@@ -31,11 +32,33 @@ def isolate_network():
         sys.exit(77)
 
 
+def call_libc(function, *arguments):
+    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def isolate_mounts():
+    """Hide the future mounts of this process and its children from all others.  Call it right after isolate_network()."""
+    call_libc("unshare", CLONE_NEWNS)
+    call_libc("mount", None, b"/", None, ctypes.c_ulong(MS_REC | MS_PRIVATE), None)
+
+
+@contextlib.contextmanager
+def mount_tmpfs(path, size):
+    """Yields a function that changes its size.  Call isolate_mounts() first."""
+    def mount(size, flags=MS_REMOUNT):
+        call_libc("mount", b"tmpfs", bytes(path), b"tmpfs", ctypes.c_ulong(flags), f"size={size},mode=700".encode())
+
+    mount(size, 0)
+    try:
+        yield mount
+    finally:
+        call_libc("umount2", bytes(path), MNT_DETACH)
+
+
 def replace_resolv_conf(path):
     """Show this file as /etc/resolv.conf to this process and its future children.
 
     Call it right after isolate_network()."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    if (libc.unshare(CLONE_NEWNS) != 0 or libc.mount(None, b"/", None, ctypes.c_ulong(MS_REC | MS_PRIVATE), None) != 0
-            or libc.mount(bytes(path), b"/etc/resolv.conf", None, ctypes.c_ulong(MS_BIND), None) != 0):
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    isolate_mounts()
+    call_libc("mount", bytes(path), b"/etc/resolv.conf", None, ctypes.c_ulong(MS_BIND), None)
