@@ -41,7 +41,7 @@ static void recover_help(FILE *out)
           "  assentd recover --id ID --data DIR --raft-address HOST:PORT\n"
           "                  --accept-lost-entries\n\n"
           "Stop the node first. Committed entries that it does not have are lost, so choose\n"
-          "the survivor with the highest log index (assentd logs it at startup). The other\n"
+          "the survivor with the highest assent_raft_last_index in its metrics. The other\n"
           "nodes are rejected from then on: wipe them and add them again under new ids.\n",
           out);
 }

@@ -165,6 +165,24 @@ def list_past_a_frozen_node(cluster):
     cluster.nodes[0].process.send_signal(signal.SIGCONT)
 
 
+def recover_from_a_survivor(cluster, pg):
+    cluster.nodes.sort(key=lambda node: node.number)
+    survivor = cluster.nodes[0]
+    cluster.call("POST", "/transaction/begin", {"xid": "undecided", "timeoutMs": 0}, "shop")
+    until(lambda: "undecided" in survivor.request("GET", "/api/v1/transactions", None, {"X-Assent-Namespace": "shop"})[1],
+          "the survivor has the transaction")
+    for node in cluster.nodes[1:]:
+        node.kill()
+    del cluster.peers[3:]  # its configuration still names the first three members
+    with Page("disaster-recovery.md", cluster, pg, {"https://a.example:8080": survivor.url}) as page:
+        page.run()
+        page.run(survivor)
+        page.run(survivor)
+        page.repeat()
+    assert len(survivor.read_view()["nodes"]) == 1
+    until(lambda: "undecided" in cluster.ctl("txn", "list", "-A", "outcome=IN_DOUBT").stdout, "it is in doubt")
+
+
 def main():
     with Postgres() as pg, Cluster(BUILD, 3, secure=True) as cluster:
         (cluster.folder / "backup").mkdir()
@@ -172,6 +190,7 @@ def main():
             follow(cluster, pg)
             print(f"{follow.__name__}: ok", flush=True)
         list_past_a_frozen_node(cluster)
+        recover_from_a_survivor(cluster, pg)
 
 
 if __name__ == "__main__":
