@@ -351,8 +351,8 @@ static void the_key_before_makes_the_same_command(void **state)
     second = seal_it(seal, &w);
     assert_false(same(&first, &second));
     struct sealed again = second;
-    assert_true(seal_command_as(seal, (struct seal_form){seal_key_before(seal, 9), true}, &again.bytes,
-                                &again.memory));
+    assert_true(seal_command_as(seal, (struct seal_form){.key = seal_key_before(seal, 9), .bound = true},
+                                &again.bytes, &again.memory));
     assert_true(same(&first, &again));
     free(again.memory);
     seal_close(seal);
