@@ -29,8 +29,9 @@ ctl() { alone chroot "$root" /usr/bin/env -i PATH=/usr/bin ASSENT_ENDPOINTS=http
 apt() { in_root sh -c "apt-get -q -y -o Dpkg::Use-Pty=0 $*" >"$work/apt.log" 2>&1 || { cat "$work/apt.log"; die "apt-get $*"; }; }
 
 say 'lintian'
-# Nobody uploads them to Debian, so no wish for them is closed there.
-lintian --suppress-tags initial-upload-closes-no-bugs --fail-on error,warning "$packages"/*.deb
+# Nobody uploads them to Debian, so no wish for them is closed there.  Between releases the version holds a time and a commit,
+# which makes some file names longer than Debian's installation media allow.
+lintian --suppress-tags initial-upload-closes-no-bugs,package-has-long-file-name --fail-on error,warning "$packages"/*.deb
 
 if [ ! -e "$work/base/.complete" ]; then
     say 'a bare Debian 12'
