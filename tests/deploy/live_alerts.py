@@ -3,7 +3,7 @@
 
     live_alerts.py BUILD [INCIDENT...]
 
-Without names it runs all incidents, which must cover every rule.  That takes minutes and 4 GB of disk."""
+Without names it runs all incidents, which must cover every rule.  That takes minutes and 2 GB of disk."""
 import base64
 import concurrent.futures
 import contextlib
@@ -57,9 +57,13 @@ def write_entries(node, count):
             link.getresponse().read()
 
 
-def store_megabyte(node):
-    """Random bytes, which compression cannot shrink."""
-    return node.request("POST", "/api/v1/transaction/begin", {"customData": base64.b64encode(os.urandom(780000)).decode()})
+def make_random(size):
+    """Compression can hardly shrink it."""
+    return base64.b64encode(os.urandom(size // 4 * 3)).decode()
+
+
+def store_random(node, size=1040000, **fields):
+    return node.request("POST", "/api/v1/transaction/begin", {"customData": make_random(size), "timeoutMs": 0, **fields})
 
 
 def submit(cluster, url, step=(), **fields):
@@ -130,7 +134,8 @@ def cause_wrong_certificate():
         watch.expect_firing("AssentCertificateExpires")
         watch.expect_firing("AssentNodesApart")
         assert re.search("peer_(refused|unreachable).*certificate", leader.read_log())
-        watch.expect_firing("AssentNodeLags", lambda: write_entries(leader, 2600), r"\b1\d{4}\b")
+        write_entries(leader, 10001)
+        watch.expect_firing("AssentNodeLags", shows=r"\b1\d{4}\b")
         for name in "node-1.pem", "node-1-key.pem":
             shutil.copy(cluster.ca.parent / name, other)
         watch.expect_cleared("AssentCertificateExpires", "AssentNodesApart", "AssentNodeLags")
@@ -269,7 +274,7 @@ def cause_slow_disks():
         stall.touch()
         try:
             for _ in range(40):
-                pool.submit(store_megabyte, leader)
+                pool.submit(store_random, leader)
             watch.expect_firing("AssentCommandsQueue")
             watch.expect_firing("AssentDiskStalled", shows="disk")
         finally:
@@ -289,25 +294,28 @@ def cause_full_volume():
         watch = Prometheus(cluster)
         watch.expect_firing("AssentDiskFills")
         watch.expect_firing("AssentDiskFull")
-        assert store_megabyte(node)[0] == 507 and warning in cluster.ctl("status").stderr and "disk_full" in node.read_log()
+        assert store_random(node)[0] == 507 and warning in cluster.ctl("status").stderr and "disk_full" in node.read_log()
         resize("2g")
         watch.expect_cleared("AssentDiskFills", "AssentDiskFull")
-        assert store_megabyte(node)[0] == 200 and warning not in cluster.ctl("status").stderr
+        assert store_random(node)[0] == 200 and warning not in cluster.ctl("status").stderr
 
 
 def cause_snapshot_trouble():
     with Cluster(BUILD, options=["--snapshot-log-entries", "100"]) as cluster:
-        watch, node = Prometheus(cluster), cluster.nodes[0]
-        store_megabyte(node)
-        watch.expect_firing("AssentSnapshotsOften", lambda: write_entries(node, 100))
+        watch, node = Prometheus(cluster, hour_s=3600), cluster.nodes[0]  # snapshots wait for an idle CPU
+        store_random(node, 200000)
+        for taken in range(1, 33):
+            until(lambda taken=taken: write_entries(node, 25) or node.read_metric("raft_snapshots_taken_total") >= taken,
+                  "the next snapshot")
+        watch.expect_firing("AssentSnapshotsOften")
         node.stop()
         shutil.copytree(node.data / "snapshots", cluster.folder / "snapshots")
-        with mount_tmpfs(node.data / "snapshots", "8m") as resize:
+        with mount_tmpfs(node.data / "snapshots", "512k") as resize:
             shutil.copytree(cluster.folder / "snapshots", node.data / "snapshots", dirs_exist_ok=True)
             cluster.options = ["--snapshot-log-mb", "8"]
             cluster.start()
-            for _ in range(45):
-                store_megabyte(node)
+            for _ in range(40):  # all but the first are refused, and only fill the log
+                store_random(node, xid="large")
             watch.expect_firing("AssentSnapshotsFail")
             watch.expect_firing("AssentSnapshotLate")
             assert "snapshot_failed" in node.read_log()
@@ -317,11 +325,14 @@ def cause_snapshot_trouble():
 
 
 def cause_large_state():
-    with Cluster(BUILD, options=["--state-map-gb", "1", "--snapshot-log-mb", "4096"]) as cluster:
+    with Cluster(BUILD, options=["--state-map-gb", "1"]) as cluster:
         watch, node = Prometheus(cluster), cluster.nodes[0]
-        while node.read_metric("state_used_bytes") < 0.81 * 2**30:
-            assert [store_megabyte(node)[0] for _ in range(10)] == [200] * 10
-        watch.expect_firing("AssentStateFills", shows="ACTIVE")
+        cluster.call("PUT", "/business/copies", {"mode": "SAGA", "steps": [{}] * 64})  # each step stores the data
+        for _ in range(1000):
+            if node.read_metric("state_used_bytes") > 0.8 * 2**30:
+                break
+            cluster.call("POST", "/transaction/saga", {"businessType": "copies", "businessData": make_random(60000)})
+        watch.expect_firing("AssentStateFills", shows="COMMITTED")
         node.stop()
         node.start("--state-map-gb", "2")
         node.await_ready()

@@ -24,9 +24,9 @@ class Prometheus:
     """It ends with the cluster.  `cleared` collects the alerts of all instances that have fired and cleared."""
     cleared = set()
 
-    def __init__(self, cluster, ca=None):
+    def __init__(self, cluster, ca=None, hour_s=30):
         self.cluster, self.address, self.fired = cluster, f"127.0.0.1:{free_ports(1)[0]}", {}
-        rules = re.sub(r"for: \w+", "for: 1s", re.sub(r"\[\d+m\]", "[10s]", RULES.replace("[1h]", "[30s]")))
+        rules = re.sub(r"for: \w+", "for: 1s", re.sub(r"\[\d+m\]", "[10s]", RULES.replace("[1h]", f"[{hour_s}s]")))
         job = {"job_name": "assent", "static_configs": [{"targets": cluster.list_addresses()}]}
         if cluster.tls:
             job |= {"scheme": "https", "tls_config": {"ca_file": str(ca or cluster.ca)},
