@@ -453,7 +453,8 @@ def check_repeats(pg, participant):
             status, text = node.request("POST", f"/api/v1/transaction/{path}", body, headers)
             yield status, json.loads(text)["data"]["xid"] if status == 200 else json.loads(text)["error"]["code"]
         response = exchange_natively(cluster, b"\x93\x03\x02" + encode_natively(49, f"open-{era}", "c", url, url, secret))
-        yield (200, "native") if b"branchCount" in response else (409, "BRANCH_EXISTS" if b"other content" in response else response)
+        assert b"branchCount" in response or b"other content" in response, response
+        yield (200, "native") if b"branchCount" in response else (409, "BRANCH_EXISTS")
 
     def repeat_all():
         for era, first in xids.items():
