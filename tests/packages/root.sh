@@ -24,7 +24,7 @@ die() { printf 'wrong: %s\n' "$*" >&2; exit 1; }
 in_root() { chroot "$root" /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C DEBIAN_FRONTEND=noninteractive "$@"; }
 alone() { nsenter --net="$work/net" "$@"; }
 ctl() { alone chroot "$root" /usr/bin/env -i PATH=/usr/bin ASSENT_ENDPOINTS=https://localhost:8080 \
-    ASSENT_CA_FILE=/etc/assent/ca.pem assentctl --token-file /etc/assent/admin-token "$@"; }
+    ASSENT_CA_FILE=/etc/assent/ca.pem assentctl --timeout 120 --token-file /etc/assent/admin-token "$@"; }
 # The shell in the root expands the names of packages.
 apt() { in_root sh -c "apt-get -q -y -o Dpkg::Use-Pty=0 $*" >"$work/apt.log" 2>&1 || { cat "$work/apt.log"; die "apt-get $*"; }; }
 
