@@ -69,18 +69,23 @@ def read_headers(request: Request) -> dict[str, str]:
     return {name[7:].lower(): value for name, value in request.headers.items() if name.lower().startswith("assent-")}
 
 
+def list_targets(request: Request) -> set[str]:
+    """The targets to which the sender may have addressed the request."""
+    prefix = urllib.parse.quote(request.prefix.rstrip("/"), safe=PATH_CHARACTERS)
+    targets = {request.target, prefix + request.target}
+    if request.target.startswith(prefix + "/"):
+        targets.add(request.target.removeprefix(prefix))
+    return targets
+
+
 def verify_signature(request: Request, keys: Sequence[bytes]) -> None:
     headers = read_headers(request)
     parts = dict(part.partition("=")[::2] for part in headers.get("signature", "").split(","))
     signed_ms, given = parts.get("t", ""), parts.get("v3", "")
     if not re.fullmatch(r"[0-9]{1,19}", signed_ms) or not re.fullmatch(r"[0-9a-f]{64}", given):
         raise Refused("the call has no Assent-Signature with v3: set branch-secret on the nodes", 401)
-    prefix = urllib.parse.quote(request.prefix.rstrip("/"), safe=PATH_CHARACTERS)
-    targets = {request.target, prefix + request.target}
-    if request.target.startswith(prefix + "/"):
-        targets.add(request.target.removeprefix(prefix))
     signed = [headers.get(name, "") for name in SIGNED]
-    heads = ("\n".join([signed_ms, request.method, target, *signed, ""]) for target in targets)
+    heads = ("\n".join([signed_ms, request.method, target, *signed, ""]) for target in list_targets(request))
     texts = (head.encode(errors="backslashreplace") + request.body for head in heads)
     digests = (hmac.new(key, text, hashlib.sha256).hexdigest() for text in texts for key in keys)
     if not any(hmac.compare_digest(digest, given) for digest in digests):

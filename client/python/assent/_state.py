@@ -49,3 +49,16 @@ async def await_end(transport: Transport, state: State, deadline: float) -> Stat
         with contextlib.suppress(Error):
             state = await fetch_state(transport, state.xid, max(left, 1))
     return state
+
+
+async def await_descendants(transport: Transport, state: State, deadline: float) -> State:
+    """Wait until the leader has committed the nested transactions, whose outcomes then show in the returned state."""
+    pause = 0.005
+    with contextlib.suppress(Error):
+        while (left := deadline - time.monotonic()) > 0:
+            await sleep(min(pause, left))
+            pause = min(2 * pause, POLL_SECONDS_MAX)
+            tree = await transport.request("GET", f"transaction/{quote(state.xid)}/tree", {}, timeout=max(left, 1))
+            if all(node["status"] != "COMMITTING" for node in tree["nodes"] if node["depth"] > 0):
+                return await fetch_state(transport, state.xid, max(left, 1))
+    return state

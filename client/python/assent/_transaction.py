@@ -10,6 +10,7 @@ A branch is registered before its work begins, so the cluster knows every branch
 """
 
 import contextlib
+import contextvars
 import logging
 import time
 from collections.abc import AsyncIterator, Mapping
@@ -23,7 +24,7 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._local import Local, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._state import POLL_SECONDS_MAX, State, await_end, fetch_state, limit_wait_ms, parse_state
+from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
 Mode = Literal["XA", "AT", "TCC"]
@@ -39,6 +40,9 @@ ESCAPED = (
 )
 
 log = logging.getLogger("assent")
+
+# The innermost block of this thread or task.  A task that outlives the block keeps it.
+current: contextvars.ContextVar["BaseTransaction | None"] = contextvars.ContextVar("assent_transaction", default=None)
 
 
 async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
@@ -112,6 +116,34 @@ class BaseTransaction:
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
         self._released: list[Local] = []
         self._is_open = True
+        timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
+        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
+        self._is_joined = False  # it is that of a request from another service, or a block within that
+        self._outer: BaseTransaction | None = None  # of such a block
+        self._has_children = False
+        self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
+        self._failure = ""  # why it cannot commit
+        self._escape = ""  # why a rollback may not undo everything
+
+    def _expect_child(self, child: object, absence: str) -> None:
+        """The transaction cannot commit until `child` is removed from `_unvoted`."""
+        self._unvoted[child] = absence  # before the check, since another thread may be ending the block
+        if self._failure or not self._is_open:
+            del self._unvoted[child]
+            raise Error("CONFLICT", self._failure or f"the block of {self.xid}, in which this task began, has ended")
+        self._has_children = True
+
+    def _fail(self, reason: str) -> Error:
+        """Prevent the commit, even if the application catches the returned error."""
+        self._failure = self._failure or reason
+        return Error("CONFLICT", reason)
+
+    def _has_member(self, handle: object) -> bool:
+        """Whether it or a block around it has joined this connection of Django, or the one with this alias."""
+        alias = handle if isinstance(handle, str) else getattr(handle, "alias", None)
+        if alias is not None and any(getattr(local.handle, "alias", None) == alias for _, _, local in self._members):
+            return True
+        return self._outer is not None and self._outer._has_member(handle)
 
     def _make_call(self, branch: str, op: str) -> Call:
         namespace = self._transport.namespace
@@ -132,10 +164,12 @@ class BaseTransaction:
         return await post_undecided(self._transport, "transaction/branch", xid=self.xid, branch=branch, **fields)
 
     def _check_escape(self, is_flushed: bool) -> None:
-        """Fail if the application has ended a branch with SQL, and may have committed work afterwards."""
+        """Fail if work may have committed by itself: in a service that did not join, or after SQL ended a branch."""
         for _, resource, local in self._members:
             if local.is_working and (local.is_autocommitting() or (is_flushed and local.database.is_idle())):
-                raise OutcomeUnknown(ESCAPED.format(resource), self.xid)
+                self._escape = ESCAPED.format(resource)
+        if self._escape:
+            raise OutcomeUnknown(self._escape, self.xid)
 
     async def _flush(self, is_nested: bool) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
@@ -149,6 +183,8 @@ class BaseTransaction:
             member.local.check_flushed()
 
     async def _vote(self) -> None:
+        if failure := self._failure or next(iter(self._unvoted.copy().values()), ""):
+            raise Error("CONFLICT", failure)
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
         for _, resource, local in self._members:
@@ -164,9 +200,9 @@ class BaseTransaction:
             else:
                 raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
 
-    async def _commit(self, wait: float) -> None:
+    async def _commit(self, wait: float, is_nested: bool) -> None:
         try:
-            await self._request_commit(wait)
+            await self._request_commit(wait, is_nested)
         except Error as error:  # and nothing else: after OutcomeUnknown or a cancellation it may have committed
             await self._roll_back(error, wait)
             raise
@@ -174,9 +210,9 @@ class BaseTransaction:
         if self.state.status in COMMITTED and self._mode == "XA" and self._members and await self._commit_branches():
             self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
 
-    async def _request_commit(self, wait: float) -> None:
+    async def _request_commit(self, wait: float, is_nested: bool) -> None:
         """Raise Error only if no attempt has committed."""
-        finishes = self._mode == "XA" and bool(self._members)
+        finishes = self._mode == "XA" and bool(self._members) and not is_nested
         try:
             self.state = parse_state(
                 await self._transport.post(
@@ -252,16 +288,24 @@ async def run_global(
 ) -> AsyncIterator[T]:
     if "branches" in fields:  # the commit vouches for every branch at a database
         raise TypeError("a transaction takes no branches at its begin: call join() or register()")
+    previous, child = current.get(), object()
+    outer = previous if previous is not None and previous._is_joined and not fields.get("parent") else None
+    if outer is not None:  # or its work would stay when the calling service rolls back
+        outer._expect_child(child, "a transaction() within the request has failed or is still open")
+        fields = {**fields, "parent": outer.xid}
     tx = kind(transport, await begin_new(transport, "transaction/begin", **fields), guard_table)
-    if fields.get("parent"):  # it ends only with its parent
+    tx._outer, tx._is_joined = outer, outer is not None
+    is_nested = bool(fields.get("parent"))
+    if is_nested:  # it ends only with its parent
         wait = 0
+    current.set(tx)
     try:
         try:
             try:
                 is_flushed = False
                 try:
                     yield tx
-                    await tx._flush(bool(fields.get("parent")))
+                    await tx._flush(is_nested)
                     is_flushed = True
                 finally:
                     tx._check_escape(is_flushed)
@@ -272,11 +316,18 @@ async def run_global(
                     raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                 raise
             deadline = time.monotonic() + wait
-            await tx._commit(wait)
+            await tx._commit(wait, is_nested)
         finally:
             await tx._release()
         tx.state = await await_end(transport, tx.state, deadline)
+        if tx._has_children:
+            tx.state = await await_descendants(transport, tx.state, deadline)
+        if outer is not None:
+            del outer._unvoted[child]
     finally:
+        current.set(previous)  # not reset(): FastAPI leaves a synchronous dependency in another context
+        if outer is not None:
+            outer._escape = outer._escape or tx._escape
         await tx._conclude()
     if tx.state.outcome:
         log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
@@ -289,6 +340,8 @@ class AsyncTransaction(BaseTransaction):
         """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
         if self._mode == "TCC":
             raise ValueError("join() needs the mode XA or AT")
+        if self._outer is not None and self._outer._has_member(connection):
+            return
         is_xa = self._mode == "XA"
         try:
             local = await open_local(connection)

@@ -1,4 +1,4 @@
-"""A FastAPI dependency for participants."""
+"""FastAPI handlers as participants, and as part of a calling service's transaction."""
 
 import functools
 from collections.abc import AsyncIterator
@@ -7,9 +7,10 @@ from typing import Annotated
 import fastapi
 
 from . import Refused, Request
+from ._asgi import JoinMiddleware
 from ._call import read_asgi_target
 
-__all__ = ["Incoming"]
+__all__ = ["Incoming", "JoinMiddleware"]
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:

@@ -1,0 +1,100 @@
+"""The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
+
+from collections.abc import Coroutine, Mapping
+from typing import Any
+
+import anyio
+from starlette.datastructures import Headers, MutableHeaders
+from starlette.responses import PlainTextResponse
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from ._blocking import run
+from ._call import Request, read_asgi_target
+from ._client import AsyncClient, Client
+from ._errors import Refused
+from ._joined import JoinedRequest, Stack
+from ._propagation import TRANSACTION_HEADER, Key, read_keys
+from ._transaction import current
+
+
+class JoinMiddleware:
+    """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged."""
+
+    def __init__(
+        self,
+        app: ASGIApp,
+        *,
+        engines: Mapping[str, Any],
+        client: Client | AsyncClient | None = None,
+        key: Key | None = None,
+    ) -> None:
+        """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
+        client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
+        key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
+        """
+        self._app = app
+        self._keys = read_keys(key)
+        self._engines = dict(engines)
+        kinds = {engine.dialect.is_async for engine in engines.values()}
+        self._client = client or (Client() if False in kinds else AsyncClient())
+        self._is_async = isinstance(self._client, AsyncClient)
+        if kinds - {self._is_async}:
+            raise TypeError(
+                "the engines must all be synchronous, with a Client, or all for asyncio, with an AsyncClient"
+            )
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http" or TRANSACTION_HEADER not in (headers := Headers(scope=scope)):
+            await self._app(scope, receive, send)
+            return
+        prefix = scope.get("app_root_path", scope.get("root_path", ""))
+        request = Request(scope["method"], read_asgi_target(scope), headers, prefix=prefix)
+        joined = JoinedRequest(self._client, self._keys, request)
+        messages: list[Message] = []
+
+        async def keep(message: Message) -> None:
+            messages.append(message)
+
+        async def respond(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                message.setdefault("headers", [])
+                MutableHeaders(scope=message).update(joined.headers)
+            await send(message)
+
+        previous = current.get()
+        try:
+            await self._run(joined.begin(self._join))
+            current.set(joined.tx)  # another thread may have begun it
+            try:
+                await self._app(scope, receive, keep)
+            except BaseException as error:
+                await self._run(joined.roll_back(error))
+                if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
+                    await PlainTextResponse("Internal Server Error", 500)(scope, receive, respond)
+                raise
+            await self._run(
+                joined.finish(next((message["status"] for message in messages if "status" in message), 500))
+            )
+        except Refused as refusal:
+            if not joined.headers:  # the handler's own
+                raise
+            await PlainTextResponse(str(refusal), refusal.status)(scope, receive, respond)
+            return
+        finally:
+            current.set(previous)
+        for message in messages:
+            await respond(message)
+
+    async def _run(self, step: Coroutine[Any, Any, None]) -> None:
+        if self._is_async:
+            await step
+            return
+        # With its own limiter: all threads of the shared one may be waiting for locks that this step releases.
+        with anyio.CancelScope(shield=True):
+            await anyio.to_thread.run_sync(run, step, limiter=anyio.CapacityLimiter(1))
+
+    async def _join(self, tx: Any, before: Stack, after: Stack) -> None:
+        if self._engines:
+            from ._joined_sessions import join_engines
+
+            await join_engines(tx, self._engines, before, after)

@@ -1,0 +1,118 @@
+"""The nested transaction of a request that another service has sent within its own transaction.
+
+    verify the header --- begin --- join the databases --- handler --- 2xx: prepare, vote --- respond
+                                                              '------- otherwise: roll back --- respond
+
+The caller has chosen the xid, so the cluster refuses a repeated request, and one that follows the decision.
+"""
+
+import contextlib
+import re
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
+
+from ._call import Request
+from ._client import AsyncClient, Client
+from ._errors import Error, OutcomeUnknown, Refused
+from ._propagation import REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
+from ._transaction import BaseTransaction, log
+from ._transport import quote
+
+Stack = contextlib.AsyncExitStack[bool | None]
+
+REFUSAL_CHARACTERS_MAX = 500
+WRITE = re.compile(
+    r"(?:\s|/\*.*?\*/|--[^\n]*\n)*+(?:with\b.*?\b)?"
+    r"(?:insert|replace|(?<!for )update|delete|merge|truncate|load|copy|call)\s",
+    re.IGNORECASE | re.DOTALL,
+)
+
+
+def is_write(sql: str) -> bool:
+    return WRITE.match(sql) is not None
+
+
+class UnsuccessfulResponse(Exception):
+    """Its name is the reason of the rollback."""
+
+
+class JoinedRequest:
+    """After `begin()` has returned, call either `finish()` or `roll_back()`.  Add `headers` to any response."""
+
+    tx: BaseTransaction | None = None
+
+    def __init__(self, client: Client | AsyncClient, keys: Sequence[bytes], request: Request) -> None:
+        self.headers: dict[str, str] = {}
+        self._stack = contextlib.AsyncExitStack()
+        self._client = client
+        self._keys = keys
+        self._request = request
+
+    async def begin(self, join: Callable[[Any, Stack, Stack], Awaitable[None]]) -> None:
+        """`join` gets the transaction, a stack that ends before it, and one that ends after it.  Raises Refused."""
+        try:
+            invitation = verify_invitation(self._request, self._keys)
+            await self._check_parent(invitation)
+            block = self._client.transaction(
+                xid=invitation.xid, parent=invitation.parent, timeout_ms=invitation.timeout_ms
+            )
+            async with contextlib.AsyncExitStack() as stack:
+                after = await stack.enter_async_context(contextlib.AsyncExitStack())
+                if isinstance(block, contextlib.AbstractAsyncContextManager):
+                    self.tx = await stack.enter_async_context(block)
+                else:
+                    self.tx = stack.enter_context(block)
+                self.tx._is_joined = True
+                await join(self.tx, stack, after)
+                self._stack = stack.pop_all()
+        except Exception as error:
+            raise self._refuse("cannot join the transaction", error, 409) from error
+
+    async def finish(self, status: int) -> None:
+        """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
+        assert self.tx is not None
+        if not 200 <= status < 300:
+            await self.roll_back(UnsuccessfulResponse())
+            return
+        try:
+            await self._stack.aclose()
+        except Exception as error:
+            raise self._refuse("cannot vote for the commit", error, 500) from error
+        self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
+
+    async def roll_back(self, cause: BaseException) -> None:
+        if self.tx is not None and self.tx._failure:
+            self._explain(self.tx._failure)
+        try:
+            await self._stack.__aexit__(type(cause), cause, cause.__traceback__)
+        except (Error, OutcomeUnknown) as error:
+            self._refuse("rolled back", error, 500)
+
+    async def _check_parent(self, invitation: Invitation) -> None:
+        """An xid with an incarnation can recur: after its retention, and in another namespace or cluster."""
+        if invitation.incarnation:
+            parent = await self._client._transport.request("GET", f"transaction/status/{quote(invitation.parent)}", {})
+            if parent.get("incarnation") != invitation.incarnation:
+                raise Error("TXN_NOT_FOUND", "another transaction has the caller's xid")
+
+    def _explain(self, message: str) -> None:
+        self.headers[REFUSAL_HEADER] = re.sub(r"[^ -~]", "?", message)[:REFUSAL_CHARACTERS_MAX].strip()
+
+    def _refuse(self, what: str, error: Exception, status: int) -> Refused:
+        if isinstance(error, Refused):
+            cause, status = str(error), error.status
+        elif isinstance(error, OutcomeUnknown):
+            cause = error.args[0]
+        elif isinstance(error, Error) and error.code == "TXN_NOT_FOUND":
+            cause = f"{error}; both services must use the same cluster and namespace"
+        elif isinstance(error, Error):
+            cause, status = str(error), 503 if error.code == "UNREACHABLE" else status
+        else:  # its text may contain business data
+            cause, status = f"{type(error).__name__}; see the log of the service", 500
+        message = f"{what}: {cause}"
+        if not isinstance(error, Refused):  # or anybody could fill the log
+            log.warning("%r", message, exc_info=None if isinstance(error, Error | OutcomeUnknown) else error)
+        self._explain(message)
+        if self.tx is not None and self.tx._escape:
+            self.headers[VOTE_HEADER] = f"{self.tx.xid}=heuristic"
+        return Refused(message, status)

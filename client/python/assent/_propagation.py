@@ -1,0 +1,75 @@
+"""The headers that carry a transaction to another service and its vote back (docs/reference/propagation.md)."""
+
+import hashlib
+import hmac
+import os
+import re
+import urllib.parse
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ._call import Request, list_targets
+from ._errors import Refused
+
+TRANSACTION_HEADER = "Assent-Transaction"
+VOTE_HEADER = "Assent-Vote"
+REFUSAL_HEADER = "Assent-Refusal"
+KEY_BYTES_MIN = 32
+TIMEOUT_MS_MAX = 999_999_999
+FORMAT = re.compile(
+    r"(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8}))"
+    r",v1=([0-9a-f]{64})"
+)
+
+Key = str | bytes | Sequence[str | bytes]
+
+
+class Invitation(NamedTuple):
+    """Permits one request to begin the transaction `xid` within `parent`."""
+
+    xid: str
+    parent: str
+    incarnation: str  # of the parent
+    timeout_ms: int
+
+
+def read_keys(key: Key | None) -> list[bytes]:
+    """The first key signs, and all verify."""
+    key = os.environ.get("ASSENT_PROPAGATION_KEY", "") if key is None else key
+    texts = [
+        text.encode() if isinstance(text, str) else text for text in ([key] if isinstance(key, str | bytes) else key)
+    ]
+    keys = [part.strip() for part in b",".join(texts).split(b",")]
+    if any(len(part) < KEY_BYTES_MIN for part in keys):
+        raise ValueError(
+            f"set ASSENT_PROPAGATION_KEY to a secret of at least {KEY_BYTES_MIN} characters that the services share, "
+            "such as the output of: openssl rand -hex 32"
+        )
+    return keys
+
+
+def sign(key: bytes, fields: str, method: str, target: str) -> str:
+    """The target is decoded, because clients, proxies and servers encode it differently."""
+    text = f"assent-join\n{fields}\n{method}\n".encode() + urllib.parse.unquote_to_bytes(target.removesuffix("?"))
+    return hmac.new(key, text, hashlib.sha256).hexdigest()
+
+
+def format_invitation(invitation: Invitation, key: bytes, method: str, target: str) -> str:
+    xid, parent, incarnation, timeout_ms = invitation
+    parent, timeout_ms = urllib.parse.quote(parent, safe=""), max(1, min(timeout_ms, TIMEOUT_MS_MAX))
+    fields = f"xid={xid},parent={parent},incarnation={incarnation},timeoutMs={timeout_ms}"
+    return f"{fields},v1={sign(key, fields, method, target)}"
+
+
+def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
+    parts = FORMAT.fullmatch(request.headers[TRANSACTION_HEADER])
+    if parts is None:
+        raise Refused(f"{TRANSACTION_HEADER} is malformed", 400)
+    fields, xid, parent, incarnation, timeout_ms, given = parts.groups()
+    digests = (sign(key, fields, request.method, target) for target in list_targets(request) for key in keys)
+    if not any(hmac.compare_digest(digest, given) for digest in digests):
+        raise Refused(
+            f"the signature of {TRANSACTION_HEADER} does not match: check the key, and that no proxy rewrites the path",
+            403,
+        )
+    return Invitation(xid, urllib.parse.unquote(parent), incarnation, int(timeout_ms))

@@ -1,0 +1,413 @@
+"""A transaction that follows a request from httpx to FastAPI and Django.  tests/java/chain/ adds Spring and kills."""
+import asyncio
+import concurrent.futures
+import contextlib
+import secrets
+import threading
+import wsgiref.simple_server
+
+import django.conf
+import django.core.asgi
+import django.core.wsgi
+import django.http
+import django.urls
+import fastapi
+import httpx
+import pytest
+import servers
+import sqlalchemy
+import stacks
+from django.db import connections, transaction
+from django.db.models import F
+from processes import until
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
+from stacks import Account, DjangoAccount, resolve
+from test_frameworks import serve_asgi, serve_wsgi
+
+import assent
+import assent.fastapi
+import assent.httpx
+from assent import _joined, _propagation
+
+KEY = "k" * 32
+HEADER = "Assent-Transaction"
+KINDS = ["fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql", "django-wsgi", "django-asgi"]
+
+
+def for_services(*kinds):
+    return pytest.mark.parametrize("service", kinds, indirect=True)
+
+
+class Service:
+    """POST /credit adds to an account and then calls `then`, which a test may replace."""
+
+    def __init__(self, kind, client, server, other):
+        self.kind, self.client, self.server, self.other, self.engine, self.calls = kind, client, server, other, None, 0
+        self.then = lambda handle: None
+
+    def run_hook(self, handle):
+        self.calls += 1
+        return self.then(handle)
+
+    @contextlib.contextmanager
+    def serve_fastapi(self, driver):
+        self.engine = stacks.Connection(driver, self.server).create_engine()
+        self.engine = (stacks.create_async_engine if driver == "asyncpg" else sqlalchemy.create_engine)(
+            self.engine.url, poolclass=sqlalchemy.NullPool, connect_args={"ssl_disabled": True} if driver == "pymysql" else {})
+        app = fastapi.FastAPI()
+        client = assent.AsyncClient(self.nodes, namespace="shop") if driver == "asyncpg" else self.client
+        app.add_middleware(assent.fastapi.JoinMiddleware, engines={self.server.name: self.engine}, client=client,
+                           key=["o" * 32, KEY])
+
+        def open_session():
+            with orm.Session(self.engine) as session, session.begin():  # commits after the handler's response
+                yield session
+
+        def credit(id: str, amount: int, session=fastapi.Depends(open_session)):
+            session.get(Account, id).balance += amount
+            return self.run_hook(session)
+
+        async def credit_async(id: str, amount: int):
+            async with AsyncSession(self.engine) as session:
+                (await session.get(Account, id)).balance += amount
+                await session.commit()
+                return await resolve(self.run_hook(session))
+
+        app.post("/credit")(credit_async if driver == "asyncpg" else credit)
+        with serve_asgi(app) as url:
+            yield url
+
+    @contextlib.contextmanager
+    def serve_django(self, interface):
+        def credit(request):
+            account = DjangoAccount.objects.using("joined").filter(id=request.GET["id"])
+            with transaction.atomic("joined"):
+                account.update(balance=F("balance") + int(request.GET["amount"]))
+            return self.run_hook("joined") or django.http.HttpResponse()
+
+        with pytest.MonkeyPatch.context() as patch:
+            for alias, server in ("joined", self.server), ("other", self.other):
+                backend = "postgresql" if server.name == "postgresql" else "mysql"
+                settings = {"ENGINE": f"django.db.backends.{backend}", "HOST": "127.0.0.1", "PORT": server.port,
+                            "USER": server.user, "NAME": server.database, "ATOMIC_REQUESTS": alias == "joined"}
+                patch.setitem(connections.settings, alias, connections.configure_settings({"default": settings})["default"])
+            for name, value in {"ROOT_URLCONF": (django.urls.path("credit", credit),), "ASSENT_CLIENT": self.client,
+                                "MIDDLEWARE": ["assent.django.JoinMiddleware"], "ASSENT_PROPAGATION_KEY": KEY,
+                                "ASSENT_DATABASES": {self.server.name: "joined"}}.items():
+                patch.setattr(django.conf.settings, name, value, raising=False)
+            with (serve_asgi(django.core.asgi.get_asgi_application(), root_path="/bank") if interface == "asgi" else
+                  serve_wsgi(wsgiref.simple_server.make_server, django.core.wsgi.get_wsgi_application(), "")) as url:
+                yield url
+
+    def respond(self, status):
+        return fastapi.Response(status_code=status) if self.engine else django.http.HttpResponse(status=status)
+
+
+@pytest.fixture(scope="module")
+def client(assent_node):
+    with assent.Client(assent_node.url, namespace="shop", timeout=90) as client:
+        yield client
+
+
+@pytest.fixture
+def service(request, assent_node, client, resources):
+    framework, variant = request.param.split("-")
+    service = Service(request.param, client, *(resources[::-1] if variant in ("pymysql", "wsgi") else resources))
+    service.nodes = assent_node.url
+    with getattr(service, f"serve_{framework}")(variant) as service.url:
+        yield service
+
+
+def create_http(url, key=KEY, kind=httpx.Client, **options):
+    return assent.httpx.intercept(kind(base_url=url, trust_env=False, verify=False, timeout=90, **options), key=key)
+
+
+class Caller:
+    """Debits an account in the database that the service does not use."""
+
+    def __init__(self, client, service):
+        self.client, self.service, self.account = client, service, secrets.token_hex(8)
+        for server in service.other, service.server:
+            server.run("insert into account values (%s, 100)", [self.account])
+        self.connection, self.http, self.sent = service.other.connect(), create_http(service.url), []
+        self.http.event_hooks["request"] = [self.sent.append]
+
+    @contextlib.contextmanager
+    def debit(self, **fields):
+        with self.client.transaction(wait=90, **fields) as self.tx:
+            self.tx.join(self.service.other.name, self.connection)
+            servers.execute(self.connection, f"update account set balance = balance - 25 where id = '{self.account}'")
+            yield self.tx
+
+    def credit(self, amount=25, http=None, **options):
+        return (http or self.http).post("/credit", params={"id": self.account, "amount": amount, "note": "é +/%"}, **options)
+
+    def repeat(self, request=None):
+        with httpx.Client(trust_env=False, verify=False, timeout=90) as plain:
+            return plain.send(request or self.sent[-1])
+
+    def read_balances(self):
+        return self.service.other.balance(self.account), self.service.server.balance(self.account)
+
+    def check_rollback(self, credited=100):
+        assert self.client.state(self.tx.xid, wait=90).status == "ROLLED_BACK"
+        until(lambda: not self.service.server.list_prepared(), "the service has no prepared branch")
+        assert self.read_balances() == (100, credited)
+
+    def check_refusal(self, message):
+        """The application ignores the response."""
+        with pytest.raises(assent.Error, match=message), self.debit():
+            self.credit()
+        self.check_rollback()
+
+
+@pytest.fixture
+def caller(client, service):
+    caller = Caller(client, service)
+    with caller.http, contextlib.closing(caller.connection):
+        yield caller
+
+
+@for_services(*KINDS)
+def test_the_work_commits_and_rolls_back_with_the_caller(caller):
+    with pytest.raises(KeyError), caller.debit():
+        assert caller.credit().status_code == 200
+        raise KeyError
+    caller.check_rollback()
+    assert caller.repeat().status_code == 409
+    with caller.debit(xid=f"订单 {caller.account}") as tx:
+        caller.credit()
+        assert caller.read_balances() == (100, 100)
+        assert "exists and is PREPARING" in caller.repeat().text
+    assert (tx.state.status, tx.state.outcome, caller.read_balances()) == ("COMMITTED", "", (75, 125))
+    assert (caller.repeat().status_code, caller.service.calls) == (409, 2)
+    assert caller.credit(1).status_code == 200 and HEADER not in caller.sent[-1].headers
+    until(lambda: caller.read_balances() == (75, 126), "a request outside a transaction has committed by itself")
+
+
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")
+def test_a_failure_that_the_caller_ignores_rolls_both_back(caller, service):
+    for status in 404, 303:
+        service.then = lambda _: service.respond(status)
+        caller.check_refusal(f"/credit has responded with {status}")
+    service.then = lambda _: 1 / 0
+    caller.check_refusal("responded with 500")
+    with pytest.raises(assent.Error, match="responded with 500"), caller.debit():
+        assert caller.credit(-500).status_code == 500  # violates a constraint
+    caller.check_rollback()
+
+
+@for_services("fastapi-psycopg", "django-asgi")
+def test_only_a_signed_header_joins(caller, service, client):
+    with client.transaction() as tx:
+        invitation = _propagation.Invitation(f"xa-{secrets.token_hex(16)}", tx.xid, "", 60000)
+        target = f"/credit?id={caller.account}&amount=1"
+        signed = _propagation.format_invitation(invitation, KEY.encode(), "POST", target)
+        for header, sent_to, status in [
+                (tx.xid, target, 400), ("", target, 400), (signed.rpartition(",")[0], target, 400),
+                (_propagation.format_invitation(invitation, b"x" * 32, "POST", target), target, 403),
+                (signed.replace("60000", "60001"), target, 403), (signed, target + "0", 403)]:
+            request = httpx.Request("POST", service.url + sent_to, headers={HEADER: header})
+            assert caller.repeat(request).status_code == status
+        assert client.request("GET", f"transaction/status/{tx.xid}")["nestedCount"] == 0
+    late = caller.repeat(httpx.Request("POST", service.url + target, headers={HEADER: signed}))
+    assert (late.status_code, service.calls) == (409, 0) and "TXN_DECIDED" in late.text
+    with create_http(service.url, "x" * 32) as caller.http:
+        caller.check_refusal("403: .* check the key")
+
+
+@for_services("fastapi-psycopg")
+def test_a_caller_in_another_namespace_cannot_join_a_namesake(caller, client, assent_client):
+    with client.transaction(xid=caller.account):
+        for xid in None, caller.account:
+            with pytest.raises(assent.Error, match="same cluster and namespace"), assent_client.transaction(xid=xid):
+                caller.credit()
+    assert caller.service.calls == 0
+
+
+@for_services("fastapi-psycopg")
+def test_a_lost_response_rolls_back_and_is_not_retried(caller, service):
+    proxy = servers.Proxy(service.url)
+    proxy.lose_responses("/credit", 1)
+    with servers.serve(proxy) as url, proxy.http, create_http(url) as http:
+        with pytest.raises(assent.Error, match="has failed with RemoteProtocolError"), caller.debit():
+            with pytest.raises(httpx.TransportError):
+                caller.credit(http=http)
+            with pytest.raises(assent.Error):
+                caller.credit(http=http)
+    assert service.calls == 1
+    caller.check_rollback()
+
+
+@for_services("fastapi-asyncpg")
+def test_a_request_that_outlasts_the_decision_has_no_effect(caller, service, assent_node):
+    entered, decided = threading.Event(), threading.Event()
+    service.then = lambda _: entered.set() or asyncio.to_thread(decided.wait, 120)
+
+    async def main():
+        async with assent.AsyncClient(assent_node.url, namespace="shop") as client, \
+                create_http(service.url, kind=httpx.AsyncClient) as http:
+            with pytest.raises(assent.Error, match="still in progress"):
+                async with client.transaction() as caller.tx:
+                    slow = asyncio.create_task(caller.credit(http=http))
+                    late = asyncio.create_task(credit_later(http))
+                    assert await asyncio.to_thread(entered.wait, 120)
+            decided.set()
+            assert "cannot vote" in (await slow).text
+            with pytest.raises(assent.Error, match="has ended|responded"):
+                await late
+            async with client.transaction(wait=90):
+                await caller.credit(1, http)
+
+    async def credit_later(http):
+        await asyncio.to_thread(decided.wait, 120)
+        await caller.credit(http=http)
+
+    asyncio.run(main())
+    assert (caller.read_balances(), service.calls) == ((100, 101), 2)
+
+
+@for_services("django-wsgi")
+def test_a_service_that_does_not_join_is_reported_through_the_chain(caller, service):
+    with servers.serve(lambda request: (200, b"")) as url, create_http(url) as plain:
+        with pytest.raises(assent.OutcomeUnknown, match="has not joined"), caller.debit():
+            with pytest.raises(assent.OutcomeUnknown):
+                plain.post("/")
+        caller.check_rollback()
+        service.then = lambda _: plain.post("/")
+        with pytest.raises(assent.OutcomeUnknown, match="may have been committed"), caller.debit():
+            caller.credit()
+        caller.check_rollback()
+
+
+def test_other_hosts_get_no_header(client):
+    seen = {}
+
+    def respond(request):
+        seen[str(request.url)] = HEADER in request.headers
+        return httpx.Response(307, headers={"Location": "http://third/"}) if HEADER in request.headers else httpx.Response(200)
+
+    others = ["http://bank/api2", "http://bank:81/api/", "https://bank/api/", "http://bank.third/api/", "http://third/api"]
+    with create_http("http://bank/api", transport=httpx.MockTransport(respond), follow_redirects=True) as http:
+        with pytest.raises(assent.Error, match="responded with 307"), client.transaction():
+            for url in others:
+                http.get(url, headers={HEADER: "copied from an incoming request"})
+            http.get("http://BANK:80/api/pay")
+    assert seen == dict.fromkeys(others, False) | {"http://bank/api/pay": True}
+
+
+@for_services("fastapi-psycopg")
+def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
+    elsewhere = stacks.Connection("pymysql", service.other).create_engine()
+
+    def run_statement(engine, sql):
+        with contextlib.suppress(assent.Error), engine.begin() as connection:
+            connection.execute(sqlalchemy.text(sql))
+
+    def use_second_session(_):
+        with contextlib.suppress(assent.Error), orm.Session(service.engine) as second:
+            second.connection()
+
+    for service.then, message in [
+            (lambda _: run_statement(elsewhere, "insert into account values ('outside', 0)"), "would commit outside"),
+            (lambda _: run_statement(service.engine, "select 1"), "would commit outside"),
+            (use_second_session, "two sessions"),
+            (lambda session: sqlalchemy.event.listen(session, "after_commit", print), "after_commit")]:
+        caller.check_refusal(message)
+    assert not service.other.run("select 1 from account where id = 'outside'")
+    elsewhere.dispose()
+
+
+@for_services("fastapi-asyncpg")
+def test_a_session_keeps_its_commits_and_rollbacks(caller, service):
+    async def go_on(session):
+        (await session.get(Account, caller.account)).balance += 1
+        await session.flush()
+        await session.rollback()
+        forgotten = AsyncSession(service.engine)
+        (await forgotten.get(Account, caller.account)).balance += 2
+        await forgotten.flush()
+
+    service.then = go_on
+    with caller.debit():
+        caller.credit()
+    assert caller.read_balances() == (75, 125)
+
+
+@for_services("django-asgi")
+def test_what_django_would_commit_by_itself_is_refused(caller, service):
+    for service.then, message in [
+            (lambda _: DjangoAccount.objects.using("other").create(id="outside", balance=0), "write to 'other'"),
+            (lambda alias: transaction.on_commit(print, alias), "cannot run hooks")]:
+        caller.check_refusal(message)
+    assert not service.other.run("select 1 from account where id = 'outside'")
+
+
+@for_services("django-wsgi")
+def test_a_block_in_a_handler_is_nested_in_the_request(caller, service, client):
+    def create_account(alias, fails=False):
+        with contextlib.suppress(KeyError), client.transaction() as tx:
+            tx.join(service.server.name, alias)  # the request has joined it
+            tx.join(service.other.name, "other")
+            DjangoAccount.objects.using("other").create(id=caller.account + "+", balance=0)
+            DjangoAccount.objects.using(alias).filter(id=caller.account).update(balance=F("balance") + 1)
+            if fails:
+                raise KeyError
+
+    def is_created():
+        return bool(service.other.run("select 1 from account where id = %s", [caller.account + "+"]))
+
+    service.then = lambda alias: create_account(alias, fails=True)
+    caller.check_refusal("within the request has failed")
+    service.then = create_account
+    with pytest.raises(KeyError), caller.debit():
+        assert caller.credit().status_code == 200
+        raise KeyError
+    caller.check_rollback()
+    assert not is_created()
+    with caller.debit():
+        caller.credit()
+    assert caller.read_balances() == (75, 126) and is_created()
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_an_outbox_message_follows_the_callers_decision(caller, service, client):
+    outbox, xids, received = assent.Outbox(client, service.server.name), [], []
+    with servers.serve(lambda request: received.append(request.body) or (200, b"")) as url:
+        service.then = lambda handle: xids.append(outbox.send(handle, url, len(xids), key=caller.account))
+        with pytest.raises(KeyError), caller.debit():
+            assert caller.credit().status_code == 200
+            raise KeyError
+        with caller.debit():
+            caller.credit()
+        assert [client.state(xid, wait=90).status for xid in xids] == ["ROLLED_BACK", "COMMITTED"]
+    assert (received, caller.read_balances()) == ([b"1"], (75, 125))
+
+
+def test_a_block_may_end_in_another_thread(client):
+    """As that of a synchronous dependency of FastAPI does."""
+    block = client.transaction()
+    with concurrent.futures.ThreadPoolExecutor(1) as first, concurrent.futures.ThreadPoolExecutor(1) as second:
+        tx = first.submit(block.__enter__).result()
+        second.submit(block.__exit__, None, None, None).result()
+    assert tx.state.status == "COMMITTED"
+
+
+def test_settings_are_checked(monkeypatch, client):
+    monkeypatch.delenv("ASSENT_PROPAGATION_KEY", raising=False)
+    for key in None, "short", [], f"{KEY},":
+        with pytest.raises(ValueError, match="ASSENT_PROPAGATION_KEY"):
+            assent.fastapi.JoinMiddleware(None, engines={}, client=client, key=key)
+    for url in "", "bank:80", "http://*.example":
+        with pytest.raises(ValueError, match="not the URL of a service"):
+            create_http(url)
+    with pytest.raises(TypeError, match="AsyncClient"):
+        engines = {"bank": stacks.create_async_engine("postgresql+asyncpg://")}
+        assent.fastapi.JoinMiddleware(None, engines=engines, client=client, key=KEY)
+
+
+def test_writes_are_told_from_reads():
+    writes = ["/* a */ -- b\n INSERT into t values (1)", "with a as (select 1) update t set x = 1", "delete\nfrom t"]
+    reads = ["select update_time from t for update", "with a as (select 1) select * from a for update skip locked", "savepoint s"]
+    assert [_joined.is_write(sql) for sql in writes + reads] == [True] * 3 + [False] * 3
