@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentClient;
 import assent.jta.internal.OpenManagers;
+import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
@@ -111,6 +112,22 @@ public final class AssentJta
         requireTransaction().setIsolation(level);
     }
 
+    /**
+     * Like {@link #setTransactionIsolation} in the transaction of a request from another service, whose handler could not
+     * choose the level at the begin. It does nothing in any other transaction.
+     */
+    public void setJoinedIsolation(int level) {
+        GlobalTransaction transaction = activeTransaction();
+        if (transaction != null && transaction.completion.isNested() && !Objects.equals(transaction.isolation(), level)) {
+            try {
+                setTransactionIsolation(level);
+            } catch (IllegalStateException e) {
+                transaction.delegate.setRollbackOnly(e);
+                throw e;
+            }
+        }
+    }
+
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
     @Override
     public void close() {
@@ -125,12 +142,16 @@ public final class AssentJta
 
     @Override
     public void begin() throws NotSupportedException, SystemException {
+        begin(Objects.requireNonNullElse(threadTimeout.get(), defaultTimeout), null);
+    }
+
+    /** {@code nestedBegin} is the cluster's response to the begin of a nested transaction, or null for any other. */
+    void begin(Duration timeout, JsonNode nestedBegin) throws NotSupportedException, SystemException {
         if (timers.isShutdown()) {
             throw new SystemException("the transaction manager is closed");
         }
-        Duration timeout = Objects.requireNonNullElse(threadTimeout.get(), defaultTimeout);
         TransactionImpl delegate = (TransactionImpl) geronimo.begin(timeout.toMillis() + GERONIMO_SLACK_MS);
-        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout));
+        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nestedBegin));
     }
 
     @Override
@@ -233,6 +254,10 @@ public final class AssentJta
 
     AssentClient client() {
         return client;
+    }
+
+    Duration defaultTimeout() {
+        return defaultTimeout;
     }
 
     Recovery recovery() {

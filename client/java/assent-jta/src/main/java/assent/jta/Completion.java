@@ -28,7 +28,9 @@ import javax.transaction.xa.XAResource;
  *
  * <pre>
  * at most one branch wrote:  it commits in one phase
- * several wrote:             register, prepare, the cluster decides, commit, report
+ * several wrote, or another
+ * service was called:        register, prepare, the cluster decides, commit, report
+ * it is nested:              register, prepare, vote; the leader finishes the branches
  * </pre>
  *
  * <p>Before the cluster is asked to commit, any error rolls back. Afterwards only its answer does.
@@ -44,21 +46,32 @@ final class Completion {
     private final AssentJta jta;
     private final AssentClient client;
     /** The cluster gives an xid of this form no incarnation, so branches can be named before it knows them. */
-    private final String xid = makeXid();
+    private final String xid;
+    private final boolean nested;
+    private final Children children;
     private final long deadline;
     private final List<Branch> branches = new CopyOnWriteArrayList<>();
     private List<Branch> registered = List.of();
     private String incarnation = "";
     private boolean begun;
+    /** The cluster has confirmed the begin. */
+    private boolean known;
 
-    Completion(AssentJta jta, Duration timeout) {
+    /** {@code nestedBegin} is the cluster's response to the begin of a nested transaction, or null for any other. */
+    Completion(AssentJta jta, Duration timeout, JsonNode nestedBegin) {
         this.jta = jta;
         this.client = jta.client();
+        this.nested = nestedBegin != null;
+        this.xid = nested ? nestedBegin.path("xid").asText() : makeXid();
+        this.incarnation = nested ? nestedBegin.path("incarnation").asText() : "";
+        this.begun = nested;
+        this.known = nested;
+        this.children = new Children(client, xid);
         this.deadline = System.nanoTime() + timeout.toNanos();
     }
 
     /** 32 bits of the time in seconds, so that the indexes of xids grow at one place, and 96 random bits. */
-    private static String makeXid() {
+    static String makeXid() {
         byte[] bytes = new byte[16];
         RANDOM.nextBytes(bytes);
         ByteBuffer.wrap(bytes).putInt((int) (System.currentTimeMillis() / 1000));
@@ -67,6 +80,23 @@ final class Completion {
 
     String xid() {
         return xid;
+    }
+
+    boolean isNested() {
+        return nested;
+    }
+
+    Children children() {
+        return children;
+    }
+
+    /** Begins the transaction at the cluster, unless that has happened. Returns its incarnation, which may be empty. */
+    String ensureBegun() {
+        if (!known) {
+            incarnation = begin(List.of()).path("incarnation").asText();
+            known = true;
+        }
+        return incarnation;
     }
 
     List<Branch> branches() {
@@ -80,8 +110,8 @@ final class Completion {
     Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws XAException {
         JsonNode registration = resource.awaitRegistration();
         boolean local = registration.isMissingNode();
-        if (!local && incarnation.isEmpty() && BranchId.needsIncarnation(client.namespace(), xid)) {
-            incarnation = begin(List.of()).path("incarnation").asText();
+        if (!local && BranchId.needsIncarnation(client.namespace(), xid)) {
+            ensureBegun();
         }
         String name = (branches.size() < 9 ? "0" : "") + (branches.size() + 1);
         BranchId id = local ? BranchId.composeLocal(xid, name)
@@ -101,8 +131,9 @@ final class Completion {
         List<Branch> writers = new ArrayList<>();
         List<Branch> readers = new ArrayList<>();
         try {
+            children.requireVotes();
             vote(writers, readers);
-            if (writers.size() > 1) {
+            if (needsTwoPhases(writers)) {
                 register(writers);
                 for (Branch branch : writers) {
                     branch.prepare();
@@ -117,7 +148,10 @@ final class Completion {
         boolean committed = false;
         List<Exception> refusals = new ArrayList<>();
         try {
-            if (writers.size() > 1) {
+            if (nested) {
+                decide();
+                registered.forEach(this::leaveToLeader);
+            } else if (needsTwoPhases(writers)) {
                 decide();
                 commitPrepared();
             } else {
@@ -132,6 +166,17 @@ final class Completion {
         if (!refusals.isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource that seemed read-only refused", refusals.get(0));
         }
+        if (!nested && !children.isEmpty() && !children.awaitCommit().isEmpty()) {
+            throw error(XAException.XA_HEURMIX, "was committed, but a resource of another service may have rolled back", null);
+        }
+    }
+
+    private boolean spansServices() {
+        return nested || !children.isEmpty();
+    }
+
+    private boolean needsTwoPhases(List<Branch> writers) {
+        return writers.size() > 1 || spansServices();
     }
 
     /**
@@ -166,10 +211,11 @@ final class Completion {
             client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
             report(endings);
         };
-        if (begun && found.isEmpty()) {
+        boolean urgent = !found.isEmpty() || !children.isEmpty(); // other services hold locks, or may still receive a request
+        if (begun && !urgent) {
             jta.sendLater(tell);
         }
-        boolean recorded = found.isEmpty() || !begun || attempt(tell);
+        boolean recorded = !begun || !urgent || attempt(tell) || found.isEmpty();
         endings.forEach((branch, ending) -> {
             branch.forgetAfter(recorded ? branch.error() : null);
             branch.release(branch.error() == null);
@@ -178,13 +224,17 @@ final class Completion {
             return error(XAException.XA_HEURMIX, "was rolled back, but the application had ended the local transaction at "
                     + escaped.resource.name() + " by itself, and may have committed part of the work", cause);
         }
+        if (children.escape() != null) {
+            return error(XAException.XA_HEURMIX, "was rolled back, but work outside it may have been committed: "
+                    + children.escape(), cause);
+        }
         return found.isEmpty() ? error(XAException.XA_RBROLLBACK, "was rolled back", cause)
                 : error(XAException.XA_HEURMIX, "was rolled back, but a resource decided otherwise", cause);
     }
 
     private void vote(List<Branch> writers, List<Branch> readers) throws XAException, SQLException {
         List<Branch> serializable = new ArrayList<>();
-        boolean hasWriter = false;
+        boolean hasWriter = spansServices();
         for (Branch branch : branches) {
             hasWriter |= branch.lease == null || branch.lease.countsAsWriter();
         }
@@ -193,15 +243,15 @@ final class Completion {
             Pool.Vote vote = branch.lease == null ? Pool.Vote.WROTE : branch.lease.vote(guard, xid, branch.id.bqual());
             (vote == Pool.Vote.WROTE ? writers : vote == Pool.Vote.READ ? readers : serializable).add(branch);
         }
-        if (writers.isEmpty() && !readers.isEmpty()) { // so that an error of its commit is reported
+        if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }
         for (Branch branch : writers) {
-            if (writers.size() > 1 && branch.id.isLocal()) {
+            if (needsTwoPhases(writers) && branch.id.isLocal()) {
                 throw new IllegalStateException(branch.resource.name() + " cannot commit together with another resource, because "
                         + branch.resource.explainMissingRegistration());
             }
-            if (writers.size() > 1 && branch.lease != null && !branch.application) {
+            if (needsTwoPhases(writers) && branch.lease != null && !branch.application) {
                 branch.lease.verifyRole();
                 branch.lease.writeGuardRow(xid, branch.id.bqual());
             }
@@ -238,7 +288,7 @@ final class Completion {
         }
         registered = writers;
         String expected = null;
-        if (incarnation.isEmpty()) {
+        if (!known) {
             expected = begin(plans).path("preparedIds").path(writers.get(0).id.bqual()).asText();
         } else {
             for (Map<String, Object> plan : plans) {
@@ -254,11 +304,11 @@ final class Completion {
         }
     }
 
-    /** Returns if the decision is to commit. */
+    /** Returns if the decision is to commit, or the vote of a nested transaction is recorded. */
     private void decide() throws XAException {
         AssentException failure;
         try {
-            client.post("/transaction/commit", Map.of("xid", xid, "prepared", true, "finishMs", FINISH_MS), null);
+            client.post("/transaction/commit", Map.of("xid", xid, "prepared", true, "finishMs", nested ? 0 : FINISH_MS), null);
             return;
         } catch (AssentException e) {
             failure = e;
@@ -337,6 +387,15 @@ final class Completion {
             jta.recovery().adopt(branch);
         } else {
             branch.release(false);
+        }
+    }
+
+    /** After the vote of a nested transaction. A PostgreSQL session is free as soon as its branch is prepared. */
+    private void leaveToLeader(Branch branch) {
+        if (!branch.application && branch.lease != null && branch.lease.isPostgresql()) {
+            branch.release(true);
+        } else {
+            handOver(branch);
         }
     }
 

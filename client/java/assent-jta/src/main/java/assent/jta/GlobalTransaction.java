@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.jta.Statistics.Outcome;
+import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.RollbackException;
@@ -34,11 +35,13 @@ final class GlobalTransaction implements Transaction {
     private volatile XAException incompleteRollback;
     private volatile boolean expired;
     private volatile boolean uncertain;
+    /** It is nested and has voted, so this process does not learn its outcome. */
+    private volatile boolean voted;
 
-    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout) throws SystemException {
+    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, JsonNode nestedBegin) throws SystemException {
         this.jta = jta;
         this.delegate = delegate;
-        this.completion = new Completion(jta, timeout);
+        this.completion = new Completion(jta, timeout, nestedBegin);
         try {
             delegate.enlistResource(new OnlyResource());
         } catch (RollbackException e) {
@@ -104,7 +107,7 @@ final class GlobalTransaction implements Transaction {
     @Override
     public int getStatus() {
         int status = delegate.getStatus();
-        return uncertain && status == Status.STATUS_ROLLEDBACK ? Status.STATUS_UNKNOWN : status;
+        return voted || uncertain && status == Status.STATUS_ROLLEDBACK ? Status.STATUS_UNKNOWN : status;
     }
 
     @Override
@@ -211,7 +214,8 @@ final class GlobalTransaction implements Transaction {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
                 completion.commit(GlobalTransaction.this::stopTimer);
-                outcome = Outcome.COMMITTED;
+                voted = completion.isNested();
+                outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;
             } catch (XAException e) {
                 uncertain = e.errorCode == XAException.XAER_RMFAIL || e.errorCode == XAException.XA_HEURMIX;
                 outcome = classify(e);

@@ -167,6 +167,10 @@ final class Pool {
             }
         }
 
+        boolean isPostgresql() {
+            return session.isPostgresql();
+        }
+
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */
         boolean countsAsWriter() {
             return !session.isPostgresql();

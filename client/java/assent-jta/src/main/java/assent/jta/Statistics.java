@@ -6,7 +6,7 @@ import java.util.concurrent.atomic.LongAdder;
 /** The counters of one transaction manager. */
 final class Statistics {
     /** How a transaction has ended, as far as this process knows. */
-    enum Outcome { COMMITTED, ROLLED_BACK, HEURISTIC, UNKNOWN }
+    enum Outcome { COMMITTED, ROLLED_BACK, HEURISTIC, UNKNOWN, VOTED }
 
     final LongAdder active = new LongAdder();
     final LongAdder timeouts = new LongAdder();

@@ -33,7 +33,7 @@ import org.springframework.util.ClassUtils;
  */
 @AutoConfiguration(beforeName = {BootClasses.JTA_3, BootClasses.JTA_4, BootClasses.XA_3, BootClasses.XA_4,
     BootClasses.DATA_SOURCE_3, BootClasses.DATA_SOURCE_4, BootClasses.LOCAL_MANAGER_3, BootClasses.LOCAL_MANAGER_4})
-@Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class})
+@Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class, PropagationConfiguration.class})
 public class AssentAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean

@@ -37,12 +37,16 @@ record AssentProperties(
         @DefaultValue("jms") String jmsResource,
         String datasourceResource,
         String outboxResource,
+        @DefaultValue Propagation propagation,
         @DefaultValue Map<String, Database> datasources) {
 
     private static final String DATASOURCES = "assent.datasources";
     private static final Pattern VARIABLE = Pattern.compile("ASSENT_DATASOURCES_([A-Z0-9_]+?)_"
             + "(?:URL|USERNAME|PASSWORD|MAX_?CONNECTIONS|PRIMARY|XA_?DATA_?SOURCE_?CLASS_?NAME|PROPERTIES_.+)",
             Pattern.CASE_INSENSITIVE);
+
+    record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join) {
+    }
 
     record Database(
             String url,

@@ -1,0 +1,237 @@
+package assent.jta;
+
+import assent.client.AssentClient;
+import assent.client.AssentException;
+import assent.client.OutcomeUnknownException;
+import com.fasterxml.jackson.databind.JsonNode;
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.HeuristicRollbackException;
+import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.SystemException;
+import java.lang.System.Logger.Level;
+import java.net.URI;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.function.UnaryOperator;
+
+/**
+ * Carries the transactions of an {@link AssentJta} across HTTP requests, for any client and server framework.
+ *
+ * <pre>
+ * caller   beginCall() --- Assent-Transaction ---&gt; join()          called service
+ *          Call.end()  &lt;------ Assent-Vote ------- Joined.vote()
+ * </pre>
+ *
+ * <p>The caller chooses the xid of the nested transaction, so the cluster refuses a repeated request, and one that follows
+ * the decision.
+ */
+public final class AssentPropagation {
+    public static final String TRANSACTION_HEADER = "Assent-Transaction";
+    public static final String VOTE_HEADER = "Assent-Vote";
+    public static final String REFUSAL_HEADER = "Assent-Refusal";
+    private static final int KEY_BYTES_MIN = 32;
+
+    private final AssentJta jta;
+    private final List<byte[]> keys;
+
+    /** {@code keys} are secrets that the services share. The first one signs, and all verify. */
+    public AssentPropagation(AssentJta jta, List<String> keys) {
+        this.jta = jta;
+        this.keys = keys.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
+        if (keys.isEmpty() || this.keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
+            throw new IllegalArgumentException("assent.propagation.key: set it to a secret of at least " + KEY_BYTES_MIN
+                    + " characters that the services share, such as the output of: openssl rand -hex 32");
+        }
+    }
+
+    /** Whether a request of this thread would belong to a transaction. */
+    public boolean hasTransaction() {
+        return jta.activeTransaction() != null;
+    }
+
+    /** Whether {@code header} is that of a call which this thread has begun and not ended. */
+    public boolean isCalling(String header) {
+        GlobalTransaction transaction = jta.activeTransaction();
+        return header != null && transaction != null && !transaction.delegate.getRollbackOnly()
+                && transaction.completion.children().awaitsVote(header);
+    }
+
+    /** Marks the thread's transaction for rollback, and returns an exception with this reason. */
+    public RuntimeException refuseCall(String reason) {
+        AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
+        markForRollback(requireTransaction(), refusal);
+        return refusal;
+    }
+
+    /** Call it in a transaction, before sending a request to a service that joins. An error marks it for rollback. */
+    public Call beginCall(String method, URI uri) {
+        GlobalTransaction transaction = requireTransaction();
+        if (transaction.delegate.getRollbackOnly()) {
+            throw new AssentException("CONFLICT", "transaction " + transaction + " can only roll back, so it sends no more "
+                    + "requests: repeat the entire transaction", null);
+        }
+        try {
+            return new Call(transaction, method, URI.create(uri.toASCIIString()));
+        } catch (RuntimeException e) {
+            markForRollback(transaction, e);
+            throw e instanceof OutcomeUnknownException ? new AssentException("UNREACHABLE", e.getMessage(), null) : e;
+        }
+    }
+
+    /**
+     * Verifies the header and gives this thread a transaction that is nested in the caller's.
+     *
+     * @param targets the request's path and query, still percent-encoded, in each form that the caller may have used
+     */
+    public Joined join(String header, String method, List<String> targets) throws JoinException {
+        Invitation invitation = Invitation.verify(header, keys, method, targets);
+        Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout().toMillis()));
+        try {
+            jta.begin(timeout, beginNested(invitation, timeout));
+            return new Joined(requireTransaction());
+        } catch (AssentException e) {
+            String hint = e.code().equals("TXN_NOT_FOUND") ? "; both services must use the same cluster and namespace" : "";
+            int status = e.code().equals("UNREACHABLE") || e instanceof OutcomeUnknownException ? 503 : 409;
+            throw new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
+        } catch (NotSupportedException | SystemException e) {
+            throw new JoinException(500, "cannot join the transaction: " + e, e);
+        }
+    }
+
+    private JsonNode beginNested(Invitation invitation, Duration timeout) {
+        AssentClient client = jta.client();
+        // An xid with an incarnation can recur: after its retention, and in another namespace or cluster.
+        if (!invitation.incarnation().isEmpty() && !invitation.incarnation().equals(
+                client.get("/transaction/status/" + BranchId.encode(invitation.parent())).path("incarnation").asText())) {
+            throw new AssentException("TXN_NOT_FOUND", "another transaction has the caller's xid", null);
+        }
+        JsonNode begun = client.post("/transaction/begin", Map.of("xid", invitation.xid(), "parent", invitation.parent(),
+                "mode", "XA", "timeoutMs", timeout.toMillis()));
+        if (!begun.path("created").asBoolean()) {
+            throw new AssentException("EXISTS", "transaction " + invitation.xid() + " exists and is "
+                    + begun.path("status").asText(), null);
+        }
+        return begun;
+    }
+
+    private GlobalTransaction requireTransaction() {
+        GlobalTransaction transaction = jta.activeTransaction();
+        if (transaction == null) {
+            throw new IllegalStateException("the thread has no transaction");
+        }
+        return transaction;
+    }
+
+    private static void markForRollback(GlobalTransaction transaction, Throwable cause) {
+        if (transaction.isActive()) {
+            transaction.delegate.setRollbackOnly(cause);
+        }
+    }
+
+    /** One request to another service. Unless its response has a vote for the commit, the transaction can only roll back. */
+    public final class Call {
+        private final GlobalTransaction transaction;
+        private final String xid = Completion.makeXid();
+        private final String name;
+        private final String header;
+
+        private Call(GlobalTransaction transaction, String method, URI uri) {
+            Completion completion = transaction.completion;
+            String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
+            this.transaction = transaction;
+            this.name = method + " " + uri.getScheme() + "://" + uri.getRawAuthority().replaceFirst(".*@", "") + path;
+            this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
+                    TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()))
+                    .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());
+            completion.children().add(header);
+        }
+
+        /** The value of {@link #TRANSACTION_HEADER}. */
+        public String header() {
+            return header;
+        }
+
+        /** No response has arrived. */
+        public void fail(Throwable cause) {
+            markForRollback(transaction, new AssentException("CONFLICT", name + " has failed", cause));
+        }
+
+        /** Throws {@link OutcomeUnknownException} if the service may have committed work by itself. */
+        public void end(int status, UnaryOperator<String> responseHeaders) {
+            boolean successful = status / 100 == 2;
+            String vote = responseHeaders.apply(VOTE_HEADER);
+            if (successful && (xid + "=commit").equals(vote)) {
+                transaction.completion.children().recordVote(header);
+                return;
+            }
+            String refusal = responseHeaders.apply(REFUSAL_HEADER);
+            String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
+                    + (successful ? ", but has not joined the transaction: enable joining in that service" : "");
+            markForRollback(transaction, new AssentException("CONFLICT", failure, null));
+            if (successful || (xid + "=heuristic").equals(vote)) {
+                transaction.completion.children().recordEscape(failure);
+                throw new OutcomeUnknownException(failure, transaction.toString(), null, null);
+            }
+        }
+    }
+
+    /** The transaction of a request from another service. Its thread must end it with one of the two methods. */
+    public final class Joined {
+        private final GlobalTransaction transaction;
+        private String vote;
+
+        private Joined(GlobalTransaction transaction) {
+            this.transaction = transaction;
+        }
+
+        /** Prepares the work, which then commits or rolls back with the caller. Send no part of a response before that. */
+        public void vote() throws JoinException {
+            try {
+                if (jta.currentTransaction() != transaction) {
+                    recordEscape("the handler has ended the request's transaction by itself");
+                    throw new JoinException(500, "cannot vote for the commit: the handler has ended the transaction", null);
+                }
+                jta.commit();
+                vote = "commit";
+            } catch (HeuristicMixedException | HeuristicRollbackException | RollbackException | SystemException e) {
+                vote = e instanceof HeuristicMixedException ? "heuristic" : null;
+                throw new JoinException(500, "cannot vote for the commit: " + describe(e), e);
+            }
+        }
+
+        /** Does nothing if the transaction has ended. */
+        public void rollBack() {
+            try {
+                if (jta.currentTransaction() == transaction) {
+                    jta.rollback();
+                }
+            } catch (SystemException e) {
+                vote = "heuristic";
+                AssentJta.LOG.log(Level.WARNING, "The rollback of a joined request is incomplete", e);
+            }
+        }
+
+        /** Work of the request may commit by itself. The caller then reports a heuristic outcome. */
+        public void recordEscape(String reason) {
+            vote = "heuristic";
+            transaction.completion.children().recordEscape(reason);
+            markForRollback(transaction, new AssentException("UNSUPPORTED", reason, null));
+        }
+
+        /** The value of {@link #VOTE_HEADER}, or null if the response has none. */
+        public String voteHeader() {
+            return vote == null ? null : transaction + "=" + vote;
+        }
+
+        /** The text of any exception but ours may contain business data. */
+        private String describe(Throwable error) {
+            return error instanceof AssentException ? error.getMessage()
+                    : error.getCause() != null ? describe(error.getCause())
+                    : error.getClass().getSimpleName() + "; see the log of the service";
+        }
+    }
+}

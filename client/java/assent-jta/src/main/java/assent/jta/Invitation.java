@@ -1,0 +1,65 @@
+package assent.jta;
+
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
+import java.security.GeneralSecurityException;
+import java.security.MessageDigest;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import javax.crypto.Mac;
+import javax.crypto.spec.SecretKeySpec;
+
+/**
+ * The header {@code Assent-Transaction}, which permits one request to begin the transaction {@code xid} within
+ * {@code parent}. docs/reference/propagation.md specifies it.
+ */
+record Invitation(String xid, String parent, String incarnation, long timeoutMs) {
+    private static final long TIMEOUT_MS_MAX = 999_999_999;
+    private static final Pattern FORMAT = Pattern.compile("(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),"
+            + "incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8})),v1=([0-9a-f]{64})");
+
+    String format(byte[] key, String method, String target) {
+        String fields = "xid=" + xid + ",parent=" + BranchId.encode(parent) + ",incarnation=" + incarnation + ",timeoutMs="
+                + Math.max(1, Math.min(timeoutMs, TIMEOUT_MS_MAX));
+        return fields + ",v1=" + sign(key, fields, method, target);
+    }
+
+    /** {@code targets} are those to which the sender may have addressed the request. */
+    static Invitation verify(String header, List<byte[]> keys, String method, List<String> targets) throws JoinException {
+        Matcher parts = FORMAT.matcher(header);
+        if (!parts.matches()) {
+            throw new JoinException(400, "cannot join the transaction: Assent-Transaction is malformed", null);
+        }
+        byte[] given = parts.group(6).getBytes(StandardCharsets.US_ASCII);
+        for (byte[] key : keys) {
+            for (String target : targets) {
+                if (MessageDigest.isEqual(sign(key, parts.group(1), method, target).getBytes(StandardCharsets.US_ASCII), given)) {
+                    return new Invitation(parts.group(2), new String(decode(parts.group(3)), StandardCharsets.UTF_8),
+                            parts.group(4), Long.parseLong(parts.group(5)));
+                }
+            }
+        }
+        throw new JoinException(403, "cannot join the transaction: the signature of Assent-Transaction does not match: "
+                + "check the key, and that no proxy rewrites the path", null);
+    }
+
+    /** The target is decoded, because clients, proxies and servers encode it differently. */
+    private static String sign(byte[] key, String fields, String method, String target) {
+        try {
+            Mac mac = Mac.getInstance("HmacSHA256");
+            mac.init(new SecretKeySpec(key, "HmacSHA256"));
+            mac.update(("assent-join\n" + fields + "\n" + method + "\n").getBytes(StandardCharsets.UTF_8));
+            return HexFormat.of().formatHex(mac.doFinal(decode(target.replaceFirst("\\?$", ""))));
+        } catch (GeneralSecurityException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    /** A plus sign, and a percent sign without two hexadecimal digits, stand for themselves. */
+    private static byte[] decode(String text) {
+        String escaped = text.replaceAll("%(?![0-9A-Fa-f]{2})", "%25").replace("+", "%2B");
+        return URLDecoder.decode(escaped, StandardCharsets.ISO_8859_1).getBytes(StandardCharsets.ISO_8859_1);
+    }
+}

@@ -1,0 +1,90 @@
+package assent.spring;
+
+import assent.jta.AssentPropagation;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.URI;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.http.HttpRequest;
+import org.springframework.http.client.ClientHttpRequestExecution;
+import org.springframework.http.client.ClientHttpRequestInterceptor;
+import org.springframework.http.client.ClientHttpResponse;
+
+/** Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it. */
+public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final Set<String> SAFE_METHODS = Set.of("GET", "HEAD", "OPTIONS");
+    private static final int WARNINGS_MAX = 100;
+
+    private final AssentPropagation propagation;
+    private final List<String> services;
+    private final Set<String> warnedOrigins = ConcurrentHashMap.newKeySet();
+
+    /** {@code services} are the URLs below which services join. Other hosts get no header. */
+    public AssentHttpInterceptor(AssentPropagation propagation, List<String> services) {
+        this.propagation = propagation;
+        this.services = services.stream().map(AssentHttpInterceptor::parseService).toList();
+    }
+
+    @Override
+    public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
+            throws IOException {
+        String method = request.getMethod().name();
+        if (!joins(method, request.getURI()) // or the client has this interceptor twice
+                || propagation.isCalling(request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER))) {
+            return execution.execute(request, body);
+        }
+        AssentPropagation.Call call = propagation.beginCall(method, request.getURI());
+        request.getHeaders().set(AssentPropagation.TRANSACTION_HEADER, call.header());
+        ClientHttpResponse response = null;
+        try {
+            response = execution.execute(request, body);
+            call.end(response.getStatusCode().value(), response.getHeaders()::getFirst);
+            return response;
+        } catch (IOException | RuntimeException e) {
+            call.fail(e);
+            if (response != null) {
+                response.close();
+            }
+            throw e;
+        }
+    }
+
+    /** Whether a request of this thread is part of a transaction. */
+    boolean joins(String method, URI uri) {
+        if (!propagation.hasTransaction() || uri.getScheme() == null || uri.getRawAuthority() == null) {
+            return false;
+        }
+        String origin = formatOrigin(uri);
+        if (services.stream().anyMatch((origin + uri.getPath() + "/")::startsWith)) {
+            return true;
+        }
+        if (!SAFE_METHODS.contains(method) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
+            LOG.log(Level.WARNING, "A request to {0} takes no part in the transaction, because its URL is not in "
+                    + "assent.propagation.services", origin);
+        }
+        return false;
+    }
+
+    AssentPropagation propagation() {
+        return propagation;
+    }
+
+    private static String parseService(String address) {
+        URI uri = address.matches("(?i)https?://[^\\s/?#*][^\\s?#*]*") ? URI.create(address) : null;
+        if (uri == null) {
+            throw new IllegalArgumentException("assent.propagation.services: '" + address + "' is not a URL such as "
+                    + "https://stock:8443 or https://gateway/stock");
+        }
+        return formatOrigin(uri) + uri.getPath().replaceFirst("/+$", "") + "/";
+    }
+
+    /** By the authority, because {@link URI#getHost} is null for a name with an underscore. */
+    private static String formatOrigin(URI uri) {
+        String origin = (uri.getScheme() + "://" + uri.getRawAuthority().replaceFirst(".*@", "")).toLowerCase(Locale.ROOT);
+        return origin.replaceFirst(origin.startsWith("https:") ? ":443$" : ":80$", "");
+    }
+}

@@ -1,0 +1,129 @@
+package assent.spring;
+
+import assent.jta.AssentPropagation;
+import assent.jta.JoinException;
+import jakarta.servlet.AsyncContext;
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.ServletRequest;
+import jakarta.servlet.ServletResponse;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletRequestWrapper;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import org.springframework.core.Ordered;
+import org.springframework.web.filter.OncePerRequestFilter;
+import org.springframework.web.util.ContentCachingResponseWrapper;
+
+/** Runs a request in the transaction of the service that has sent it. Other requests pass unchanged. */
+final class JoinFilter extends OncePerRequestFilter implements Ordered {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final int REFUSAL_CHARACTERS_MAX = 500;
+
+    /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
+    private final AssentPropagation propagation;
+
+    JoinFilter(AssentPropagation propagation) {
+        this.propagation = propagation;
+    }
+
+    /** Before Spring Security, so that a request which is redirected to a login page has used up its header. */
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE + 10;
+    }
+
+    @Override
+    protected boolean shouldNotFilter(HttpServletRequest request) {
+        return request.getHeader(AssentPropagation.TRANSACTION_HEADER) == null;
+    }
+
+    @Override
+    protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
+            throws ServletException, IOException {
+        AssentPropagation.Joined joined = null;
+        try {
+            if (propagation == null) {
+                throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
+            }
+            joined = propagation.join(request.getHeader(AssentPropagation.TRANSACTION_HEADER), request.getMethod(),
+                    listTargets(request));
+            ContentCachingResponseWrapper buffer = new ContentCachingResponseWrapper(response);
+            try {
+                handle(joined, request, buffer, chain);
+            } finally {
+                joined.rollBack();
+                setVote(joined, response);
+            }
+            buffer.copyBodyToResponse();
+        } catch (JoinException e) {
+            if (joined != null || e.getCause() != null) { // anybody could fill the log with the others
+                LOG.log(Level.WARNING, "A request of another service has failed", e);
+            }
+            response.reset();
+            setVote(joined, response);
+            refuse(e, response);
+        }
+    }
+
+    private static void handle(AssentPropagation.Joined joined, HttpServletRequest request, HttpServletResponse response,
+            FilterChain chain) throws ServletException, IOException, JoinException {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined)) {
+            request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
+            chain.doFilter(new SynchronousRequest(request, joined), response);
+            if (response.getStatus() / 100 == 2) {
+                synchronizations.vote();
+            }
+        } finally {
+            request.removeAttribute(JoinedSynchronizations.ATTRIBUTE);
+        }
+    }
+
+    /** A proxy may have removed the context path or added it. */
+    private static List<String> listTargets(HttpServletRequest request) {
+        String query = request.getQueryString();
+        String target = request.getRequestURI() + (query == null ? "" : "?" + query);
+        String prefix = request.getContextPath();
+        return List.of(target, target.startsWith(prefix + "/") ? target.substring(prefix.length()) : prefix + target);
+    }
+
+    private static void setVote(AssentPropagation.Joined joined, HttpServletResponse response) {
+        if (joined != null && joined.voteHeader() != null) {
+            response.setHeader(AssentPropagation.VOTE_HEADER, joined.voteHeader());
+        }
+    }
+
+    private static void refuse(JoinException refusal, HttpServletResponse response) throws IOException {
+        String text = refusal.getMessage().replaceAll("[^ -~]", "?");
+        response.setStatus(refusal.status());
+        response.setHeader(AssentPropagation.REFUSAL_HEADER, text.substring(0, Math.min(text.length(), REFUSAL_CHARACTERS_MAX)));
+        response.setContentType("text/plain;charset=UTF-8");
+        response.getOutputStream().write(refusal.getMessage().getBytes(StandardCharsets.UTF_8));
+    }
+
+    /** The transaction belongs to the request's thread. An asynchronous handler may already have started work on another. */
+    private static final class SynchronousRequest extends HttpServletRequestWrapper {
+        private static final String REASON = "an asynchronous handler cannot take part in the caller's transaction";
+
+        private final AssentPropagation.Joined joined;
+
+        SynchronousRequest(HttpServletRequest request, AssentPropagation.Joined joined) {
+            super(request);
+            this.joined = joined;
+        }
+
+        @Override
+        public AsyncContext startAsync() {
+            joined.recordEscape(REASON);
+            throw new IllegalStateException(REASON);
+        }
+
+        @Override
+        public AsyncContext startAsync(ServletRequest request, ServletResponse response) {
+            return startAsync();
+        }
+    }
+}

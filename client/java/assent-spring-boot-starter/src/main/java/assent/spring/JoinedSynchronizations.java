@@ -1,0 +1,126 @@
+package assent.spring;
+
+import assent.jta.AssentPropagation;
+import assent.jta.JoinException;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.Field;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Set;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.support.ResourceHolderSynchronization;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * Spring's transaction synchronizations during a joined request. A transaction manager would tell them of a commit after
+ * the vote, although the caller may still roll back.
+ */
+final class JoinedSynchronizations implements AutoCloseable {
+    /** The attribute under which a joined request has its instance. */
+    static final String ATTRIBUTE = JoinedSynchronizations.class.getName();
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+
+    private final AssentPropagation.Joined joined;
+    private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
+    private RuntimeException failure;
+    private boolean completing;
+    private boolean voted;
+
+    JoinedSynchronizations(AssentPropagation.Joined joined) {
+        this.joined = joined;
+        TransactionSynchronizationManager.initSynchronization();
+        TransactionSynchronizationManager.setActualTransactionActive(true);
+    }
+
+    /** Writes pending changes. Call it while the handler's entity manager, user and tenant are still those of the thread. */
+    void flush() {
+        triggerBeforeCommit();
+        try {
+            TransactionSynchronizationUtils.triggerFlush();
+        } catch (RuntimeException e) {
+            failure = failure == null ? e : failure;
+        }
+    }
+
+    void vote() throws JoinException {
+        triggerBeforeCommit();
+        if (failure != null) {
+            throw new JoinException(500, "cannot vote for the commit: " + failure.getClass().getSimpleName()
+                    + "; see the log of the service", failure);
+        }
+        refuseHooks();
+        beforeCompletion();
+        joined.vote();
+        voted = true;
+    }
+
+    /** Rolls back unless the transaction has voted. */
+    @Override
+    public void close() {
+        beforeCompletion();
+        joined.rollBack();
+        List<TransactionSynchronization> all = TransactionSynchronizationManager.getSynchronizations();
+        TransactionSynchronizationManager.clear();
+        int status = voted ? TransactionSynchronization.STATUS_UNKNOWN : TransactionSynchronization.STATUS_ROLLED_BACK;
+        for (TransactionSynchronization each : all) {
+            try {
+                each.afterCompletion(status);
+            } catch (RuntimeException e) { // with spring.jpa.open-in-view, one tries to clear a closed entity manager
+                LOG.log(each instanceof ResourceHolderSynchronization ? Level.DEBUG : Level.ERROR,
+                        "An afterCompletion callback has failed", e);
+            }
+        }
+    }
+
+    private void triggerBeforeCommit() {
+        try {
+            for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+                if (failure == null && triggered.add(each)) {
+                    each.beforeCommit(false);
+                }
+            }
+        } catch (RuntimeException e) {
+            failure = e;
+        }
+    }
+
+    private void beforeCompletion() {
+        if (!completing) {
+            completing = true;
+            TransactionSynchronizationUtils.triggerBeforeCompletion();
+        }
+    }
+
+    private static void refuseHooks() throws JoinException {
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (needsCommit(each)) {
+                throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
+                        + "cannot run the after-commit callback " + each.getClass().getName(), null);
+            }
+        }
+    }
+
+    private static boolean needsCommit(TransactionSynchronization synchronization) {
+        Class<?> type = synchronization.getClass();
+        if (type.getName().startsWith(TransactionalApplicationListener.class.getPackageName())) {
+            return !(readField(synchronization, "listener") instanceof TransactionalApplicationListener<?> listener)
+                    || listener.getTransactionPhase() == TransactionPhase.AFTER_COMMIT;
+        }
+        if (type.getName().startsWith("org.springframework.jms.")) { // it has a local transaction, or is part of ours
+            return !Boolean.FALSE.equals(readField(synchronization, "transacted"));
+        }
+        Class<?> owner = ReflectionUtils.findMethod(type, "afterCommit").getDeclaringClass();
+        return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.");
+    }
+
+    /** Spring's own synchronizations do not expose what they would do. Returns null if there is no such field. */
+    private static Object readField(TransactionSynchronization synchronization, String name) {
+        Field field = ReflectionUtils.findField(synchronization.getClass(), name);
+        return field != null && field.trySetAccessible() ? ReflectionUtils.getField(field, synchronization) : null;
+    }
+}
