@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
 """Tests and measures the Java libraries against private servers.
 
-    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL
+    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, then services.md
+    java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
+import contextlib
 import hashlib
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -20,16 +23,18 @@ HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
+from chain.chain import run_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
-from processes import require  # noqa: E402
+from processes import free_ports, require  # noqa: E402
 from servers import PASSWORD, Servers  # noqa: E402
 
 # A JVM that lives for seconds spends most of them in its optimizing compiler.  The benchmark keeps it.
 QUICK_START = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 BOOT = "3.5.6"
 MOVED_IN_BOOT_4 = {"actuate.health": "health.contributor", "test.autoconfigure.jdbc": "jdbc.test.autoconfigure",
-                   "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure", "autoconfigure.jdbc": "jdbc.autoconfigure"}
+                   "test.autoconfigure.orm.jpa": "data.jpa.test.autoconfigure", "autoconfigure.jdbc": "jdbc.autoconfigure",
+                   "web.client": "restclient"}
 
 
 def copy_library(target):
@@ -48,21 +53,22 @@ def is_current(stamp, value):
     return stamp.exists() and stamp.read_text() == value
 
 
-def compile_tests(cache, folder, boot=BOOT):
-    """Installs the jars if their sources have changed, and returns the class path of the tests with this Spring Boot."""
+def compile_tests(cache, folder, boot=BOOT, project=HERE):
+    """Installs the jars if their sources have changed, and returns the class path of `project` with this Spring Boot."""
     if not is_current(cache / "installed", digest_library()):
         copy_library(folder / "library")
         subprocess.run(["mvn", "-B", "-q", "-f", folder / "library", "install"], check=True)
         (cache / "installed").write_text(digest_library())
-    home = cache / f"boot-{boot}"
+    home = cache / f"{'boot' if project == HERE else project.name}-{boot}"
     home.mkdir(exist_ok=True)
-    poms = digest(HERE / "pom.xml", *sorted(LIBRARY.glob("**/pom.xml")))
+    poms = digest(project / "pom.xml", *sorted(LIBRARY.glob("**/pom.xml")))
     if not is_current(home / "resolved", poms):
         profiles = [f"-Pboot-{first}" for first in ("3.3", "4.0") if is_at_least(boot, first)]
-        subprocess.run(["mvn", "-B", "-q", "-f", HERE, "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath",
+        subprocess.run(["mvn", "-B", "-q", "-f", project,
+                        "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath",
                         f"-Dboot.version={boot}", *profiles, f"-Dmdep.outputFile={home}/classpath"], check=True)
         (home / "resolved").write_text(poms)
-    jars, sources = (home / "classpath").read_text(), sorted(HERE.glob("src/**/*.java"))
+    jars, sources = (home / "classpath").read_text(), sorted(project.glob("src/**/*.java"))
     if not is_current(home / "compiled", digest(*sources) + digest_library()):
         shutil.rmtree(home / "classes", ignore_errors=True)
         subprocess.run(["javac", *(f"-J{option}" for option in QUICK_START), "-proc:none", "-parameters", "-encoding", "UTF-8",
@@ -115,6 +121,15 @@ def run_suite(build, cache, folder, classes):
                         "--disable-ansi-colors", "--details-theme=ascii"], check=True, cwd=folder, env=environment)
 
 
+def start_chain(build, cache, folder, _):
+    path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")[0], HERE / "chain")
+    isolate_network()
+    with Servers(build, folder) as servers:
+        servers.start_databases()
+        servers.start_cluster(1)
+        run_chain(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
+
+
 def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
     assert combinations, "name at least one version of Spring Boot"
@@ -134,45 +149,71 @@ def run_benchmark(build, cache, folder, arguments):
                        check=True, cwd=folder, env=describe(servers))
 
 
-def run_tutorial(build, cache, folder, _):
+def run_block(text, project, environment):
+    """Returns the output of a shell script, and ends what it has left running."""
+    with tempfile.TemporaryFile("w+") as output:
+        shell = subprocess.Popen(["bash", "-ec", text], cwd=project, stdout=output, env=environment, process_group=0)
+        try:
+            status = shell.wait()
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+        output.seek(0)
+        printed = output.read()
+    assert status == 0, f"{text}failed:\n{printed}"
+    return printed
+
+
+def follow_page(name, servers, project, replacements, environment):
     """Writes each block whose first line names a file, runs the `sh` and `sql` blocks, and compares the `text` blocks."""
+    page = (SOURCES / "docs/tutorial" / name).read_text(encoding="utf-8")
+    page = re.sub("|".join(replacements), lambda written: replacements[written[0]], page)
+    output, compared = "", 0
+    for language, text in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.DOTALL | re.MULTILINE):
+        if language == "sh":
+            output = run_block(text, project, environment)
+        elif language == "sql":
+            servers.psql(text)
+            servers.mariadb.execute(f"use bank; {text}")
+        elif language == "text":
+            assert text in output, f"the page shows\n{text}but the command printed\n{output}"
+            compared += 1
+        else:
+            file = project / text.split()[1]
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(text, encoding="utf-8")
+    assert compared > 0
+    return (servers.psql("select balance from account where id = 'alice'"),
+            servers.mariadb.execute("select balance from bank.account where id = 'bob'"))
+
+
+def run_tutorial(build, cache, folder, _):
     origin, project = folder / "origin", folder / "project"
     copy_library(origin / "client/java")
+    shutil.copytree(SOURCES / "client/python", origin / "client/python")
     project.mkdir()
     git = "git -c user.name=test -c user.email=test@localhost -c init.defaultBranch=main"
     subprocess.run(f"{git} init -q && {git} add . && {git} commit -qm library", shell=True, check=True, cwd=origin)
+    # pip installs the pinned versions, from the packages that the Python tests keep.
+    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
+    environment = {**os.environ, "BANK_PASSWORD": PASSWORD, "JAVA_TOOL_OPTIONS": " ".join(QUICK_START),
+                   "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": f"{build}/python/wheels", "PIP_COMPILE": "0"}
     with Servers(build, folder) as servers:
         servers.start_databases()
         servers.start_cluster(1)
-        page = (SOURCES / "docs/tutorial/spring.md").read_text(encoding="utf-8")
-        for written, real in (("/path/to/assent", origin.as_uri()), (":8080", f":{servers.cluster.nodes[0].ports['http']}"),
-                              (":5432", f":{servers.postgresql.port}"), (":3306", f":{servers.mariadb.port}")):
-            page = page.replace(written, real)
-        output, compared = "", 0
-        for language, text in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.DOTALL | re.MULTILINE):
-            if language == "sh":
-                done = subprocess.run(["bash", "-ec", text], cwd=project, stdout=subprocess.PIPE, text=True, check=False,
-                                      env={**os.environ, "BANK_PASSWORD": PASSWORD, "JAVA_TOOL_OPTIONS": " ".join(QUICK_START)})
-                output = done.stdout
-                assert done.returncode == 0, f"{text}failed:\n{output}"
-            elif language == "sql":
-                servers.psql(text)
-                servers.mariadb.execute(f"use bank; {text}")
-            elif language == "text":
-                assert text in output, f"the page shows\n{text}but the command printed\n{output}"
-                compared += 1
-            else:
-                file = project / text.split()[1]
-                file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_text(text, encoding="utf-8")
-        assert compared > 0
-        assert servers.psql("select balance from account where id = 'alice'") == "7500"
-        assert servers.mariadb.execute("select balance from bank.account where id = 'bob'") == "12500"
+        replacements = {"/path/to/assent": origin.as_uri(), ":8080": f":{servers.cluster.nodes[0].ports['http']}",
+                        ":5432": f":{servers.postgresql.port}", ":3306": f":{servers.mariadb.port}",
+                        "9002": str(free_ports(1)[0]), "python3 -m": "/usr/bin/python3 -m"}
+        assert follow_page("spring.md", servers, project, replacements, environment) == ("7500", "12500")
+        for resource in "bank-a", "bank-b":  # as the next page requires
+            servers.cluster.ctl("resource", "test", resource, check=True)
+        assert follow_page("services.md", servers, project, replacements, environment) == ("5000", "15000")
     (cache / "installed").write_text(digest_library())
 
 
 def main():
-    parts = {"tutorial": run_tutorial, "suite": run_suite, "matrix": run_matrix, "benchmark": run_benchmark}
+    parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
+             "benchmark": run_benchmark}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

@@ -1,0 +1,314 @@
+"""One transaction over three services: first (Spring) calls middle (Django), which calls last (Spring).
+
+All their requests, to each other and to the cluster, pass a proxy.  A step is the moment before or after one of these
+requests.  The test stops one transfer at each step, and then kills a service, so that one start of a JVM covers all steps."""
+import concurrent.futures
+import contextlib
+import http.client
+import http.server
+import itertools
+import json
+import subprocess
+import sys
+import threading
+import traceback
+import urllib.parse
+from pathlib import Path
+
+from processes import PATIENCE_S, free_ports, is_listening, until
+
+HERE = Path(__file__).resolve().parent
+NAMES = ("first", "middle", "last")
+KEY = "k" * 32
+HEADER = "Assent-Transaction"
+COMMITTED, UNCHANGED = (-3, 1, 1, 1), (0, 0, 0, 0)
+TRANSFERS_MAX = 300
+# The cluster waits this long for a dead first service.
+TIMEOUT_S = 10
+
+
+def send(port, target, headers=None, body=None, method="POST"):
+    """Returns status, headers and body, or None without a response."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=5 * PATIENCE_S)) as link:
+        try:
+            link.request(method, target, body, headers or {})
+            response = link.getresponse()
+            return response.status, response.getheaders(), response.read()
+        except (OSError, http.client.HTTPException):
+            return None
+
+
+class Transfer:
+    """It has the accounts `id` to `id + 3`."""
+
+    def __init__(self, id, stop=None):
+        self.id, self.stop, self.steps, self.requests = id, stop, [], []
+        self.is_stopped, self.released, self.loses_responses = False, threading.Event(), False
+
+    def pass_step(self, step):
+        """Once it is stopped, repeated requests wait too."""
+        if not self.is_stopped:
+            self.steps.append(f"{step} again" if step in self.steps else step)
+            self.is_stopped = self.steps[-1] == self.stop
+        if self.is_stopped:
+            self.released.wait()
+
+
+class Proxy(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        chain, source = self.server.chain, self.server.source
+        body, destination = self.read_body(), self.path.split("/")[1]
+        headers = {name: value for name, value in self.headers.items()
+                   if name.lower() not in ("connection", "upgrade", "http2-settings", "transfer-encoding")}
+        transfer = chain.find_transfer(self.path, body) if self.command == "POST" else None
+        step = f"{source} {self.path.partition('?')[0].rpartition('/')[2] if destination == 'api' else 'calls ' + destination}"
+        if transfer:
+            transfer.pass_step(f"before {step}")
+            if destination != "api":
+                transfer.requests.append((self.path, headers))
+        if source in chain.dead:
+            return
+        response = send(chain.ports[destination], self.path, headers, body, self.command) if destination in chain.ports else (
+            200, [], b"")
+        if transfer:
+            transfer.pass_step(f"after {step}")
+        if response is not None and not (transfer and transfer.loses_responses and destination != "api"):
+            with contextlib.suppress(ConnectionError):
+                self.respond(*response)
+
+    do_GET = do_POST
+
+    def read_body(self):
+        if self.headers.get("Transfer-Encoding") != "chunked":
+            return self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        assert self.rfile.read(5) == b"0\r\n\r\n"  # the services send each other no body
+        return b""
+
+    def respond(self, status, headers, body):
+        self.send_response_only(status)
+        for name, value in headers:
+            if name.lower() not in ("connection", "transfer-encoding", "content-length"):
+                self.send_header(name, value)
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Connection", "close")
+        self.end_headers()
+        self.wfile.write(body)
+
+
+class Chain(contextlib.ExitStack):
+    def __init__(self, servers, java, environment):
+        super().__init__()
+        self.servers, self.java, self.environment = servers, java, environment
+        self.ports = dict(zip(NAMES, free_ports(3))) | {"api": servers.cluster.nodes[0].ports["http"]}
+        self.proxies, self.processes, self.dead = {}, {}, set()
+        self.ids, self.transfers, self.xids, self.latest = itertools.count(0, 4), {}, {}, None
+        self.threads = self.enter_context(concurrent.futures.ThreadPoolExecutor(64))
+        self.callback(self.release)
+        for name in NAMES:
+            proxy = self.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy, bind_and_activate=False))
+            proxy.chain, proxy.source, proxy.request_queue_size = self, name, 128
+            proxy.server_bind()
+            proxy.server_activate()
+            threading.Thread(target=proxy.serve_forever, daemon=True).start()
+            self.callback(proxy.shutdown)
+            self.proxies[name] = f"http://127.0.0.1:{proxy.server_port}"
+        rows = ", ".join(f"({id}, 100)" for id in range(4 * TRANSFERS_MAX))
+        for execute in servers.psql, servers.mariadb.execute:
+            execute("create table account (id int primary key, balance bigint not null check (balance >= 0));"
+                    f"insert into account values {rows}")
+        for resource in "bank-a", "bank-b":
+            servers.cluster.ctl("resource", "test", resource, check=True)
+
+    def build_spring_command(self, name):
+        listed = ",".join(f"{self.proxies[name]}/{service}" for service in (*NAMES, "plain"))
+        properties = {"nodes": self.proxies[name], "request-timeout": "300s", "transaction-timeout": "600s",
+                      "propagation.services": listed, "propagation.join": name == "last", "datasources.bank-a.primary": True}
+        for resource, url in ("bank-a", "TEST_POSTGRESQL"), ("bank-b", "TEST_MARIADB"):
+            login = {"url": self.environment[url], "username": "assent", "password": self.environment["TEST_PASSWORD"]}
+            properties |= {f"datasources.{resource}.{key}": value for key, value in (login | {"max-connections": 40}).items()}
+        return [*self.java, "assent.chain.Bank", "--server.address=127.0.0.1", f"--server.port={self.ports[name]}",
+                *(f"--assent.{key}={value}" for key, value in properties.items())]
+
+    def start(self, *names):
+        python = self.servers.build / "python"
+        for name in names:
+            self.dead.discard(name)
+            command = self.build_spring_command(name) if name != "middle" else [
+                python / "venv/bin/python", "-m", "uvicorn", "--app-dir", HERE, "--port", str(self.ports[name]),
+                "--log-level", "warning", "--lifespan", "off", "middle:application"]
+            variables = {"ASSENT_PROPAGATION_KEY": KEY, "ASSENT_ENDPOINTS": self.proxies[name],
+                         "TEST_MARIADB_PORT": str(self.servers.mariadb.port), "PYTHONPYCACHEPREFIX": str(python / "cache"),
+                         "PYTHONPATH": str(HERE.parents[2] / "client/python"), "PYTHONDONTWRITEBYTECODE": ""}
+            with open(self.servers.folder / f"{name}.log", "a", encoding="utf-8") as log:
+                self.processes[name] = subprocess.Popen(command, env=self.environment | variables, stdout=log, stderr=log)
+            self.callback(self.kill, name)
+        for name in names:
+            until(lambda: self.processes[name].poll() is not None or is_listening(self.ports[name]), f"{name} has started",
+                  4 * PATIENCE_S)
+            assert self.processes[name].poll() is None, f"{name} has ended"
+
+    def kill(self, name):
+        self.processes[name].kill()
+        self.processes[name].wait()
+        self.dead.add(name)
+
+    def release(self):
+        for transfer in self.transfers.values():
+            transfer.released.set()
+
+    def find_transfer(self, target, body):
+        """Only the latest transfer can still begin a transaction without a parent."""
+        if not target.startswith("/api/"):
+            return self.transfers[int(urllib.parse.parse_qs(target.partition("?")[2])["id"][0])]
+        fields = json.loads(body)
+        return self.xids.setdefault(fields["xid"], self.xids.get(fields.get("parent"), self.latest))
+
+    def create_transfer(self, stop=None):
+        self.latest = Transfer(next(self.ids), stop)
+        self.transfers[self.latest.id] = self.latest
+        return self.latest
+
+    def run(self, transfer, to="middle/credit", mode="", via="builder", fails=False, timeout=600):
+        """Returns what the first service reports, or None."""
+        url = f"{self.proxies['first']}/{to}?{urllib.parse.urlencode({'id': transfer.id, 'mode': mode, 'note': 'é +/%'})}"
+        query = urllib.parse.urlencode({"id": transfer.id, "to": url, "via": via, "timeout": timeout, "fails": fails})
+        response = send(self.ports["first"], f"/transfer?{query}")
+        return response and response[2].decode()
+
+    def list_transactions(self, query):
+        return self.servers.cluster.call("GET", f"/transactions?{query}")["transactions"]
+
+    def await_end(self):
+        until(lambda: not self.list_transactions("status=ACTIVE,PREPARING,COMMITTING,ROLLING_BACK"), "all transactions end")
+        until(lambda: not self.servers.psql("select gid from pg_prepared_xacts") + self.servers.mariadb.execute("xa recover"),
+              "no database keeps a branch")
+
+    def read_changes(self, *transfers):
+        """For each transfer: first's account, middle's, and the two of last.  Even ids are in PostgreSQL."""
+        sql = "select balance - 100 from account order by id"
+        tables = self.servers.psql(sql).split(), self.servers.mariadb.execute(sql).split()
+        return [tuple(int(tables[id % 2][id]) for id in range(transfer.id, transfer.id + 4)) for transfer in transfers]
+
+
+def check_outcomes(chain):
+    """Compares what the first service reports with the rows."""
+    rolled_back, heuristic = "UnexpectedRollbackException", "HeuristicCompletionException"
+    cases = [*(({"via": via}, COMMITTED, ["committed"]) for via in ("builder", "client", "template", "template-builder")),
+             ({"mode": "serializable"}, COMMITTED, ["committed"]),
+             ({"mode": "bonus"}, (-3, 1, 2, 1), ["committed"]),
+             ({"to": "last/nothing"}, (-3, 0, 0, 0), ["committed"]),
+             ({"fails": True}, UNCHANGED, ["ArithmeticException"]),
+             ({"via": "webclient"}, UNCHANGED, [rolled_back, "WebClient cannot carry"]),
+             ({"mode": "missing"}, UNCHANGED, [rolled_back, "/last/credit has responded with 404"]),
+             ({"mode": "throw"}, UNCHANGED, [rolled_back, "/last/credit has responded with 500"]),
+             *(({"mode": mode}, UNCHANGED, [rolled_back, "cannot vote"]) for mode in ("overdraw", "swallow", "late-isolation")),
+             *(({"mode": mode}, UNCHANGED, [rolled_back, "after-commit callback"]) for mode in ("event", "hook")),
+             ({"to": "first/credit"}, UNCHANGED, [rolled_back, "assent.propagation.join is not enabled"]),
+             ({"to": "last/later"}, UNCHANGED, [heuristic]),
+             ({"to": "plain/credit"}, UNCHANGED, [heuristic])]
+    wrong = []
+    for options, changes, texts in cases:
+        transfer = chain.create_transfer()
+        outcome = chain.run(transfer, **options)
+        chain.await_end()
+        if (found := chain.read_changes(transfer)) != [changes] or not all(text in outcome for text in texts):
+            wrong.append((options, found, outcome))
+    assert not wrong, wrong
+
+
+def check_calls(chain):
+    transfer = chain.create_transfer()
+    transfer.loses_responses = True
+    assert "UnexpectedRollbackException" in chain.run(transfer, to="last/credit") and len(transfer.requests) == 1
+    chain.await_end()
+    assert chain.read_changes(transfer) == [UNCHANGED]
+
+    for to in "third/credit", "lastly/credit":
+        transfer = chain.create_transfer()
+        assert chain.run(transfer, to=to) == "committed" and HEADER not in transfer.requests[0][1]
+
+    transfer = chain.create_transfer()
+    assert send(chain.ports["middle"], f"/transfer?id={transfer.id}")[2] == b"COMMITTED"
+    assert chain.read_changes(transfer) == [(0, -2, 1, 1)]
+
+
+def check_headers(chain):
+    """A header serves one request, once, and only before the decision."""
+    def repeat(suffix="", edit=lambda header: header):
+        target, headers = transfer.requests[0]
+        return send(chain.ports["last"], target + suffix, headers | {HEADER: edit(headers[HEADER])})[0]
+
+    transfer = chain.create_transfer("after first calls last")
+    outcome = chain.threads.submit(chain.run, transfer, to="last/credit")
+    until(lambda: transfer.is_stopped, "the last service has voted")
+    transfer.is_stopped = False  # only its response waits, not the requests that the repetition causes
+    assert repeat() == 409 and chain.read_changes(transfer) == [UNCHANGED]
+    transfer.released.set()
+    assert outcome.result() == "committed" and repeat() == 409
+    chain.await_end()
+    assert chain.read_changes(transfer) == [(-3, 0, 1, 1)]
+
+    transfer = chain.create_transfer()
+    transfer.loses_responses, port = True, chain.ports.pop("last")  # the request does not arrive
+    assert chain.run(transfer, to="last/credit") != "committed"
+    chain.ports["last"] = port
+    chain.await_end()
+    assert repeat("0") == repeat(edit=lambda header: header[:-64] + "0" * 64) == 403
+    assert repeat(edit=lambda header: header.rpartition(",")[0]) == 400
+    assert repeat() == 409 and chain.read_changes(transfer) == [UNCHANGED]
+
+
+def stop_transfer(chain, step, timeout):
+    """Returns a transfer that waits at `step`, and its future outcome.  On a slow machine it may time out on its way."""
+    for attempt in 1, 4, 12:
+        transfer = chain.create_transfer(step)
+        outcome = chain.threads.submit(chain.run, transfer, timeout=timeout * attempt)
+        until(lambda: transfer.is_stopped or (outcome.done() and outcome.result() != "committed"), step)
+        if transfer.is_stopped:
+            return transfer, outcome
+    raise AssertionError(f"no transfer reaches '{step}': {outcome.result()}")
+
+
+def check_kills(chain):
+    sample = chain.create_transfer()
+    assert chain.run(sample) == "committed"
+    until(lambda: "after first finished" in sample.steps, "the first service reports its branch")
+    steps = list(sample.steps)
+    print(f"{len(steps)} steps: {', '.join(steps)}", flush=True)
+    # From this step on, the transfer commits without the service.
+    for victim, last_needed in (("middle", "after first calls middle"), ("last", "after middle calls last"),
+                                ("first", "after first commit")):
+        transfers, outcomes = zip(*(stop_transfer(chain, step, TIMEOUT_S if victim == "first" else 600) for step in steps))
+        chain.kill(victim)
+        chain.release()
+        outcomes = [outcome.result() for outcome in outcomes]
+        chain.await_end()
+        for index, (step, changes, outcome) in enumerate(zip(steps, chain.read_changes(*transfers), outcomes)):
+            commits = index >= steps.index(last_needed)
+            assert changes == (COMMITTED if commits else UNCHANGED), (victim, step, changes, outcome)
+            assert victim == "first" or ("committed" if commits else "UnexpectedRollbackException") in outcome, (step, outcome)
+        assert not chain.list_transactions("outcome=HEURISTIC,UNVERIFIED")
+        print(f"killed {victim} at each step: {len(steps) - steps.index(last_needed)} transfers committed, "
+              f"{steps.index(last_needed)} rolled back", flush=True)
+        if victim != "first":
+            chain.start(victim)
+
+
+def run_chain(servers, java, environment):
+    subprocess.run([HERE.parents[1] / "python/environment.sh", servers.build], check=True)
+    with Chain(servers, java, environment) as chain:
+        try:
+            chain.start(*NAMES)
+            failed = []
+            for check in check_outcomes, check_calls, check_headers, check_kills:
+                try:
+                    check(chain)
+                except AssertionError:  # the others still run, since the services are slow to start
+                    traceback.print_exc()
+                    failed.append(check.__name__)
+            assert not failed, failed
+        except BaseException:
+            for log in servers.folder.glob("*.log"):
+                lines = [line for line in log.read_text(errors="replace").splitlines() if not line.startswith("\t")]
+                print(f"--- {log.stem}", *lines[-25:], sep="\n", file=sys.stderr)
+            raise
