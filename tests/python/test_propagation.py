@@ -170,7 +170,7 @@ def caller(client, service):
 
 
 @for_services(*KINDS)
-def test_the_work_commits_and_rolls_back_with_the_caller(caller):
+def test_the_work_commits_and_rolls_back_with_the_caller(caller, caplog):
     with pytest.raises(KeyError), caller.debit():
         assert caller.credit().status_code == 200
         raise KeyError
@@ -184,6 +184,7 @@ def test_the_work_commits_and_rolls_back_with_the_caller(caller):
     assert (caller.repeat().status_code, caller.service.calls) == (409, 2)
     assert caller.credit(1).status_code == 200 and HEADER not in caller.sent[-1].headers
     until(lambda: caller.read_balances() == (75, 126), "a request outside a transaction has committed by itself")
+    assert not [record for record in caplog.records if record.name.startswith("sqlalchemy")]
 
 
 @for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")

@@ -139,6 +139,9 @@ class ConnectionLocal(Local):
             return
         is_usable = False
         try:
+            if self.database.is_prepared and self.database._is_busy:  # the pool logs an error if it closes second
+                with shield(), contextlib.suppress(Exception):
+                    await self._call(self._connection.invalidate)
             is_usable = await self.database.release(lambda: self._call(self._end_record))
         finally:
             if not is_usable:
