@@ -275,7 +275,8 @@ def main(build, kind, *names):
     with broker:
         cluster = Cluster(build, 3, ["--tls-ca-file", broker.certificate, "--call-deny", DENIED, "--seal-key-file", "keys",
                                      "--branch-breaker-open-ms", 500])
-        subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", cluster.folder / "keys"], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", cluster.folder / "keys"], check=True,
+                       stdout=subprocess.DEVNULL)
         with cluster:
             cases = (KafkaCases if kind == "kafka" else RabbitMqCases)(cluster, broker)
             every = sorted((name[5:] for name in dir(cases) if name.startswith("case_")), key=lambda name: name == "crashes")

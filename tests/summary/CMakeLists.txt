@@ -18,6 +18,7 @@ assent_report_unbuilt(postgresql libpq-dev TARGET assent_xa_pq AND TARGET PkgCon
 assent_report_unbuilt(mariadb libmariadb-dev TARGET assent_xa_mariadb AND TARGET PkgConfig::GUARD_MARIADB)
 assent_report_unbuilt(redis libhiredis-dev TARGET assent_guard_redis)
 assent_report_unbuilt(broker librabbitmq-dev BROKER_FOUND)
-assent_report_unbuilt(brokers "librdkafka-dev or librabbitmq-dev" TARGET PkgConfig::BROKERS_KAFKA AND TARGET PkgConfig::BROKERS_RABBITMQ)
+assent_report_unbuilt(brokers "librdkafka-dev or librabbitmq-dev"
+    TARGET PkgConfig::BROKERS_KAFKA AND TARGET PkgConfig::BROKERS_RABBITMQ)
 assent_report_unbuilt(jwt "libjwt-gnutls-dev 1.10 to 2.x" TARGET test_node_signed)
 assent_report_unbuilt(charts libjs-chart.js ASSENT_CHART_JS)
