@@ -276,6 +276,24 @@ def a_business_type_is_replaced_only_after_a_question(w: World) -> None:
         w.no_complaint()
 
 
+def a_broker_is_registered_and_shows_its_failures(w: World) -> None:
+    with w.use_single_node():
+        w.open("#/databases")
+        w.click("button", "Register a broker")
+        w.type("dialog input[name=resource]", "events")
+        w.type("dialog input[name=address]", f"127.0.0.1:{free_ports(1)[0]}")
+        w.select("tls", "disable")
+        sign_dialog(w)
+        w.click("dialog button", "Save")
+        w.text("[data-key=events] .db-health", "no messages")
+        assert w.api("GET", "/resource/events")["kind"] == "kafka"
+        w.api("POST", "/transaction/message", {"steps": [{"actionUrl": "kafka://events/orders"}]})
+        w.text("[data-key=events] .db-health", "Failed")
+        assert "Prepared branches" not in w.read_texts("[data-key=events] button")
+        w.save_screenshot("broker")
+        w.no_complaint()
+
+
 def the_cluster_page_shows_the_warnings_of_the_log(w: World) -> None:
     with w.use_single_node():
         submit_failing_saga(w, EVIL)
@@ -484,4 +502,5 @@ TESTS = [
     a_business_type_is_replaced_only_after_a_question, the_cluster_page_shows_the_warnings_of_the_log,
     the_reference_describes_every_route, the_diagram_shows_the_newest_of_many_events, the_pages_are_translated,
     archived_transactions_are_shown_and_an_outage_is_stated, the_warnings_of_a_node_are_translated,
+    a_broker_is_registered_and_shows_its_failures,
 ]

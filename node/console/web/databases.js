@@ -1,4 +1,4 @@
-/* Registered databases: can the nodes reach them, and what is prepared there? */
+/* Registered databases and brokers: can the nodes reach them, and what is prepared there? */
 import { record } from "./act.js";
 import { get, send, session } from "./api.js";
 import { fill, h } from "./dom.js";
@@ -22,11 +22,49 @@ import {
 } from "./parts.js";
 import { number, span, t } from "./text.js";
 
-/** @param {any} r a database, or {} for a new one @param {() => void} done */
+/** @param {any} r */
+const isBroker = (r) => r.kind === "kafka" || r.kind === "rabbitmq";
+
+/** @param {any} r */
+const drawBrokerFields = (r) => [
+    field(
+        "TLS",
+        choice(
+            "tls",
+            ["verify", "require", "disable"].map((v) => [v, v]),
+            r.tls ?? "verify",
+        ),
+    ),
+    field(
+        t("broker.sasl"),
+        choice(
+            "sasl",
+            ["", "plain", "scram-sha-256", "scram-sha-512"].map((v) => [v, v]),
+            r.sasl ?? "",
+        ),
+    ),
+    field(t("broker.virtualHost"), h("input", { name: "virtualHost", value: r.virtualHost ?? "" })),
+];
+
+/** @param {any} r */
+const drawDatabaseFields = (r) => [
+    field(
+        "TLS",
+        choice(
+            "tls",
+            ["prefer", "disable", "require", "verify"].map((v) => [v, v]),
+            r.tls ?? "prefer",
+        ),
+    ),
+    field(t("db.pool"), h("input", { name: "pool", type: "number", min: 1, max: 256, value: r.pool ?? 16 })),
+];
+
+/** @param {any} r a resource; {} for a new database, and only a kind for a new broker @param {() => void} done */
 function edit(r, done) {
-    const guard = guardReplacement();
+    const guard = guardReplacement(),
+        broker = isBroker(r);
     ask({
-        title: r.resource ? t("db.edit", { name: r.resource }) : t("db.add"),
+        title: r.resource ? t("db.edit", { name: r.resource }) : t(broker ? "broker.add" : "db.add"),
         needs: "admin",
         verb: t("save"),
         body: [
@@ -37,18 +75,23 @@ function edit(r, done) {
                         name: "resource",
                         required: true,
                         pattern: "[A-Za-z0-9._\\-]{1,64}",
-                        placeholder: "bank-a",
+                        placeholder: broker ? "events" : "bank-a",
                     }),
                 ),
             field(
                 t("db.kind"),
                 choice(
                     "kind",
-                    [
-                        ["postgresql", "PostgreSQL"],
-                        ["mariadb", "MariaDB"],
-                        ["mysql", "MySQL"],
-                    ],
+                    broker
+                        ? [
+                              ["kafka", "Kafka"],
+                              ["rabbitmq", "RabbitMQ"],
+                          ]
+                        : [
+                              ["postgresql", "PostgreSQL"],
+                              ["mariadb", "MariaDB"],
+                              ["mysql", "MySQL"],
+                          ],
                     r.kind ?? "postgresql",
                 ),
             ),
@@ -59,11 +102,11 @@ function edit(r, done) {
                     class: "mono",
                     required: true,
                     value: r.address ?? "",
-                    placeholder: "db.example:5432",
+                    placeholder: broker ? "broker.example:9092" : "db.example:5432",
                 }),
             ),
-            field(t("db.database"), h("input", { name: "database", value: r.database ?? "" })),
-            field(t("db.user"), h("input", { name: "user", required: true, value: r.user ?? "" })),
+            !broker && field(t("db.database"), h("input", { name: "database", value: r.database ?? "" })),
+            field(t("db.user"), h("input", { name: "user", required: !broker, value: r.user ?? "" })),
             field(
                 t("db.passwordFile"),
                 h("input", { name: "passwordFile", class: "mono", value: r.passwordFile ?? "" }),
@@ -73,18 +116,7 @@ function edit(r, done) {
                 t("db.passwordVariable"),
                 h("input", { name: "passwordVariable", class: "mono", value: r.passwordVariable ?? "" }),
             ),
-            field(
-                "TLS",
-                choice(
-                    "tls",
-                    ["prefer", "disable", "require", "verify"].map((v) => [v, v]),
-                    r.tls ?? "prefer",
-                ),
-            ),
-            field(
-                t("db.pool"),
-                h("input", { name: "pool", type: "number", min: 1, max: 256, value: r.pool ?? 16 }),
-            ),
+            ...(broker ? drawBrokerFields(r) : drawDatabaseFields(r)),
             record(),
             guard.node,
         ],
@@ -92,7 +124,7 @@ function edit(r, done) {
             session.name = values.by;
             const path = `/resource/${encodeURIComponent(r.resource ?? resource)}`;
             if (!r.resource) await guard.check(resource, path);
-            await send("PUT", path, { ...values, pool: Number(values.pool) });
+            await send("PUT", path, broker ? values : { ...values, pool: Number(values.pool) });
             done();
             return t("saved");
         },
@@ -163,14 +195,32 @@ const prepared = (p) =>
  */
 async function readHealth(r) {
     try {
+        if (isBroker(r)) return await get("/participants");
         return await get(`/resource/${encodeURIComponent(r.resource)}/prepared`);
     } catch (error) {
         return { error };
     }
 }
 
-/** @param {any} health of readHealth(); undefined: it has not been read yet */
-function drawHealth(health) {
+/** The circuit breaker of a broker that has had messages. @param {any} r @param {any[]} participants */
+function drawDeliveries(r, participants) {
+    const p = participants.find((p) => p.participant === `${r.kind}://${r.resource.toLowerCase()}`);
+    if (!p) return h("div", { class: "db-health soft" }, t("broker.idle"));
+    return h(
+        "div",
+        { class: "db-health stack" },
+        h("div", null, badge(p.breaker)),
+        facts([
+            [t("part.calls"), number(p.calls)],
+            [t("part.failures"), number(p.failures)],
+            [t("part.waiting"), number(p.queued + p.inFlight)],
+        ]),
+    );
+}
+
+/** @param {any} r @param {any} health of readHealth(); undefined: it has not been read yet */
+function drawHealth(r, health) {
+    if (health?.participants) return drawDeliveries(r, health.participants);
     if (health === undefined) return h("div", { class: "db-health" }, badge("UNKNOWN"));
     if (health.error)
         return h(
@@ -250,13 +300,15 @@ function one(r, health, again) {
             h(
                 "div",
                 { class: "body stack" },
-                drawHealth(health),
+                drawHealth(r, health),
                 facts([
                     [t("member.address"), h("span", { class: "mono small" }, r.address)],
                     [t("db.database"), r.database],
                     [t("db.user"), r.user],
                     ["TLS", r.tls],
-                    [t("db.pool"), number(r.pool)],
+                    [t("broker.sasl"), r.sasl],
+                    [t("broker.virtualHost"), r.virtualHost],
+                    [t("db.pool"), !isBroker(r) && number(r.pool)],
                 ]),
                 h(
                     "div",
@@ -285,12 +337,13 @@ function one(r, health, again) {
                         },
                         t("db.test"),
                     ),
-                    h(
-                        "button",
-                        { class: "small-act", onclick: () => look(() => get(`${path}/prepared`), prepared) },
-                        t("db.prepared"),
-                    ),
-                    h("button", { class: "small-act", onclick: at }, t("db.at")),
+                    !isBroker(r) &&
+                        h(
+                            "button",
+                            { class: "small-act", onclick: () => look(() => get(`${path}/prepared`), prepared) },
+                            t("db.prepared"),
+                        ),
+                    !isBroker(r) && h("button", { class: "small-act", onclick: at }, t("db.at")),
                 ),
                 answer,
             ),
@@ -362,6 +415,7 @@ export function databases() {
                 h("h1", null, t("nav.databases")),
                 h("span", { class: "grow" }),
                 h("button", { onclick: () => edit({}, load) }, t("db.add")),
+                h("button", { onclick: () => edit({ kind: "kafka" }, load) }, t("broker.add")),
             ),
             body,
         ),

@@ -436,6 +436,10 @@ export const en = {
     "event.at_drop": "Unenrol a table",
     "event.inventory_remove": "Remove a clock",
 
+    "broker.add": "Register a broker",
+    "broker.idle": "This leader has published no messages there.",
+    "broker.sasl": "SASL mechanism (Kafka)",
+    "broker.virtualHost": "Virtual host (RabbitMQ)",
     "db.add": "Register a database",
     "db.edit": "Change {name}",
     "db.name": "Name",

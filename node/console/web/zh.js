@@ -428,6 +428,10 @@ export const zh = {
     "event.at_drop": "取消登记表",
     "event.inventory_remove": "移除时钟",
 
+    "broker.add": "注册消息代理",
+    "broker.idle": "当前主节点尚未向其发布消息。",
+    "broker.sasl": "SASL 机制（Kafka）",
+    "broker.virtualHost": "虚拟主机（RabbitMQ）",
     "db.add": "注册数据库",
     "db.edit": "修改 {name}",
     "db.name": "名称",
