@@ -108,7 +108,7 @@ void bench_print(const struct bench_options *o, const char *what, const struct b
 
 static const char usage[] =
     "usage: assent-bench http|native|tso|txn|backlog|listing|growth|failover|idle|transactions|databases|"
-    "participants|compare|peers|steady|all [options]\n"
+    "participants|brokers|compare|peers|steady|all [options]\n"
     "  http      HTTP/1.1 keep-alive load on --endpoints (HTTP addresses)\n"
     "  native    pipelined commands on --endpoints (native addresses)\n"
     "  tso       strict timestamps through libassent on --endpoints (native addresses)\n"
@@ -124,6 +124,7 @@ static const char usage[] =
     "commits;\n"
     "                what a dead application leaves; AT mode.  32 connections\n"
     "  participants  sagas against slow, HTTPS, gRPC and overloaded participants; --than adds a baseline\n"
+    "  brokers   messages to the Kafka at --kafka, topic bench, beside HTTP; or a backlog of --transactions\n"
     "  compare   CPU time of a saga beside that of another build, --than; 32 connections\n"
     "  peers     writes beside etcd's, and sagas beside those of DTM servers that run at --dtm\n"
     "  steady    a constant rate of sagas with an archive in a private PostgreSQL\n"
@@ -161,6 +162,7 @@ static const char usage[] =
     "  --than PATH        the assentd to compare with\n"
     "  --dtm ADDRESS,PID,...  host:port of its HTTP interface, on loopback, and the processes whose\n"
     "                     CPU time counts: the server's, its store's; up to 4 times\n"
+    "  --kafka ADDRESS    brokers: host:port, on loopback; tests/bench/kafka.py starts one\n"
     "  --keep             keep the directory of a local cluster\n"
     "  --json             one JSON object per line\n";
 
@@ -188,6 +190,7 @@ enum {
     OPT_LOGIN,
     OPT_THAN,
     OPT_DTM,
+    OPT_KAFKA,
     OPT_KEEP,
     OPT_JSON,
     OPT_VERBOSE,
@@ -218,6 +221,7 @@ static const struct option options[] = {
     {"login", no_argument, NULL, OPT_LOGIN},
     {"than", required_argument, NULL, OPT_THAN},
     {"dtm", required_argument, NULL, OPT_DTM},
+    {"kafka", required_argument, NULL, OPT_KAFKA},
     {"keep", no_argument, NULL, OPT_KEEP},
     {"json", no_argument, NULL, OPT_JSON},
     {"verbose", no_argument, NULL, OPT_VERBOSE},
@@ -312,6 +316,9 @@ static void parse(struct bench_options *o, int argc, char **argv)
             if (o->dtms == BENCH_PEERS_MAX)
                 bench_die("--dtm can be given %d times", BENCH_PEERS_MAX);
             bench_peer_take(optarg, &dtm[o->dtms++]);
+            break;
+        case OPT_KAFKA:
+            o->kafka = optarg;
             break;
         case OPT_KEEP:
             o->keep = true;
@@ -471,6 +478,8 @@ int main(int argc, char **argv)
         rc = bench_databases(&o) ? 0 : 1;
     } else if (strcmp(command, "participants") == 0) {
         rc = bench_participants(&o) ? 0 : 1;
+    } else if (strcmp(command, "brokers") == 0) {
+        rc = bench_brokers(&o) ? 0 : 1;
     } else if (strcmp(command, "compare") == 0) {
         if (o.than == NULL)
             bench_die("name the other build's assentd with --than");

@@ -38,6 +38,8 @@ struct bench_options {
     const char *ca_file;          /* that local clusters trust in calls to participants; may be NULL */
     const struct bench_peer *dtm; /* of peers: `dtms` running servers of DTM */
     uint32_t dtms;
+    const char *kafka;  /* of brokers: host:port */
+    const char *target; /* of the op message-keyed: the URL of its step; NULL: the participant */
     uint32_t connections, pipeline, count, kills, runs;
     uint32_t transactions; /* of txn: end after so many, 0: by time; of backlog and listing: how many */
     uint32_t open, types;  /* of growth: transactions that wait for their decision; business types */
@@ -275,6 +277,8 @@ void bench_peer_take(const char *text, struct bench_peer *out);
 bool bench_peers(const struct bench_options *o);
 /* Participants that take time, use TLS or gRPC, or are overloaded; false: likewise. */
 bool bench_participants(const struct bench_options *o);
+/* Messages to Kafka beside HTTP; with `o->transactions`, a backlog of so many.  False: likewise. */
+bool bench_brokers(const struct bench_options *o);
 /* The table of figures; false: a target was missed. */
 bool bench_all(const struct bench_options *o);
 /* Print only the rows of the table that are about transactions. */

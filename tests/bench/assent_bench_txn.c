@@ -31,6 +31,8 @@
  * after it. */
 #define GID "bench-0000000000000000" /* its digits are filled in anew for each transaction */
 #define URL "\"http://%s/%u/"
+#define KEYED(url)                                                                                           \
+    "{\"orderingKey\":\"" GID "\",\"steps\":[{\"actionUrl\":" url ",\"payload\":{\"amount\":30}}]}"
 static const struct mode {
     const char *name, *mode; /* as the metrics call it */
     const char *begin_path, *begin;
@@ -64,6 +66,8 @@ static const struct mode {
      "{\"steps\":[{\"actionUrl\":" URL "1\",\"payload\":{\"amount\":30}},{\"actionUrl\":" URL
      "2\",\"payload\":{\"amount\":30}}]}",
      NULL, 2, 1.1, 1.5},
+    /* finished for the load when it is accepted; with a target, that replaces the URL */
+    {"message-keyed", "MESSAGE", "/api/v1/transaction/message", KEYED(URL "1\""), NULL, 0, 1.1, 1.5},
     {"message-prepared", "MESSAGE", "/api/v1/transaction/message/prepare",
      "{\"queryUrl\":" URL "q\",\"steps\":[{\"actionUrl\":" URL
      "1\",\"payload\":{\"amount\":30}},{\"actionUrl\":" URL "2\",\"payload\":{\"amount\":30}}]}",
@@ -106,6 +110,7 @@ struct load {
     int epoll;
     const struct mode *mode;
     struct participant *participant;
+    const char *target;
     struct bench_result *r;
     struct bench_address leader;
     bool measuring, ending, submit_only;
@@ -152,7 +157,11 @@ static void client_prepare(struct load *l, struct client *c)
 {
     char body[REQUEST_BYTES_MAX];
     const char *at = participant_address(l->participant);
-    snprintf(body, sizeof body, l->mode->begin, at, c->number, at, c->number, at, c->number, at, c->number);
+    if (l->target != NULL)
+        snprintf(body, sizeof body, KEYED("\"%s\""), l->target);
+    else
+        snprintf(body, sizeof body, l->mode->begin, at, c->number, at, c->number, at, c->number, at,
+                 c->number);
     c->begin_size = (size_t)request_print(l, c->begin, "POST", l->mode->begin_path, body);
     c->gid = strstr(c->begin, GID);
     c->gid = c->gid != NULL ? c->gid + strcspn(c->gid, "0") : NULL;
@@ -355,12 +364,14 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
 {
     struct load l = {.mode = mode_find(o->op),
                      .participant = p,
+                     .target = o->target,
                      .r = &out->r,
                      .n = o->connections,
                      .finished_max = o->transactions,
                      .gid = bench_now(),
                      .gids = o->types};
-    l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "open") == 0;
+    l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "open") == 0 ||
+                    strcmp(l.mode->name, "message-keyed") == 0;
     int leader = c != NULL ? bench_cluster_leader(c, 10000) : 0;
     if (leader < 0)
         bench_die("no leader");
