@@ -202,7 +202,11 @@ async function readHealth(r) {
     }
 }
 
-/** The circuit breaker of a broker that has had messages. @param {any} r @param {any[]} participants */
+/**
+ * The circuit breaker of a broker that has had messages.
+ * @param {any} r
+ * @param {any[]} participants
+ */
 function drawDeliveries(r, participants) {
     const p = participants.find((p) => p.participant === `${r.kind}://${r.resource.toLowerCase()}`);
     if (!p) return h("div", { class: "db-health soft" }, t("broker.idle"));
