@@ -226,8 +226,7 @@ class KafkaCases(Cases):
         if confluent_kafka.libversion()[1] >= 0x02060100:  # the nodes have the same library
             self.await_test("scram", 200, self.PRODUCT)
         else:
-            self.await_test("scram", 409, "mechanism SCRAM-SHA-512")
-            self.await_test("scram", 409, "Kafka 4 needs librdkafka 2.6.1")
+            self.await_test("scram", 409, "for SCRAM, Kafka 4 needs librdkafka 2.6.1")
 
     def case_advertised_address(self):
         self.register("misled", address=self.broker.misleading_address)
