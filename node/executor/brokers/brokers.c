@@ -496,7 +496,7 @@ void brokers_close(struct brokers *brokers)
     brokers->closing = true;
     uv_timer_stop(&brokers->timer);
     while (!TAILQ_EMPTY(&brokers->active))
-        brokers_drop(TAILQ_FIRST(&brokers->active));
+        brokers_drop(TAILQ_FIRST(&brokers->active)); /* NOLINT(clang-analyzer-unix.Malloc): it unlinks */
     LIST_FOREACH (link, &brokers->links, next)
         retire_link(link);
     uv_async_send(&brokers->async);
