@@ -374,7 +374,9 @@ static bool take_due(const struct raftlog *log)
     if (s->takes_n > 0)
         return true;
     const struct snapshot_schedule schedule = snapshots_schedule(log);
-    const bool big = snapshots_need_replacement(log) || snapshot_schedule_is_due(&schedule);
+    /* A failed try has reset the counts of the schedule, and a full log lets them grow no more. */
+    const bool big =
+        s->failures > 0 || snapshots_need_replacement(log) || snapshot_schedule_is_due(&schedule);
     return big && (s->failed_ms == 0 || log_now_ms() - s->failed_ms >= RETRY_MS);
 }
 

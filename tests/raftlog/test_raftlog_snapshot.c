@@ -258,6 +258,20 @@ static void a_failed_dump_keeps_the_log(void **state)
     assert_int_equal(t.status, 0);
 }
 
+static void a_failed_snapshot_is_tried_again_without_new_entries(void **state)
+{
+    (void)state;
+    node_config(&nodes[0], 0, 1);
+    nodes[0].config.snapshot_log_entries = 10;
+    nodes[0].dump_error = ASSENT_NO_SPACE;
+    must_open(&nodes[0]);
+    struct node *n = await_leader();
+    write_some(n, 10);
+    until(has_event(n, "snapshot_failed"));
+    n->dump_error = 0;
+    until(has_event(n, "snapshot_taken"));
+}
+
 static void a_damaged_snapshot_is_refused_at_start(void **state)
 {
     (void)state;
@@ -502,6 +516,7 @@ int main(int argc, char **argv)
         CLAIM(old_files_go_without_the_loop),
         CLAIM(a_snapshot_under_way_serves_whom_it_is_new_enough_for),
         CLAIM(a_failed_dump_keeps_the_log),
+        CLAIM(a_failed_snapshot_is_tried_again_without_new_entries),
         CLAIM(a_damaged_snapshot_is_refused_at_start),
         CLAIM(an_empty_node_installs_a_snapshot_in_chunks),
         CLAIM(only_members_are_served_a_snapshot),
