@@ -155,6 +155,7 @@ start restored
 ctl txn list outcome=IN_DOUBT | grep -q kept || die 'the open transaction is not in doubt'
 ctl --json status | grep -qF "$before" && die 'the old cluster runs, not a restored one'
 stop
+rm -r "$root/root/assent.snap" "$root/root/lost" # the operator's files, which a purge leaves
 
 say 'the unit allows what the node does'
 for part in older newer; do
