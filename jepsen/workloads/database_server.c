@@ -13,7 +13,7 @@
 /* Only processes are killed, so what the operating system holds is durable enough. */
 static const char *const pq_options[] = {"-c", "max_prepared_transactions=500", "-c", "max_connections=250",
                                          NULL};
-/* Not so with MariaDB: on tmpfs it maps its log, and then a kill can lose commits unless each one is flushed. */
+/* Not so with MariaDB: on tmpfs it maps its log, and a kill can then lose commits that were not flushed. */
 static const char *const mariadb_options[] = {
     "--innodb-flush-log-at-trx-commit=1",
     "--innodb-use-native-aio=0", /* a machine has only so many contexts of it for all */

@@ -181,7 +181,8 @@ static void the_key_is_part_of_the_content_and_of_a_namespace(void **state)
     assert_string_equal(sm_text(h, "keys.0.xid"), "b");
 }
 
-/* Whatever senders and operators do, exactly the first unfinished message of the model is due, if it can be. */
+/* Whatever senders and operators do, exactly the first unfinished message of the model is due, if
+ * it can be. */
 static void random_operations_agree_with_a_list(void **state)
 {
     struct sm_harness *h = *state;
