@@ -188,6 +188,8 @@ static const struct {
      "{'resource':'r','kind':'mariadb','address':'h:1','database':'d','user':'u','passwordFile':'/f',"
      "'passwordVariable':'V','tls':'verify','pool':8,'by':'ann','reason':'r'}"},
     {COMMAND_RESOURCE_PUT, "{'resource':'r','kind':'mariadb','address':'h:1','user':'u','force':true}"},
+    {COMMAND_RESOURCE_PUT,
+     "{'resource':'r','kind':'kafka','address':'h:1','user':'u','sasl':'plain','virtualHost':'v'}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','by':'ann','reason':'r'}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','force':true}"},
     {COMMAND_RESOURCE_BIND, "{'resource':'r','revision':1,'identity':'i','location':'l','role':'o','database'"
