@@ -14,6 +14,7 @@
     <module>assent-client</module>
     <module>assent-jta</module>
     <module>assent-spring-boot-health</module>
+    <module>assent-spring-boot-web</module>
     <module>assent-spring-boot-starter</module>
   </modules>
 

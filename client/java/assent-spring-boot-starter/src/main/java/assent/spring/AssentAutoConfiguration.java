@@ -5,6 +5,7 @@ import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
 import assent.spring.health.HealthConfiguration;
+import assent.spring.web.PropagationConfiguration;
 import java.nio.file.Path;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
 import java.util.Comparator;
 import java.util.LinkedHashMap;
@@ -44,9 +45,6 @@ record AssentProperties(
     private static final Pattern VARIABLE = Pattern.compile("ASSENT_DATASOURCES_([A-Z0-9_]+?)_"
             + "(?:URL|USERNAME|PASSWORD|MAX_?CONNECTIONS|PRIMARY|XA_?DATA_?SOURCE_?CLASS_?NAME|PROPERTIES_.+)",
             Pattern.CASE_INSENSITIVE);
-
-    record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join) {
-    }
 
     record Database(
             String url,

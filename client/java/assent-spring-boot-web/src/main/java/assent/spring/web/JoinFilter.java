@@ -1,4 +1,4 @@
-package assent.spring;
+package assent.spring.web;
 
 import assent.jta.AssentPropagation;
 import assent.jta.JoinException;

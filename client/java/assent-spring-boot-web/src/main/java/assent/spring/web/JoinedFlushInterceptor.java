@@ -1,4 +1,4 @@
-package assent.spring;
+package assent.spring.web;
 
 import jakarta.servlet.DispatcherType;
 import jakarta.servlet.http.HttpServletRequest;

@@ -1,4 +1,4 @@
-package assent.spring;
+package assent.spring.web;
 
 import java.util.ArrayList;
 import java.util.Collection;
@@ -6,6 +6,7 @@ import java.util.List;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
+import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
@@ -14,11 +15,11 @@ import org.springframework.web.reactive.function.client.WebClient;
 
 /** Adds the interceptor to each bean that is an HTTP client or builds one. */
 final class HttpClientPostProcessor implements BeanPostProcessor {
-    private static final Class<?> TEMPLATE_BUILDER = BootClasses.findClass(
+    private static final Class<?> TEMPLATE_BUILDER = findClass(
             "org.springframework.boot.web.client.RestTemplateBuilder", "org.springframework.boot.restclient.RestTemplateBuilder");
-    private static final boolean HAS_REST_CLIENT = BootClasses.findClass("org.springframework.web.client.RestClient") != null;
+    private static final boolean HAS_REST_CLIENT = findClass("org.springframework.web.client.RestClient") != null;
     private static final boolean HAS_WEB_CLIENT =
-            BootClasses.findClass("org.springframework.web.reactive.function.client.WebClient") != null;
+            findClass("org.springframework.web.reactive.function.client.WebClient") != null;
 
     /** Resolved late, so that the beans behind it are post-processed too. */
     private final ObjectProvider<AssentHttpInterceptor> interceptor;
@@ -79,5 +80,12 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 return next.exchange(request);
             };
         }
+    }
+
+    /** The first of these classes that is present, or null. */
+    private static Class<?> findClass(String... names) {
+        ClassLoader loader = HttpClientPostProcessor.class.getClassLoader();
+        return List.of(names).stream().filter(name -> ClassUtils.isPresent(name, loader)).findFirst()
+                .map(name -> ClassUtils.resolveClassName(name, loader)).orElse(null);
     }
 }

@@ -1,11 +1,14 @@
-package assent.spring;
+package assent.spring.web;
 
 import assent.jta.AssentJta;
 import assent.jta.AssentPropagation;
+import java.util.List;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
@@ -17,18 +20,26 @@ import org.springframework.core.type.AnnotatedTypeMetadata;
 
 /** Transactions across services: the properties {@code assent.propagation.*}. */
 @Configuration(proxyBeanMethods = false)
-class PropagationConfiguration {
+public class PropagationConfiguration {
+    /** The starter binds this too, and refuses a misspelt property. */
+    public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join) {
+    }
+
+    private static Propagation bind(Environment environment) {
+        return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class);
+    }
+
     private static AssentPropagation createPropagation(ObjectProvider<AssentJta> jta, Environment environment) {
         return new AssentPropagation(jta.getIfAvailable(() -> {
             throw new IllegalStateException("assent.propagation needs assent's transaction manager: set "
                     + "assent.datasource-resource to the name under which the database is registered");
-        }), AssentProperties.bind(environment).propagation().key());
+        }), bind(environment).key());
     }
 
     static final class CallsServices implements Condition {
         @Override
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
-            return !AssentProperties.bind(context.getEnvironment()).propagation().services().isEmpty();
+            return !bind(context.getEnvironment()).services().isEmpty();
         }
     }
 
@@ -40,7 +51,7 @@ class PropagationConfiguration {
         @ConditionalOnMissingBean
         AssentHttpInterceptor assentHttpInterceptor(ObjectProvider<AssentJta> jta, Environment environment) {
             return new AssentHttpInterceptor(createPropagation(jta, environment),
-                    AssentProperties.bind(environment).propagation().services());
+                    bind(environment).services());
         }
 
         @Bean
@@ -54,7 +65,7 @@ class PropagationConfiguration {
     static class Joining {
         @Bean
         JoinFilter assentJoinFilter(ObjectProvider<AssentJta> jta, Environment environment) {
-            boolean enabled = AssentProperties.bind(environment).propagation().join();
+            boolean enabled = bind(environment).join();
             return new JoinFilter(enabled ? createPropagation(jta, environment) : null);
         }
     }
