@@ -137,7 +137,7 @@ static void forget(void *data)
     (void)data;
 }
 
-/* Whoever waits for a database or a broker is told; its connections close. */
+/* Fail the requests that wait for a database or a broker, and close the connections. */
 static void close_databases(struct node *node)
 {
     orphans_close(node->orphans);
