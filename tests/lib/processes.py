@@ -10,6 +10,7 @@ PATIENCE_S = 120  # the deadline of every wait; only a failing test reaches it
 
 # Where free_port.h takes its ports, in the same way.
 PORTS_FIRST, PORTS_REGION, PORTS_REGIONS = 10000, 100, 200
+RELEASED_PORT = 28921  # the members and the participant of stored clusters have this port and those near it
 
 
 class Regions:
@@ -22,6 +23,8 @@ class Regions:
         while self.tried < PORTS_REGIONS:
             region = (os.getpid() + self.tried) % PORTS_REGIONS
             self.tried += 1
+            if region == (RELEASED_PORT - PORTS_FIRST) // PORTS_REGION:
+                continue
             name = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
             try:
                 name.bind(f"\0assent-test-ports-{region}")
