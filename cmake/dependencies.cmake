@@ -13,8 +13,8 @@ macro(assent_require name)
     endif()
 endmacro()
 
-foreach(module libuv lmdb libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2 libprotobuf-c
-        libxxhash nettle gnutls openssl libbrotlidec)
+foreach(module libuv lmdb rocksdb libbsd libmicrohttpd jansson libcurl zlib liblz4 libzstd yaml-0.1 libisal libnghttp2
+        libprotobuf-c libxxhash nettle gnutls openssl libbrotlidec)
     string(TOUPPER ${module} name)
     string(REGEX REPLACE "[^A-Z0-9]" "_" name ${name})
     assent_require(${name} ${module})
@@ -32,6 +32,7 @@ function(assent_bound_version name found lowest below reason)
         message(FATAL_ERROR "assent needs ${name} >= ${lowest} and < ${below}, not ${found}: ${reason}")
     endif()
 endfunction()
+assent_bound_version(RocksDB "${ROCKSDB_VERSION}" 7.8 12 "other versions have other options")
 # 0.9.70 and above are what LMDB's development branches report.
 assent_bound_version(LMDB "${LMDB_VERSION}" 0.9.24 0.9.70 "it reads LMDB's pages, whose layout differs in other versions")
 assent_bound_version(libmicrohttpd "${LIBMICROHTTPD_VERSION}" 0.9.75 2 "other versions have another API")

@@ -25,9 +25,6 @@
     X(READ_AT_FOLLOWER, "read-at-follower", "a follower answers from what it has applied")                   \
     /* the store */                                                                                          \
     X(INDEX_APART, "index-apart", "the store survives a crash; its applied index is a commit of its own")    \
-    X(STORE_KEPT, "store-kept", "a store that was not closed is kept, synced or not")                        \
-    X(MARK_BEFORE_SYNC, "mark-before-sync",                                                                  \
-      "a store is marked as closed before it is synced, and not compared")                                   \
     X(SNAPSHOT_WITHOUT_KEYS, "snapshot-without-keys", "the image leaves out what was answered")              \
     /* the rules */                                                                                          \
     X(REPLY_NOT_KEPT, "reply-not-kept", "a repeated request is executed again")                              \

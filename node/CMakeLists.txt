@@ -239,8 +239,6 @@ add_library(assent_node STATIC
     replica/node_time.c
     replica/room.c
     replica/seal_watch.c
-    replica/state_look.c
-    replica/state_pages.c
     replica/turns.c
     replica/upgrade.c
     security/certificates.c

@@ -114,7 +114,8 @@ static void put_raft(struct node *node, struct text *out)
     gauge(out, "raft_commit_index", "Newest committed entry.", s.commit_index);
     gauge(out, "raft_applied_index", "Newest applied entry.", s.applied_index);
     gauge(out, "raft_snapshot_index", "Last entry of the newest snapshot.", s.snapshot_index);
-    gauge(out, "raft_snapshot_bytes", "Size of the newest snapshot.", s.snapshot_size);
+    gauge(out, "raft_snapshot_bytes", "Size of the newest snapshot, or of the state if that is a checkpoint.",
+          s.snapshot_size);
     gauge(out, "raft_snapshot_failures", "Consecutive failed snapshots.", s.snapshot_failures);
     gauge(out, "raft_memory_bytes", "Size of the retained log entries; snapshots reduce it.", s.memory_bytes);
     gauge(out, "raft_memory_limit_bytes",

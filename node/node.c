@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -51,6 +52,8 @@
 
 #define MIB (1024ull * 1024)
 #define GIB (1024ull * MIB)
+/* Flushes and compactions get what the loop leaves of the processors, but always some of it. */
+#define STORE_NICE 10
 
 /* What node.h points to, in one piece of memory. */
 struct parts {
@@ -172,8 +175,7 @@ static void on_turn(uv_check_t *check)
 
 /* ---- opening ---- */
 
-/* One process per data directory, before anything in it is touched: a state that was not closed
- * cleanly is thrown away at open. */
+/* One process per data directory, before anything in it is touched: opening the state replaces files. */
 static int lock_directory(struct node *node, char *err, size_t err_size)
 {
     char path[1024];
@@ -205,20 +207,32 @@ static void tell_rebuild(struct node *node)
                   "from=\"snapshot and log\" reason=\"%s\"", reason);
 }
 
+/* A THREAD OF ITS OWN, because it could not take its priority back. */
+static void *start_store_threads(void *data)
+{
+    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + STORE_NICE);
+    sm_start_threads();
+    return data;
+}
+
 static int open_state(struct node *node, char *err, size_t err_size)
 {
     char dir[1024];
+    pthread_t thread;
     sm_on_broken(node_app_state_broken, node);
+    if (pthread_create(&thread, NULL, start_store_threads, NULL) == 0)
+        (void)pthread_join(thread, NULL);
     snprintf(dir, sizeof dir, "%s/state", node->config->data);
     if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
         snprintf(err, err_size, "cannot make %.300s: %s", dir, strerror(errno));
         return ASSENT_IO;
     }
-    struct sm_config config = {.dir = dir, .map_bytes = node->config->state_map_gb * GIB};
+    struct sm_config config = {.dir = dir,
+                               .map_bytes = node->config->state_map_gb * GIB,
+                               .memory_bytes = node->config->state_memory_mb * MIB};
     int status = sm_open(&node->sm, &config, err, err_size);
     if (status == ASSENT_OK) {
         tell_rebuild(node);
-        state_pages_open(&node->state_pages, sm_file(node->sm));
         room_look(node);
         node->applied_index = sm_applied_index(node->sm);
         node->applied_end = (struct event_id){sm_event_end(node->sm), UINT32_MAX};
@@ -230,6 +244,17 @@ static int open_state(struct node *node, char *err, size_t err_size)
         dtm_init(node->dtm, node);
     }
     return status;
+}
+
+/* A checkpoint consists of hard links, which cannot cross file systems. */
+static bool can_link_state(const struct node *node)
+{
+    char from[1024], to[1024];
+    snprintf(from, sizeof from, "%s/state/live.mdb", node->config->data);
+    snprintf(to, sizeof to, "%s/snapshots/link", node->config->data);
+    const bool linked = link(from, to) == 0 || errno == EEXIST;
+    (void)unlink(to);
+    return linked;
 }
 
 static int open_log(struct node *node, char *err, size_t err_size)
@@ -275,6 +300,8 @@ static int open_log(struct node *node, char *err, size_t err_size)
     else
         node_app_restored(node);
     if (status == ASSENT_OK) {
+        sm_remove_predecessor(node->sm);
+        node->can_link_state = can_link_state(node);
         upgrade_applied(&node->upgrade);
         raftlog_time_from(node->log, sm_time_us(node->sm));
     }

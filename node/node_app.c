@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -15,7 +16,6 @@
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/replica/node_time.h"
-#include "node/replica/state_look.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
 #include "statemachine/archive.h"
@@ -72,7 +72,6 @@ static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, 
     for (uint32_t i = 0; i < n; i++)
         commands[i].result = node->batch[i].result;
     node->applied_index = index;
-    state_pages_changed(&node->state_pages);
     node->applied_end = (struct event_id){sm_event_end(node->sm), UINT32_MAX};
     if (node->log == NULL)
         return; /* still opening */
@@ -107,10 +106,12 @@ static int app_restore(void *data, const struct raftlog_snapshot *snapshot)
     struct node *node = data;
     char err[512] = "";
     pthread_mutex_lock(&node->sm_mutex);
-    state_pages_filled(&node->state_pages, true);
-    int status = sm_restore(node->sm, snapshot->path, err, sizeof err);
-    state_pages_filled(&node->state_pages, false);
-    state_pages_changed(&node->state_pages); /* what the last walk has left */
+    int status = snapshot->size > 0 ? sm_restore(node->sm, snapshot->path, err, sizeof err)
+                                    : sm_restore_checkpoint(node->sm, snapshot->path, err, sizeof err);
+    if (status == ASSENT_OK && sm_applied_index(node->sm) != snapshot->index) {
+        status = ASSENT_CORRUPT;
+        snprintf(err, sizeof err, "it holds the state of another index");
+    }
     pthread_mutex_unlock(&node->sm_mutex);
     log_write(&node->logger, status == ASSENT_OK ? LOG_INFO : LOG_ERROR, "snapshot_restored",
               "index=%llu size=%llu status=%s reason=%s", (unsigned long long)snapshot->index,
@@ -118,16 +119,35 @@ static int app_restore(void *data, const struct raftlog_snapshot *snapshot)
     return status;
 }
 
-static void app_restoring(void *data)
-{
-    struct node *node = data;
-    sm_settle(node->sm);
-}
-
+/* The files count too, so that the value falls only once a compaction has freed their space. */
 static uint64_t app_state_bytes(void *data)
 {
     const struct node *node = data;
-    return sm_space(node->sm).used;
+    return MAX(sm_space(node->sm).used, sm_measure_files(node->sm));
+}
+
+static bool app_is_behind(void *data)
+{
+    const struct node *node = data;
+    return sm_is_behind(node->sm);
+}
+
+static bool app_prefers_checkpoint(void *data)
+{
+    const struct node *node = data;
+    return node->can_link_state && sm_prefers_checkpoint(node->sm);
+}
+
+static void app_hold(void *data)
+{
+    const struct node *node = data;
+    sm_hold(node->sm);
+}
+
+static int app_write_checkpoint(void *data, const char *path)
+{
+    const struct node *node = data;
+    return sm_write_checkpoint(node->sm, path);
 }
 
 /* Whoever follows events learns of the gap now, not with the next entry. */
@@ -164,10 +184,8 @@ static void app_role(void *data, enum raftlog_role role, uint64_t term, uint64_t
               (unsigned long long)term, (unsigned long long)leader, ready);
     if (role == RAFTLOG_LEADER && ready && !node->settled)
         count_outage(node);
-    if (!node->settled && (role == RAFTLOG_LEADER ? ready : leader != 0)) {
+    if (role == RAFTLOG_LEADER ? ready : leader != 0)
         node->settled = true;
-        state_look_begin(node);
-    }
     upgrade_role(&node->upgrade);
     node_wake(node);
 }
@@ -184,13 +202,11 @@ static void app_event(void *data, int level, const char *event, const char *deta
     log_write(&node->logger, (enum log_level)level, event, "%s", details);
 }
 
-/* The replica cannot go on.  The state is rebuilt from log and snapshot at the next start. */
+/* The replica cannot go on.  The next start continues from what the store has flushed. */
 static void app_broken(void *data, const char *reason)
 {
     struct node *node = data;
     log_write(&node->logger, LOG_ERROR, "broken", "reason=%s", reason);
-    if (node->sm != NULL)
-        sm_distrust(node->sm);
     _exit(NODE_EXIT_BROKEN);
 }
 
@@ -213,7 +229,10 @@ struct raftlog_app node_app(struct node *node)
                                 .dump = app_dump,
                                 .restore = app_restore,
                                 .restored = app_restored,
-                                .restoring = app_restoring,
+                                .is_behind = app_is_behind,
+                                .prefers_checkpoint = app_prefers_checkpoint,
+                                .hold = app_hold,
+                                .write_checkpoint = app_write_checkpoint,
                                 .state_bytes = app_state_bytes,
                                 .role = app_role,
                                 .post = app_post,

@@ -24,7 +24,6 @@
 #include "node/leader/resource_call.h"
 #include "node/leader/tso_service.h"
 #include "node/node_private.h"
-#include "node/replica/state_look.h"
 #include "node/seal/seal.h"
 #include "node/security/access/access.h"
 #include "node/security/certificates.h"
@@ -238,7 +237,6 @@ static void stop_poll(struct node *node)
         uv_timer_stop(&node->stop_timer);
         uv_timer_stop(&node->due_timer);
         uv_timer_stop(&node->keep_timer);
-        state_look_stop(node);
         dtm_registry_close(node->dtm_registry);
         node->dtm_registry = NULL;
         alerts_close(node->alerts);
@@ -254,7 +252,6 @@ static void stop_poll(struct node *node)
 void node_close(struct node *node)
 {
     assert(node->state == NODE_CLOSED);
-    state_pages_close(&node->state_pages);
     sm_close(node->sm, true);
     dtm_close(node->dtm);
     event_watches_close(&node->watches);
@@ -273,7 +270,6 @@ void node_close(struct node *node)
 
 void node_unwind(struct node *node)
 {
-    state_look_stop(node);
     dtm_registry_close(node->dtm_registry);
     alerts_close(node->alerts);
     spans_close(node->spans);
@@ -298,7 +294,6 @@ void node_unwind(struct node *node)
     clients_close(node->clients);
     forward_close(node->forward);
     read_gate_close(node->reads);
-    state_pages_close(&node->state_pages);
     if (node->sm != NULL) {
         sm_close(node->sm, true);
         dtm_close(node->dtm);

@@ -343,7 +343,7 @@ void raftlog_status(const struct raftlog *log, struct raftlog_status *out)
     out->removed = log->removed;
     out->applied_index = log->applied_index;
     out->snapshot_index = s->newest.m.index;
-    out->snapshot_size = s->newest.m.size;
+    out->snapshot_size = snapshot_is_checkpoint(&s->newest) ? s->state_bytes : s->newest.m.size;
     out->snapshot_failures = s->failures;
     out->memory_bytes = core_log_bytes(log->core);
     out->memory_limit = log_memory_limit(log);

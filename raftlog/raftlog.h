@@ -43,7 +43,7 @@ struct raftlog_command {
 struct raftlog_snapshot {
     uint64_t index;  /* last entry the image includes */
     uint64_t term;   /* of that entry */
-    uint64_t size;   /* bytes of the file */
+    uint64_t size;   /* bytes of the file; 0: it is a checkpoint, and `path` is a directory */
     uint64_t digest; /* the application's own digest of the image */
     uint32_t crc;    /* CRC32C of the whole file; filled by raftlog */
     char path[1024]; /* the file */
@@ -88,11 +88,17 @@ struct raftlog_app {
     /* A `restore` of a running log succeeded; the next entries follow `index`.  Loop thread;
      * may be NULL. */
     void (*restored)(void *data, uint64_t index);
-    /* A `restore` of a running log follows, on a thread of its own.  Loop thread; may be NULL. */
-    void (*restoring)(void *data);
     /* The size of the state, to which the cost of a dump is proportional.  Loop thread, never during
      * a `restore`; may be NULL. */
     uint64_t (*state_bytes)(void *data);
+    /* True: call `apply` later.  Loop thread, never during a `restore`; may be NULL. */
+    bool (*is_behind)(void *data);
+    /* A *checkpoint* is a snapshot that is cheap to take but serves only this node, through `restore`.  Peers
+     * and raftlog_take_snapshot() get an image.  These three may be NULL.  `hold` takes the place of `pin`,
+     * and `write_checkpoint` that of `dump`: it creates the directory `path`, durably. */
+    bool (*prefers_checkpoint)(void *data);
+    void (*hold)(void *data);
+    int (*write_checkpoint)(void *data, const char *path);
 };
 
 /* ---- configuration ---- */

@@ -106,7 +106,8 @@ static bool io_newest_snapshot(void *data, struct snapshot_manifest *out)
     struct raftlog *log = data;
     if (log->snapshots.newest.present)
         *out = log->snapshots.newest.m;
-    return log->snapshots.newest.present;
+    log->snapshots.offered_ms = log_now_ms();
+    return log->snapshots.newest.present && !snapshot_is_checkpoint(&log->snapshots.newest);
 }
 
 static void io_apply(void *data, struct entry *const *entries, uint32_t n)

@@ -253,10 +253,11 @@ static int restore_newest(struct raftlog *log, char *err, size_t err_size)
     if (log->applied_index >= s->newest.m.index)
         return 0;
     struct raftlog_snapshot snapshot;
-    uint32_t crc;
-    uint64_t size;
+    uint32_t crc = 0;
+    uint64_t size = 0;
     snapshot_describe(log, &s->newest.m, &snapshot);
-    int rv = snapshot_checksum(snapshot.path, true, &crc, &size);
+    /* The application verifies a checkpoint. */
+    int rv = snapshot.size > 0 ? snapshot_checksum(snapshot.path, true, &crc, &size) : 0;
     if (rv != 0 || crc != s->newest.m.crc || size != s->newest.m.size) {
         return complain(err, err_size, ASSENT_CORRUPT,
                         "snapshot %s is %s; wipe this node and add it to the cluster as a new one",

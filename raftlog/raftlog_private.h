@@ -128,11 +128,14 @@ struct own_manifest {
 struct snapshots {
     struct snapshot_dir dir;
     struct own_manifest newest;       /* durable and recorded */
-    struct raftlog_snapshot previous; /* the one before, whose file is kept too; index 0: none */
+    struct raftlog_snapshot previous; /* the one before, if it is an image: its file is kept too */
     uint64_t log_bytes, log_entries;  /* applied since */
     uint64_t apply_us;                /* what applying them took: a restart takes as long */
     uint64_t dump_us;                 /* what the last dump took of a processor */
     uint64_t state_bytes;             /* as the application said last */
+    bool checkpoints;                 /* the application preferred them when it said that */
+    uint64_t state_bytes_peak;        /* since the newest */
+    uint64_t offered_ms;              /* when a peer last needed a snapshot; 0: never */
     /* taking one */
     struct dump *dump;
     struct own_manifest recording;         /* dumped, on its way into the disk's queue */
@@ -200,6 +203,8 @@ struct raftlog {
     uint32_t handles; /* of the above, open */
     uint32_t jobs;    /* on the thread pool */
     bool turning, opened;
+    bool apply_paused; /* the application is behind */
+    uint64_t next_pause_event_ms;
     bool stopped; /* the core or the disk failed, or we are closing */
     bool broken_told;
     char *broken; /* why, until the application was told */
@@ -329,6 +334,10 @@ void reads_housekeeping(struct raftlog *log, uint64_t now_ms);
 /* raftlog_snapshot.c */
 bool own_manifest_set(struct own_manifest *own, const struct snapshot_manifest *m);
 void own_manifest_clear(struct own_manifest *own);
+static inline bool snapshot_is_checkpoint(const struct own_manifest *own)
+{
+    return own->present && own->m.size == 0;
+}
 void snapshots_applied(struct raftlog *log, const struct entry *e);
 /* Ask the application for the size of its state. */
 void snapshots_measure_state(struct raftlog *log);

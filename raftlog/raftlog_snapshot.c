@@ -5,6 +5,9 @@
  *   installing  core_io.install -> log replaced by the manifest (writer) -> restore (worker)
  *               -> core_installed()
  *
+ * A snapshot is an image, or a checkpoint if the application prefers that and nobody needs an image.  The
+ * manifest of a checkpoint has size 0.
+ *
  * A dump and a restore never run at the same time; a restore waits until all queued effects
  * are drained. */
 #include <assert.h>
@@ -16,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/directory.h"
 #include "raftlog/raftlog_private.h"
 
 #define KEEP_FILES 2
@@ -24,6 +28,8 @@
 #define DUMP_NICE 10
 /* After a failed dump (full disk, usually) the next automatic one waits. */
 #define RETRY_MS 30000
+/* A leader repeats its offer while a peer pulls.  For so long after the last one, snapshots are images. */
+#define OFFER_MS 10000
 
 /* ---- manifests we own ---- */
 
@@ -53,13 +59,16 @@ void snapshot_describe(const struct raftlog *log, const struct snapshot_manifest
 {
     *out = (struct raftlog_snapshot){
         .index = m->index, .term = m->term, .size = m->size, .digest = m->digest, .crc = m->crc};
-    snapshot_path(&log->snapshots.dir, m->index, m->term, "snap", out->path, sizeof out->path);
+    snapshot_path(&log->snapshots.dir, m->index, m->term, m->size > 0 ? "snap" : "checkpoint", out->path,
+                  sizeof out->path);
 }
 
 static void remember_previous(struct raftlog *log)
 {
     struct snapshots *s = &log->snapshots;
-    if (s->newest.present)
+    s->previous.index = 0;
+    s->state_bytes_peak = 0;
+    if (s->newest.present && !snapshot_is_checkpoint(&s->newest))
         snapshot_describe(log, &s->newest.m, &s->previous);
 }
 
@@ -70,7 +79,7 @@ bool raftlog_snapshot_find(const struct raftlog *log, uint64_t index, struct raf
         return false;
     if (s->newest.present && s->newest.m.index == index) {
         snapshot_describe(log, &s->newest.m, out);
-        return true;
+        return out->size > 0;
     }
     *out = s->previous;
     return s->previous.index == index;
@@ -84,12 +93,15 @@ struct clean {
     struct raftlog *log;
     struct snapshot_dir dir;
     uint64_t pinned_index;
+    uint64_t images_from, checkpoints_from; /* older ones go */
 };
 
 /* WORKER THREAD. */
 static void clean_run(uv_work_t *work)
 {
     struct clean *c = work->data;
+    snapshot_remove_older(&c->dir, "checkpoint", c->checkpoints_from, 0, &c->log->snapshots.hurry);
+    snapshot_remove_older(&c->dir, "snap", c->images_from, c->pinned_index, &c->log->snapshots.hurry);
     snapshot_clean(&c->dir, KEEP_FILES, c->pinned_index, &c->log->snapshots.hurry);
 }
 
@@ -116,6 +128,9 @@ static void clean_begin(struct raftlog *log)
     if (c == NULL)
         return;
     *c = (struct clean){.log = log, .dir = s->dir, .pinned_index = s->pinned_index};
+    c->checkpoints_from = s->newest.m.index + !snapshot_is_checkpoint(&s->newest);
+    if (snapshot_is_checkpoint(&s->newest))
+        c->images_from = s->previous.index != 0 ? s->previous.index : s->newest.m.index;
     c->work.data = c;
     int rv = uv_queue_work(log->loop, &c->work, clean_run, clean_done);
     assert(rv == 0);
@@ -130,6 +145,7 @@ struct dump {
     uv_work_t work;
     struct raftlog *log;
     int (*dump)(void *data, void *pin, const char *path, struct raftlog_snapshot *out);
+    int (*write_checkpoint)(void *data, const char *path); /* NULL: it is an image */
     void *app_data, *pin;
     struct snapshot_dir dir;
     struct own_manifest manifest;
@@ -145,8 +161,9 @@ static void answer_takes(struct raftlog *log, int status)
     struct raftlog_take *takes[TAKES_MAX];
     struct raftlog_snapshot described = {0};
     uint32_t n = 0, left = 0;
+    const bool usable = !snapshot_is_checkpoint(&s->newest) && !snapshots_need_replacement(log);
     for (uint32_t i = 0; i < s->takes_n; i++)
-        if (status != 0 || (s->takes[i]->at_least <= s->newest.m.index && !snapshots_need_replacement(log)))
+        if (status != 0 || (s->takes[i]->at_least <= s->newest.m.index && usable))
             takes[n++] = s->takes[i];
         else
             s->takes[left++] = s->takes[i];
@@ -201,11 +218,28 @@ static void *dump_gently(void *data)
     return dump_all(data);
 }
 
+/* WORKER THREAD. */
+static void write_checkpoint(struct dump *d)
+{
+    char path[sizeof d->dir.path + 80];
+    const struct snapshot_manifest *m = &d->manifest.m;
+    snapshot_path(&d->dir, m->index, m->term, "tmp", path, sizeof path);
+    (void)directory_remove(path); /* left by a try that failed */
+    d->status = d->write_checkpoint(d->app_data, path);
+    if (d->status == 0)
+        d->status = snapshot_publish_checkpoint(&d->dir, m->index, m->term);
+    if (d->status != 0)
+        (void)directory_remove(path);
+}
+
 /* WORKER THREAD.  It keeps its priority, which it could not take back, and waits for one that has less. */
 static void dump_run(uv_work_t *work)
 {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, dump_gently, work->data) == 0)
+    struct dump *d = work->data;
+    if (d->write_checkpoint != NULL)
+        write_checkpoint(d);
+    else if (pthread_create(&thread, NULL, dump_gently, work->data) == 0)
         (void)pthread_join(thread, NULL);
     else
         (void)dump_all(work->data);
@@ -218,14 +252,15 @@ static void dump_done(uv_work_t *work, int cancelled)
     struct snapshots *s = &log->snapshots;
     struct snapshot_manifest *m = &d->manifest.m;
     if (cancelled != 0) {
-        (void)d->dump(d->app_data, d->pin, NULL, NULL);
+        (void)(d->write_checkpoint != NULL ? d->write_checkpoint(d->app_data, NULL)
+                                           : d->dump(d->app_data, d->pin, NULL, NULL));
         d->status = ASSENT_SHUTDOWN;
     }
     s->dump = NULL;
     s->dump_us = d->took_us;
     s->bytes_written += d->status == 0 ? m->size : 0;
     /* guard G9: an install that began meanwhile replaces the log anyway */
-    if (d->status == 0 && !d->repairs && (s->installing.present || m->index <= s->newest.m.index))
+    if (d->status == 0 && !d->repairs && (s->installing.present || m->index < s->newest.m.index))
         d->status = ASSENT_BUSY;
     if (d->repairs && d->status == 0) {
         s->health = (struct snapshot_health){0};
@@ -236,6 +271,8 @@ static void dump_done(uv_work_t *work, int cancelled)
         own_manifest_clear(&s->recording);
         s->recording = d->manifest;
         d->manifest = (struct own_manifest){0};
+        if (d->write_checkpoint != NULL)
+            disk_set_format(log->disk, DISK_FORMAT_CHECKPOINT);
         disk_record(log->disk, &s->recording.m);
     } else if (!log->stopped) {
         s->failed_ms = log_now_ms();
@@ -267,9 +304,10 @@ void snapshots_recorded(struct raftlog *log)
     s->recording = (struct own_manifest){0};
     s->taken++;
     s->failures = 0;
-    log_event(log, 1, "snapshot_taken", "index=%llu term=%llu bytes=%llu digest=%016llx",
+    log_event(log, 1, "snapshot_taken", "index=%llu term=%llu bytes=%llu digest=%016llx kind=%s",
               (unsigned long long)s->newest.m.index, (unsigned long long)s->newest.m.term,
-              (unsigned long long)s->newest.m.size, (unsigned long long)s->newest.m.digest);
+              (unsigned long long)s->newest.m.size, (unsigned long long)s->newest.m.digest,
+              snapshot_is_checkpoint(&s->newest) ? "checkpoint" : "image");
     if (!s->installing.present)
         log_check(log, core_snapshot_taken(log->core, log_now_ms(), &s->newest.m));
     clean_begin(log);
@@ -281,6 +319,27 @@ static bool may_take(const struct raftlog *log)
     const struct snapshots *s = &log->snapshots;
     return s->dump == NULL && !s->recording.present && !s->installing.present && !s->restoring &&
            !log->stopped;
+}
+
+static bool needs_image(const struct raftlog *log)
+{
+    const struct snapshots *s = &log->snapshots;
+    return s->takes_n > 0 || (s->offered_ms != 0 && log_now_ms() - s->offered_ms < OFFER_MS);
+}
+
+static bool prefers_checkpoint(const struct raftlog *log)
+{
+    return !needs_image(log) && log->snapshots.checkpoints;
+}
+
+/* Would a follower need an image if the log were compacted now? */
+static bool has_lagging_follower(const struct raftlog *log)
+{
+    struct raftlog_peer p;
+    for (uint32_t i = 0; log->role == RAFTLOG_LEADER && raftlog_member_at(log, i, &p); i++)
+        if (!p.self && (!p.connected || p.match_index + log->config.snapshot_trailing < log->applied_index))
+            return true;
+    return false;
 }
 
 /* Pin what is applied now and dump it.  Nothing may be queued: the core's applied configuration
@@ -296,7 +355,7 @@ static int take(struct raftlog *log)
                                   .term = core_term_at(log->core, log->applied_index),
                                   .chunk_size = log->config.snapshot_chunk_bytes};
     m.configuration = core_applied_configuration(log->core, &m.configuration_index);
-    d->repairs = m.index == s->newest.m.index;
+    d->repairs = m.index == s->newest.m.index && !snapshot_is_checkpoint(&s->newest);
     if (d->repairs)
         m = s->newest.m;
     assert(m.term > 0 && m.configuration.size > 0 && m.configuration_index <= m.index);
@@ -309,7 +368,12 @@ static int take(struct raftlog *log)
     d->app_data = log->app.data;
     d->dir = s->dir;
     d->work.data = d;
-    d->pin = log->app.pin(log->app.data, m.index);
+    if (m.index > s->newest.m.index && prefers_checkpoint(log)) {
+        d->write_checkpoint = log->app.write_checkpoint;
+        log->app.hold(log->app.data);
+    } else {
+        d->pin = log->app.pin(log->app.data, m.index);
+    }
     int rv = uv_queue_work(log->loop, &d->work, dump_run, dump_done);
     assert(rv == 0);
     log->jobs++;
@@ -343,8 +407,13 @@ void snapshots_applied(struct raftlog *log, const struct entry *e)
 
 void snapshots_measure_state(struct raftlog *log)
 {
-    if (log->app.state_bytes != NULL && !log->snapshots.restoring)
-        log->snapshots.state_bytes = log->app.state_bytes(log->app.data);
+    struct snapshots *s = &log->snapshots;
+    s->checkpoints = false;
+    if (log->app.state_bytes == NULL || s->restoring)
+        return;
+    s->state_bytes = log->app.state_bytes(log->app.data);
+    s->state_bytes_peak = s->state_bytes > s->state_bytes_peak ? s->state_bytes : s->state_bytes_peak;
+    s->checkpoints = log->app.prefers_checkpoint != NULL && log->app.prefers_checkpoint(log->app.data);
 }
 
 struct snapshot_schedule snapshots_schedule(const struct raftlog *log)
@@ -373,10 +442,20 @@ static bool take_due(const struct raftlog *log)
     const struct snapshots *s = &log->snapshots;
     if (s->takes_n > 0)
         return true;
-    const struct snapshot_schedule schedule = snapshots_schedule(log);
+    struct snapshot_schedule schedule = snapshots_schedule(log);
+    if (prefers_checkpoint(log)) {
+        snapshot_schedule_assume_checkpoint(&schedule, false);
+        if (snapshot_schedule_is_due(&schedule) && has_lagging_follower(log)) {
+            schedule = snapshots_schedule(log);
+            snapshot_schedule_assume_checkpoint(&schedule, true);
+        }
+    }
+    /* A checkpoint serves no peer, and it keeps the files of expired history on the disk. */
+    const bool outdated =
+        snapshot_is_checkpoint(&s->newest) && (needs_image(log) || s->state_bytes < s->state_bytes_peak / 2);
     /* A failed try has reset the counts of the schedule, and a full log lets them grow no more. */
     const bool big =
-        s->failures > 0 || snapshots_need_replacement(log) || snapshot_schedule_is_due(&schedule);
+        s->failures > 0 || outdated || snapshots_need_replacement(log) || snapshot_schedule_is_due(&schedule);
     return big && (s->failed_ms == 0 || log_now_ms() - s->failed_ms >= RETRY_MS);
 }
 
@@ -463,8 +542,6 @@ static void restore_begin(struct raftlog *log)
     r->app_data = log->app.data;
     r->work.data = r;
     snapshot_describe(log, &s->installing.m, &r->snapshot);
-    if (log->app.restoring != NULL)
-        log->app.restoring(log->app.data);
     int rv = uv_queue_work(log->loop, &r->work, restore_run, restore_done);
     assert(rv == 0);
     log->jobs++;
@@ -493,8 +570,11 @@ void snapshots_turn(struct raftlog *log)
             log_check(log, refusal);
         return;
     }
-    int rv = repairs || log->applied_index > s->newest.m.index ? take(log)
-                                                               : ASSENT_NOT_FOUND; /* nothing at all yet */
+    /* An image also replaces a checkpoint of the same index. */
+    const bool replaces = snapshot_is_checkpoint(&s->newest) && !prefers_checkpoint(log);
+    int rv = repairs || replaces || log->applied_index > s->newest.m.index
+                 ? take(log)
+                 : ASSENT_NOT_FOUND; /* nothing at all yet */
     if (rv != 0)
         answer_takes(log, rv);
 }

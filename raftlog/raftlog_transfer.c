@@ -262,7 +262,7 @@ static void serve_done(uv_work_t *work, int cancelled)
         if (transport_send(log->transport, v->to, &m) == 0 && size > 0)
             log->snapshots.chunks_sent++;
         const struct own_manifest *newest = &log->snapshots.newest;
-        if (newest->present && v->index == newest->m.index &&
+        if (newest->m.size > 0 && v->index == newest->m.index &&
             snapshot_health_note_chunk(&log->snapshots.health, &newest->m, v->offset, size))
             verify_newest(log);
     }

@@ -11,6 +11,8 @@
 
 /* Applying may keep the loop this long per turn: well below a heartbeat. */
 #define DRAIN_US 10000
+/* Between two reports that the application is behind. */
+#define PAUSE_EVENT_MS 10000
 /* Most rounds in one turn; a round is effects, then what their callbacks asked for, then the
  * effects of that. */
 #define TURN_ROUNDS 4
@@ -133,13 +135,26 @@ static void tell_member(struct raftlog *log, const struct effect *e)
     free(e->member.detail);
 }
 
+static bool pause_apply(struct raftlog *log)
+{
+    log->apply_paused = log->app.is_behind != NULL && log->app.is_behind(log->app.data);
+    if (log->apply_paused && log_now_ms() >= log->next_pause_event_ms) {
+        log->next_pause_event_ms = log_now_ms() + PAUSE_EVENT_MS;
+        log_event(log, 2, "apply_paused", "index=%llu", (unsigned long long)log->applied_index);
+    }
+    return log->apply_paused;
+}
+
 /* Hand out what is queued, in order, until it is empty or the time is up. */
 static void drain(struct raftlog *log, uint64_t until_us)
 {
     struct effects *q = &log->effects;
+    log->apply_paused = false;
     while (q->head < q->n && !log->stopped) {
         struct effect e = q->items[q->head]; /* a copy: callbacks may add effects and move the array */
         if (e.kind == EFFECT_APPLY) {
+            if (pause_apply(log))
+                break; /* the next timer or message asks again */
             drain_apply(log);
             if (log_now_us() >= until_us)
                 break;
@@ -268,7 +283,7 @@ void log_turn(struct raftlog *log)
             snapshots_turn(log);
             tick_if_due(log);
         }
-        if (effects_empty(log) || log_now_us() >= until_us)
+        if (effects_empty(log) || log->apply_paused || log_now_us() >= until_us)
             break;
     }
     log->turning = false;
@@ -281,7 +296,8 @@ void log_turn(struct raftlog *log)
     watch_lag(log);
     transport_flush(log->transport);
     rearm(log, false);
-    bool more = !effects_empty(log) || log->open_group != NULL || log->proposals.gathers;
+    bool more =
+        (!effects_empty(log) && !log->apply_paused) || log->open_group != NULL || log->proposals.gathers;
     if (more != (uv_is_active((uv_handle_t *)&log->idle) != 0)) {
         int rv = more ? uv_idle_start(&log->idle, on_idle) : uv_idle_stop(&log->idle);
         assert(rv == 0);

@@ -40,6 +40,13 @@ uint64_t snapshot_schedule_interval_bytes(const struct snapshot_schedule *s)
     return limit_by_map(s, larger(s->snapshot_bytes, scale_by_state(SNAPSHOT_LOG_BYTES_MIN, s->state_bytes)));
 }
 
+void snapshot_schedule_assume_checkpoint(struct snapshot_schedule *s, bool keep_log)
+{
+    s->apply_us = 0; /* a start replays only what the store has not flushed */
+    if (!keep_log)
+        s->state_bytes = s->snapshot_bytes = 0;
+}
+
 bool snapshot_schedule_is_due(const struct snapshot_schedule *s)
 {
     if ((s->fixed_bytes != 0 && s->log_bytes >= stagger(s, s->fixed_bytes)) ||

@@ -30,6 +30,9 @@ struct snapshot_schedule {
 };
 
 bool snapshot_schedule_is_due(const struct snapshot_schedule *s);
+/* The next snapshot is a checkpoint, whose cost does not depend on the state, so the intervals are those of a
+ * small state.  With `keep_log` they stay those of an image, which a lagging follower would else need. */
+void snapshot_schedule_assume_checkpoint(struct snapshot_schedule *s, bool keep_log);
 /* The growth of the log by which a snapshot is normally due. */
 uint64_t snapshot_schedule_interval_bytes(const struct snapshot_schedule *s);
 

@@ -48,17 +48,20 @@ add_library(assent_statemachine STATIC
     identities/identity_query.c
     resources/binding.c
     resources/resource.c
+    store/cache.c
+    store/cache_search.c
+    store/failure.c
+    store/history.c
+    store/live.c
+    store/partition.c
+    store/rocks.c
+    store/rocks_files.c
     store/store.c
-    store/store_compress.c
     store/store_cursor.c
     store/store_dump.c
-    store/store_held.c
     store/store_key.c
-    store/store_mark.c
     store/store_open.c
-    store/store_recent.c
-    store/store_row.c
-    store/store_whole.c
+    store/values.c
     transactions/acknowledge.c
     transactions/branch.c
     transactions/branch_plan.c
@@ -99,4 +102,5 @@ add_library(assent_statemachine STATIC
     transactions/work.c
     transactions/workflow.c)
 target_link_libraries(assent_statemachine PUBLIC assent_codec assent_chain
-                      PRIVATE assent_image PkgConfig::LMDB PkgConfig::LIBXXHASH PkgConfig::LIBZSTD PkgConfig::NETTLE)
+                      PRIVATE assent_image PkgConfig::LMDB PkgConfig::ROCKSDB PkgConfig::LIBXXHASH PkgConfig::LIBZSTD
+                              PkgConfig::NETTLE)

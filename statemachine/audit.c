@@ -320,7 +320,7 @@ static void walk_open(struct walk *w, struct store_txn *store, enum audit_key_ki
     w->started = false;
     w->prefix = w->end = index_prefix(kind, name);
     key_at(&w->end, before != NULL ? *before : (struct at){UINT64_MAX, UINT32_MAX});
-    store_cursor_open(&w->cursor, store, STORE_AUDIT);
+    store_cursor_open_prefix(&w->cursor, store, STORE_AUDIT, key_bytes(&w->prefix));
 }
 
 static bool walk_next(struct walk *w, struct at *at, struct row *r)
@@ -329,8 +329,7 @@ static bool walk_next(struct walk *w, struct at *at, struct row *r)
     bool there = w->started ? store_cursor_prev(&w->cursor, &key, &value)
                             : store_cursor_before(&w->cursor, key_bytes(&w->end), &key, &value);
     w->started = true;
-    if (!there || key.size != w->prefix.size + AT_BYTES ||
-        memcmp(key.base, w->prefix.bytes, w->prefix.size) != 0)
+    if (!there || key.size != w->prefix.size + AT_BYTES)
         return false;
     *at = take_at((struct assent_bytes){key.base + w->prefix.size, AT_BYTES});
     struct store_key k = row_key(*at);

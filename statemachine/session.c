@@ -523,7 +523,7 @@ static void key_store(struct apply *a, struct assent_bytes reply)
         free(room);
     if (book->keys == 0)
         timer_set_removal(a, a->now_us + REPLY_TTL_US, TIMER_REPLY, keys_id);
-    usage_put(a->txn, STORE_REPLIES, key_bytes(&t), a->command->session.key);
+    usage_insert(a->txn, STORE_REPLIES, key_bytes(&t), a->command->session.key); /* no time recurs */
     book->keys++;
     book->key_bytes += size + k.size;
     if (a->level >= LEVEL_KEYS_KEPT)

@@ -81,9 +81,29 @@ void sm_metrics(const struct sm *sm, struct sm_metrics *out)
     out->store_bytes = store_bytes(sm->store);
 }
 
-int sm_file(const struct sm *sm)
+void sm_start_threads(void)
 {
-    return store_file(sm->store);
+    store_start_threads();
+}
+
+void sm_remove_predecessor(struct sm *sm)
+{
+    store_remove_predecessor(sm->store);
+}
+
+void sm_maintain(struct sm *sm)
+{
+    store_maintain(sm->store);
+}
+
+bool sm_is_behind(struct sm *sm)
+{
+    return store_is_behind(sm->store);
+}
+
+uint64_t sm_measure_files(const struct sm *sm)
+{
+    return store_bytes(sm->store);
 }
 
 struct sm_space sm_space(const struct sm *sm)

@@ -21,6 +21,7 @@ struct sm_config {
     uint64_t map_bytes; /* how much the state should take at most: sm_space(); default 1 TiB */
     /* Part of generated xids, the same on every node; 0: sm_set_cluster_tag() follows. */
     uint64_t cluster_tag;
+    uint64_t memory_bytes; /* for the caches and write buffers of the store; default 256 MiB */
 };
 
 /* Who is told, once, when the state of this process cannot go on: its disk is full or damaged, or a committed
@@ -28,21 +29,20 @@ struct sm_config {
  */
 void sm_on_broken(void (*callback)(void *data, const char *sentence), void *data);
 
-/* Open.  After an unclean stop the store is empty and sm_applied_index() is 0. */
+/* Create the store's background threads, which inherit the caller's priority.  Optional; before sm_open(). */
+void sm_start_threads(void);
+
+/* Open.  After an unclean stop sm_applied_index() may be lower than it was. */
 int sm_open(struct sm **sm, const struct sm_config *config, char *err, size_t err_size);
 /* Why sm_open() began with an empty store although there was one, as a sentence; NULL: it
- * was kept, or there was none.  `*damaged`: a clean stop had left it, and the disk changed
- * it since. */
+ * was kept, or there was none.  `*damaged`: the disk changed it. */
 const char *sm_rebuild_reason(const struct sm *sm, bool *damaged);
-/* A state that a killed process left is used at once if the system has held it since.  Somebody has to look
- * at it meanwhile: sm_look() on any thread, for seconds or until `*stop` is set, then sm_looked() on the
- * loop thread.  The state must stay open so long.  If it was damaged, sm_looked() ends the process.  A
- * process that is killed before it makes the next start look first. */
-bool sm_unseen(const struct sm *sm);
-void sm_look(struct sm *sm, const atomic_bool *stop);
-void sm_looked(struct sm *sm);
-/* ANY THREAD: this process ends because something is wrong, so that the next one looks at all first. */
-void sm_distrust(struct sm *sm);
+/* The state is restored, so the files in which an earlier release kept it may go. */
+void sm_remove_predecessor(struct sm *sm);
+/* Call every few seconds from the top of the loop: it frees the disk space of expired history. */
+void sm_maintain(struct sm *sm);
+/* The store's background writes do not keep up.  sm_apply() never waits for them, so do not call it now. */
+bool sm_is_behind(struct sm *sm);
 /* `clean`: keep the store for the next start. */
 void sm_close(struct sm *sm, bool clean);
 
@@ -409,10 +409,16 @@ uint64_t sm_tso_bound(const struct sm *sm); /* first timestamp NOT covered by th
 void *sm_pin(struct sm *sm);
 int sm_dump(struct sm *sm, void *pin, const char *path, uint64_t *size, uint64_t *digest);
 void sm_unpin(struct sm *sm, void *pin);
-/* On the loop thread, before sm_restore() runs on another one. */
-void sm_settle(struct sm *sm);
 /* Replace everything by an image; nothing else may run meanwhile. */
 int sm_restore(struct sm *sm, const char *path, char *err, size_t err_size);
+
+/* A checkpoint is a snapshot that shares the store's files, for this node only: see store.h.  It is preferred
+ * once the state is large and the feature level allows it. */
+bool sm_prefers_checkpoint(const struct sm *sm);
+/* Hold the state (loop thread), then write it (any thread; `path` NULL cancels).  No sm_pin() in between. */
+void sm_hold(struct sm *sm);
+int sm_write_checkpoint(struct sm *sm, const char *path);
+int sm_restore_checkpoint(struct sm *sm, const char *path, char *err, size_t err_size);
 
 /* What an image says of itself. */
 struct sm_image {
@@ -432,8 +438,8 @@ struct sm_metrics {
     uint64_t command_count[128]; /* by command type */
 };
 void sm_metrics(const struct sm *sm, struct sm_metrics *out);
-/* The descriptor of the file that holds the state: the same until sm_close(), which closes it. */
-int sm_file(const struct sm *sm);
+/* Bytes of the files that hold the state. */
+uint64_t sm_measure_files(const struct sm *sm);
 
 /* How much the state takes and should take at most.  Nothing here enforces it: replicas must
  * agree on what they apply, so whoever proposes commands looks before. */

@@ -260,6 +260,14 @@ void usage_put(struct store_txn *txn, enum store_table table, struct assent_byte
     store_put(txn, table, key, value);
 }
 
+void usage_insert(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                  struct assent_bytes value)
+{
+    if (is_counted(table, key))
+        charge_row(table, key, value, value.size, 1);
+    store_put(txn, table, key, value);
+}
+
 bool usage_del(struct store_txn *txn, enum store_table table, struct assent_bytes key)
 {
     if (is_counted(table, key) && !charge_stored_row(txn, table, key, -1))

@@ -48,6 +48,9 @@ void usage_end(struct apply *a);
 /* As store_put() and store_del(). */
 void usage_put(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes value);
+/* The same for a key that cannot exist, which saves the lookup. */
+void usage_insert(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                  struct assent_bytes value);
 bool usage_del(struct store_txn *txn, enum store_table table, struct assent_bytes key);
 void usage_count_request(struct assent_bytes ns);
 

@@ -12,6 +12,19 @@ static inline bool bytes_equal(struct assent_bytes a, struct assent_bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.base, b.base, a.size) == 0);
 }
 
+/* The order of memcmp(), in which a prefix comes first. */
+static inline int bytes_compare(struct assent_bytes a, struct assent_bytes b)
+{
+    const size_t size = a.size < b.size ? a.size : b.size;
+    const int order = size > 0 ? memcmp(a.base, b.base, size) : 0;
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+static inline bool bytes_have_prefix(struct assent_bytes text, struct assent_bytes prefix)
+{
+    return text.size >= prefix.size && (prefix.size == 0 || memcmp(text.base, prefix.base, prefix.size) == 0);
+}
+
 /* The text without its NUL; borrowed. */
 static inline struct assent_bytes bytes_of(const char *text)
 {

@@ -61,7 +61,8 @@ enum {
     LEVEL_COMPRESSED = 10,           /* snapshots and backups are compressed */
     LEVEL_DOUBTS_SETTLED_FIRST = 11, /* presumeAbort is refused while a transaction is in doubt */
     LEVEL_ACKNOWLEDGE_SHRUNK = 11,   /* a committed saga that has shrunk accepts a repeated acknowledgement */
-    LEVEL_NEWEST = 13
+    LEVEL_CHECKPOINTS = 14,          /* a snapshot may be a checkpoint, which earlier versions cannot read */
+    LEVEL_NEWEST = 14
 };
 
 #endif /* STATEMACHINE_LEVEL_H */

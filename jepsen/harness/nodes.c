@@ -171,6 +171,8 @@ static void exec_node(struct sut *s, struct sut_node *n)
         setenv("FAKETIME_DONT_FAKE_MONOTONIC", "1", 1);
     }
     setenv("ASSENT_ORPHAN_AFTER_MS", TEXT(SUT_ORPHAN_MS), 0);
+    if (n->id % 2 == 0) /* its store flushes and compacts all the time, and its snapshots are checkpoints */
+        setenv("ASSENT_STATE_MEMORY_MB", "1", 0);
     setenv("ASSENT_SEATA", seata, 1); /* nodes of earlier versions pass over it */
     snprintf(raft, sizeof raft, "%s:%u", n->host, n->raft);
     snprintf(entries, sizeof entries, "%u", s->snapshot_entries);

@@ -17,7 +17,7 @@
 
 #define LOG_FILE     "log/data.mdb"
 #define JOURNAL_FILE "log/journal"
-#define STATE_FILE   "state/data.mdb"
+#define STATE_DIR    "state/rocksdb"
 #define START_MS     15000
 
 enum { FLIP_LOG, FLIP_SNAPSHOT, FLIP_STATE };
@@ -81,7 +81,8 @@ static bool flip_anywhere(struct run *r, const char *path)
     char *all = read_file(path, &size);
     bool done = false;
     if (size > 0) {
-        size_t at = nemesis_chance(r, size);
+        /* A table begins with rows.  It also has parts without which RocksDB gives the same results. */
+        size_t at = nemesis_chance(r, strstr(path, ".sst") != NULL ? 16 : size);
         done = flip_at(path, at, all[at], (uint32_t)nemesis_chance(r, 8));
     }
     free(all);
@@ -125,16 +126,29 @@ static bool plant_and_kill(struct run *r, uint32_t i, char *text, size_t size)
     return false;
 }
 
-/* The path of the node's newest snapshot; false: it has none. */
-static bool newest_snapshot(const struct run *r, uint32_t i, char *path, size_t size)
+/* The last of the node's files that match; false: none does. */
+static bool find_last_file(const struct run *r, uint32_t i, const char *files, char *path, size_t size)
 {
     char pattern[400];
-    glob_t found; /* names begin with the index in hexadecimal digits, so the last is the newest */
-    snprintf(pattern, sizeof pattern, "%s/snapshots/*.snap", r->sut.nodes[i].dir);
+    glob_t found;
+    snprintf(pattern, sizeof pattern, "%s/%s", r->sut.nodes[i].dir, files);
     if (glob(pattern, 0, NULL, &found) != 0)
         return false;
     snprintf(path, size, "%s", found.gl_pathv[found.gl_pathc - 1]);
     globfree(&found);
+    return true;
+}
+
+/* The node's newest snapshot, or a table of it if it is a checkpoint; false: it has none.  Names begin with
+ * the index in hexadecimal digits, so the last is the newest. */
+static bool newest_snapshot(const struct run *r, uint32_t i, char *path, size_t size)
+{
+    char image[700] = "";
+    const bool has_image = find_last_file(r, i, "snapshots/*.snap", image, sizeof image);
+    if (!find_last_file(r, i, "snapshots/*.checkpoint/*.sst", path, size) || strcmp(path, image) < 0) {
+        snprintf(path, size, "%s", image);
+        return has_image;
+    }
     return true;
 }
 
@@ -171,7 +185,7 @@ static void must_refuse(struct run *r, uint32_t i, const char *what)
 static void forget_state(const struct run *r, uint32_t i)
 {
     char path[700];
-    snprintf(path, sizeof path, "%s/" STATE_FILE, r->sut.nodes[i].dir);
+    snprintf(path, sizeof path, "%s/" STATE_DIR "/CURRENT", r->sut.nodes[i].dir);
     unlink(path);
 }
 
@@ -192,8 +206,9 @@ static bool flip_once(struct run *r, uint32_t i, uint32_t shape, char *text, siz
     bool damaged = shape == FLIP_SNAPSHOT ? flip_anywhere(r, path) : flip_text(path, needle) > 0;
     if (shape == FLIP_SNAPSHOT)
         forget_state(r, i);
+    const char *suffix = strstr(path, ".checkpoint/") != NULL ? ".checkpoint" : ".snap";
     if (damaged)
-        must_refuse(r, i, shape == FLIP_SNAPSHOT ? ".snap" : "entry ");
+        must_refuse(r, i, shape == FLIP_SNAPSHOT ? suffix : "entry ");
     if (!copy_file(copy, path))
         run_violation(r, "harness error: %s could not be put back", path);
     unlink(copy);
@@ -241,11 +256,11 @@ static void must_serve_truth(struct run *r, uint32_t i, const char *object, cons
                       status);
 }
 
-/* Write an object, stop the node, and flip a bit wherever its state holds the value.  The node is
- * killed in the end, so that it makes its state anew. */
+/* Write an object, stop the node, and flip a bit in the newest table of its state.  The node is killed in
+ * the end. */
 static bool flip_state(struct run *r, uint32_t i, char *text, size_t size)
 {
-    char object[48], wrote[48], value[64] = "", path[700];
+    char object[48], wrote[48], value[64] = "", path[700], copy[710];
     struct http_answer a;
     unsigned long long now = run_now_ns(r);
     int leader = sut_leader(&r->sut);
@@ -261,8 +276,11 @@ static bool flip_state(struct run *r, uint32_t i, char *text, size_t size)
     if (!written || !read_at(r, i, object, value, sizeof value) || strcmp(value, wrote) != 0 ||
         sut_stop(&r->sut, i) != 0)
         return false;
-    snprintf(path, sizeof path, "%s/" STATE_FILE, r->sut.nodes[i].dir);
-    if (flip_text(path, wrote) == 0)
+    /* A copy takes the table's place, so that a checkpoint that shares it stays whole. */
+    if (!find_last_file(r, i, STATE_DIR "/*.sst", path, sizeof path))
+        return false;
+    snprintf(copy, sizeof copy, "%s.flipped", path);
+    if (!copy_file(path, copy) || !flip_anywhere(r, copy) || rename(copy, path) != 0)
         return false;
     must_serve_truth(r, i, object, wrote);
     sut_kill(&r->sut, i);

@@ -57,7 +57,7 @@ struct config {
     uint64_t id;
     uint64_t heartbeat_ms, election_ms, inflight_entries, max_skew_ms, bootstrap_wait_s;
     uint64_t snapshot_log_mb, snapshot_log_entries, snapshot_trailing, snapshot_chunk_kb;
-    uint64_t log_map_gb, log_presize_mb, state_map_gb, queue_mb, min_free_mb;
+    uint64_t log_map_gb, log_presize_mb, state_map_gb, state_memory_mb, queue_mb, min_free_mb;
     uint64_t hold_ms, request_timeout_ms, stop_delay_ms, drain_ms;
     uint64_t branch_report_lazy_ms;
     char *alert_url;

@@ -97,11 +97,11 @@ const struct option_def config_options[] = {
      "Count the time during which all nodes were down towards timeouts. Requires correct wall clocks at "
      "startup."},
     {OPTIONS_STORAGE, "snapshot-log-mb", UINT(snapshot_log_mb), NULL, 1, 1 << 20, "MiB",
-     "Take a snapshot when the log has grown by this much. Default: 256 per GiB of state, at least 256, "
-     "and at least the size of the last snapshot."},
+     "Take a snapshot when the log has grown by this much. Default: 256; for an image, 256 per GiB of "
+     "state and at least the size of the last one."},
     {OPTIONS_STORAGE, "snapshot-log-entries", UINT(snapshot_log_entries), NULL, 100, UINT32_MAX, NULL,
-     "Take a snapshot when the log has grown by this many entries. Default: 500000 per GiB of state, at "
-     "least 500000, once the log has also grown by the size of the last snapshot."},
+     "Take a snapshot when the log has grown by this many entries. Default: 500000; for an image, that "
+     "many per GiB of state, once the log has also grown by the size of the last one."},
     {OPTIONS_STORAGE, "snapshot-trailing", UINT(snapshot_trailing), "20000", 0, UINT32_MAX, NULL,
      "Log entries to keep after a snapshot, so that slow followers can catch up without it."},
     {OPTIONS_STORAGE, "snapshot-chunk-kb", UINT(snapshot_chunk_kb), "1024", 16, 4096, "KiB",
@@ -114,6 +114,8 @@ const struct option_def config_options[] = {
     {OPTIONS_STORAGE, "state-map-gb", UINT(state_map_gb), "1024", 1, 1 << 14, "GiB",
      "Maximum size of the state; beyond it, new transactions get NO_SPACE. Reserves address space, not disk "
      "space."},
+    {OPTIONS_STORAGE, "state-memory-mb", UINT(state_memory_mb), "256", 1, 1 << 20, "MiB",
+     "Memory for the caches and write buffers of the state."},
     {OPTIONS_LIMITS, "queue-mb", UINT(queue_mb), "64", 1, 1 << 16, "MiB",
      "Maximum total size of uncommitted commands; beyond it, requests get BUSY."},
     {OPTIONS_STORAGE, "min-free-mb", UINT(min_free_mb), "64", 0, 1 << 20, "MiB",

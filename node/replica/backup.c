@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "assent/error.h"
+#include "common/directory.h"
 #include "node/config/config.h"
 #include "raftlog/format/entry.h"
 #include "raftlog/format/wire.h"
@@ -202,6 +203,52 @@ int backup_give_to_owner(const char *dir, char *err, size_t err_size)
     return ASSENT_IO;
 }
 
+/* Write the state of a node's checkpoint to `image`, a file in the new directory `scratch`. */
+static int export_checkpoint(const char *checkpoint, const char *scratch, char image[PATH_MAX], char *err,
+                             size_t err_size)
+{
+    char path[PATH_MAX];
+    struct sm *sm = NULL;
+    uint64_t size, digest;
+    const char *name = realpath(checkpoint, path) != NULL ? strrchr(path, '/') + 1 : "";
+    const char *suffix = strrchr(name, '.');
+    if (suffix == NULL || strcmp(suffix, ".checkpoint") != 0) {
+        snprintf(err, err_size, "%.300s is a directory, but not named <index>-<term>.checkpoint", checkpoint);
+        return ASSENT_INVALID;
+    }
+    snprintf(image, PATH_MAX, "%.2000s/%.*s.snap", scratch, (int)(suffix - name), name);
+    int status = sm_open(&sm, &(struct sm_config){.dir = scratch}, err, err_size);
+    if (status == ASSENT_OK)
+        status = sm_restore_checkpoint(sm, checkpoint, err, err_size);
+    if (status == ASSENT_OK)
+        status = sm_dump(sm, sm_pin(sm), image, &size, &digest);
+    sm_close(sm, false);
+    return status;
+}
+
+/* Build the data directory from r->file, which is a backup, an image or a checkpoint. */
+static int restore_file(struct raftlog_restore *r, char *err, size_t err_size)
+{
+    char scratch[PATH_MAX], image[PATH_MAX];
+    struct stat info;
+    const char *file = r->file;
+    int status = ASSENT_OK;
+    snprintf(scratch, sizeof scratch, "%s/export", r->dir);
+    if (stat(file, &info) == 0 && S_ISDIR(info.st_mode)) {
+        (void)mkdir(r->dir, 0750);
+        status = export_checkpoint(file, scratch, image, err, err_size);
+        r->file = image;
+    }
+    if (status == ASSENT_OK)
+        status = examine(r->file, &r->snapshot, &r->offset, err, err_size);
+    if (status == ASSENT_OK)
+        status = raftlog_restore(r, err, err_size);
+    if (r->file != file)
+        (void)directory_remove(scratch);
+    r->file = file;
+    return status;
+}
+
 static int restore(const char *file, const struct config *c, bool isolated, char *err, size_t err_size)
 {
     struct raftlog_restore r = {.dir = c->data,
@@ -220,9 +267,7 @@ static int restore(const char *file, const struct config *c, bool isolated, char
                  c->data);
         return ASSENT_CONFLICT;
     }
-    int status = examine(file, &r.snapshot, &r.offset, err, err_size);
-    if (status == ASSENT_OK)
-        status = raftlog_restore(&r, err, err_size);
+    int status = restore_file(&r, err, err_size);
     if (status == ASSENT_OK)
         status = backup_give_to_owner(c->data, err, err_size);
     if (status == ASSENT_OK)

@@ -20,7 +20,6 @@
 #include "node/replica/events.h"
 #include "node/replica/room.h"
 #include "node/replica/seal_watch.h"
-#include "node/replica/state_pages.h"
 #include "node/replica/turns.h"
 #include "node/replica/upgrade.h"
 #include "raftlog/raftlog.h"
@@ -58,7 +57,6 @@ struct resource_left;
 struct rpc;
 struct seal;
 struct seata;
-struct state_look;
 struct streams;
 struct tso_service;
 
@@ -85,11 +83,9 @@ struct node {
     uint64_t applied_index;
     struct event_id applied_end; /* no event up to there has a larger id */
     bool tagged;                 /* the state knows the tag of its cluster */
-    struct state_pages state_pages;
-    struct state_look *state_look; /* NULL: none is under way */
-    bool state_damaged;            /* what the last stop had kept did not match its checksum */
-    uint32_t other_coordinators;   /* instances that Nacos lists under the name of this cluster */
-    struct room room;              /* in the state */
+    bool state_damaged;          /* what the last stop had kept did not match its checksum */
+    uint32_t other_coordinators; /* instances that Nacos lists under the name of this cluster */
+    struct room room;            /* in the state */
 
     pthread_mutex_t sm_mutex; /* held by the worker that restores a snapshot */
     struct sm_command *batch; /* of apply, reused */
@@ -128,6 +124,7 @@ struct node {
     struct orphans *orphans;
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
+    bool can_link_state; /* into the directory of snapshots */
     struct upgrade upgrade;
     struct events events;
     struct event_watches watches;

@@ -40,6 +40,10 @@ static bool may_tick(const struct node *node)
 static void on_keep_time(uv_timer_t *timer)
 {
     struct node *node = timer->data;
+    if (node_sm_enter(node)) {
+        sm_maintain(node->sm);
+        node_sm_leave(node);
+    }
     if (!may_tick(node))
         return;
     int64_t timer_us = sm_next_due_us(node->sm), work_us = sm_next_work_us(node->sm);

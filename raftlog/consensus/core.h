@@ -48,7 +48,8 @@ struct core_io {
     /* Read entries from the disk, from this one on as many as are good for one time, and call
      * core_recalled() with them once, later.  False: not now.  NULL if `resident_bytes` is 0. */
     bool (*recall)(void *data, uint64_t first);
-    /* The newest durable snapshot of our own, for InstallSnapshot.  False: none.  Configuration
+    /* The newest durable snapshot of our own, for InstallSnapshot.  False: none, or `out` is one
+     * that peers cannot use, and another is being prepared.  Configuration
      * borrowed until the next call into the driver. */
     bool (*newest_snapshot)(void *data, struct snapshot_manifest *out);
     /* Committed entries in log order, each exactly once; commands, barriers and changes; only

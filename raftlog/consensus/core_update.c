@@ -197,12 +197,14 @@ static void send_install(struct core *c, const struct raft_message *m)
     struct message out = {.type = MESSAGE_RAFT, .from = c->config.id};
     if (peer != NULL)
         peer->sent_ms = c->now_ms;
-    if (!c->io.newest_snapshot(c->io.data, &out.raft.manifest) ||
-        out.raft.manifest.index < m->install_snapshot.last_index) {
+    const bool ready = c->io.newest_snapshot(c->io.data, &out.raft.manifest);
+    if (out.raft.manifest.index < m->install_snapshot.last_index) {
         core_event(c, 2, "snapshot_missing", "to=%llu index=%llu", m->server_id,
                    m->install_snapshot.last_index);
         return;
     }
+    if (!ready)
+        return; /* the library asks again after its timeout */
     /* The offer is repeated at every heartbeat that the follower rejects; the fetch
      * takes longer. */
     if (peer != NULL) {

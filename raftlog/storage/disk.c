@@ -163,11 +163,11 @@ static int read_records(struct disk *d, struct MDB_txn *txn, char *err, size_t e
         d->number = place[1];
         format &= ~(uint64_t)(FORMAT_JOURNAL | FORMAT_ONE_JOURNAL);
     }
-    if (rc_format == 0 && (format < DISK_FORMAT_OLDEST || format > DISK_FORMAT)) {
+    if (rc_format == 0 && (format < DISK_FORMAT_OLDEST || format > DISK_FORMAT_CHECKPOINT)) {
         return disk_refuse(ASSENT_FOREIGN, err, err_size,
                            "the log in %s has format %" PRIu64
                            ", this program reads formats %d to %d: use the version of assent that wrote it",
-                           d->dir, format, DISK_FORMAT_OLDEST, DISK_FORMAT);
+                           d->dir, format, DISK_FORMAT_OLDEST, DISK_FORMAT_CHECKPOINT);
     }
     s->pristine = rc_identity == ENOENT && rc_vote == ENOENT;
     d->format = d->plain_format = rc_format == 0 ? format : 0;

@@ -22,8 +22,9 @@ struct disk;
 /* Formats of the environment that this program reads; a directory of another number is refused.
  * They differ in what the entries may hold, which follows the cluster's feature level: the
  * number keeps a program away that does not know that level. */
-#define DISK_FORMAT_OLDEST 1 /* feature level 1; every new directory */
-#define DISK_FORMAT        2 /* feature level 2 */
+#define DISK_FORMAT_OLDEST     1 /* feature level 1; every new directory */
+#define DISK_FORMAT            2 /* feature level 2 */
+#define DISK_FORMAT_CHECKPOINT 3 /* a snapshot record may name a checkpoint */
 
 struct disk_config {
     const char *dir;    /* data directory; the environment is `dir`/log */

@@ -16,6 +16,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
+#include "common/directory.h"
 
 /* Chunk of a pull whose manifest names none or one that would not fit a frame with
  * its header. */
@@ -124,7 +125,8 @@ static void remove_file(const struct snapshot_dir *dir, const struct file *file)
 {
     char path[sizeof dir->path + 80];
     snprintf(path, sizeof path, "%s/%s", dir->path, file->name);
-    unlink(path); /* one that stays is tried again by the next clean-up */
+    if (unlink(path) != 0 && errno == EISDIR) /* one that stays is tried again by the next clean-up */
+        (void)directory_remove(path);
 }
 
 /* Is the file of `fd` without a name, and open nowhere else?  The kernel gives a write lease on no
@@ -186,10 +188,14 @@ int snapshot_dir_open(struct snapshot_dir *dir, const char *data_dir, char *err,
         snprintf(err, err_size, "%s cannot be synced: %s", data_dir, strerror(unsynced));
         return error_of(unsynced);
     }
-    struct file *files = list_files(dir, "tmp", &n);
-    for (size_t i = 0; i < n; i++)
-        remove_file(dir, &files[i]);
-    free(files);
+    static const char *const unfinished[] = {"tmp",
+                                             "tmp.tmp"}; /* RocksDB prepares a checkpoint as the second */
+    for (size_t k = 0; k < sizeof unfinished / sizeof unfinished[0]; k++) {
+        struct file *files = list_files(dir, unfinished[k], &n);
+        for (size_t i = 0; i < n; i++)
+            remove_file(dir, &files[i]);
+        free(files);
+    }
     return 0;
 }
 
@@ -241,6 +247,17 @@ int snapshot_publish(const struct snapshot_dir *dir, uint64_t index, uint64_t te
     if (error == 0)
         error = sync_path(dir->path, O_RDONLY | O_DIRECTORY);
     return error_of(error);
+}
+
+int snapshot_publish_checkpoint(const struct snapshot_dir *dir, uint64_t index, uint64_t term)
+{
+    char from[sizeof dir->path + 80], to[sizeof dir->path + 80];
+    snapshot_path(dir, index, term, "tmp", from, sizeof from);
+    snapshot_path(dir, index, term, "checkpoint", to, sizeof to);
+    int error = directory_remove(to); /* one that a crash kept from being recorded */
+    if (error == 0)
+        error = rename(from, to) == 0 ? 0 : errno;
+    return error_of(error != 0 ? error : sync_path(dir->path, O_RDONLY | O_DIRECTORY));
 }
 
 static int write_piece(int fd, const uint8_t *piece, size_t size)
@@ -335,6 +352,17 @@ static void remove_part(const struct snapshot_dir *dir, const struct file *file)
     if (flock(fd, LOCK_EX | LOCK_NB) == 0)
         remove_file(dir, file);
     close(fd);
+}
+
+void snapshot_remove_older(const struct snapshot_dir *dir, const char *suffix, uint64_t index,
+                           uint64_t pinned_index, const bool *hurry)
+{
+    size_t n;
+    struct file *files = list_files(dir, suffix, &n);
+    for (size_t i = 0; i < n; i++)
+        if (files[i].index < index && files[i].index != pinned_index)
+            remove_gently(dir, &files[i], hurry);
+    free(files);
 }
 
 void snapshot_clean(const struct snapshot_dir *dir, uint32_t keep, uint64_t pinned_index, const bool *hurry)

@@ -3,6 +3,7 @@
  *   dir/snapshots/<index>-<term>.snap   complete, verified, fsynced (rename is the last step)
  *   dir/snapshots/<index>-<term>.part   being pulled; its size says where to resume
  *   dir/snapshots/<index>-<term>.tmp    being dumped
+ *   dir/snapshots/<index>-<term>.checkpoint   a complete directory of the application
  *
  * Indexes and terms have 16 hex digits.  Files are read in chunks: no image is ever in memory
  * as a whole. */
@@ -30,6 +31,8 @@ int snapshot_checksum(const char *path, bool keep, uint32_t *crc, uint64_t *size
 /* fsync, rename `.tmp` or `.part` to `.snap`, fsync the folder.  NOT_FOUND, NO_SPACE, IO.
  * Any thread. */
 int snapshot_publish(const struct snapshot_dir *dir, uint64_t index, uint64_t term, const char *from_suffix);
+/* Rename the directory `.tmp` to `.checkpoint`, fsync the folder.  Any thread. */
+int snapshot_publish_checkpoint(const struct snapshot_dir *dir, uint64_t index, uint64_t term);
 /* Copy the image in `file` from byte `offset` to its end in as a complete snapshot, in pieces;
  * `crc` and `size` of what was copied.  IO, NO_SPACE, NOT_FOUND, NOMEM.  Any thread. */
 int snapshot_import(const struct snapshot_dir *dir, const char *file, uint64_t offset, uint64_t index,
@@ -43,6 +46,9 @@ int snapshot_read_chunk(const struct snapshot_dir *dir, uint64_t index, uint64_t
  * unless a pull has them open.  Takes its time with large files, until `*hurry`, which another thread may
  * set atomically: WORKER THREAD. */
 void snapshot_clean(const struct snapshot_dir *dir, uint32_t keep, uint64_t pinned_index, const bool *hurry);
+/* Likewise remove the snapshots with this suffix below `index`, except `pinned_index`. */
+void snapshot_remove_older(const struct snapshot_dir *dir, const char *suffix, uint64_t index,
+                           uint64_t pinned_index, const bool *hurry);
 
 /* A pull in progress: pure bookkeeping plus one file. */
 struct snapshot_pull;

@@ -75,11 +75,13 @@ static void timers_remove(struct store_txn *store)
 static void table_empty(struct store_txn *store, enum store_table table)
 {
     struct assent_bytes key, value;
+    const uint32_t mark = store_mark_values(store);
     while (store_first(store, table, &key, &value)) {
         struct store_key gone;
         key_init(&gone);
         key_tail(&gone, key);
         usage_del(store, table, key_bytes(&gone));
+        store_release_values(store, mark);
     }
 }
 

@@ -305,13 +305,6 @@ static bool number_parse(struct assent_bytes text, struct number *out)
     return i == text.size;
 }
 
-static int bytes_compare(struct assent_bytes a, struct assent_bytes b)
-{
-    size_t shorter = a.size < b.size ? a.size : b.size;
-    int order = shorter == 0 ? 0 : memcmp(a.base, b.base, shorter);
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 static int number_compare(const struct number *a, const struct number *b)
 {
     if (a->negative != b->negative)

@@ -136,7 +136,7 @@ static void event_put(const struct event *e, struct store_txn *txn, struct assen
         usage_put(txn, STORE_EVENTS, event_key(&key, e->id, 1), data);
     for (enum index_by by = BY_TIME; by <= BY_BUSINESS; by++)
         if (by == BY_TIME || index_value(e, by).size > 0)
-            usage_put(txn, STORE_EVENT_INDEX, index_key(&key, by, index_value(e, by), e->time_us), e->id);
+            usage_insert(txn, STORE_EVENT_INDEX, index_key(&key, by, index_value(e, by), e->time_us), e->id);
 }
 
 /* Remove the oldest event; false: there is none, or the archive lacks it. */

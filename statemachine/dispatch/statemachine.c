@@ -101,7 +101,6 @@ void sm_on_broken(void (*callback)(void *data, const char *sentence), void *data
 
 int sm_open(struct sm **out, const struct sm_config *config, char *err, size_t err_size)
 {
-    bool clean;
     struct sm *sm = calloc(1, sizeof *sm);
     struct nest_queue *nest = calloc(1, sizeof *nest);
     *out = NULL;
@@ -111,9 +110,9 @@ int sm_open(struct sm **out, const struct sm_config *config, char *err, size_t e
         snprintf(err, err_size, "out of memory");
         return ASSENT_NOMEM;
     }
-    int code =
-        store_open(&sm->store, config->dir, config->map_bytes != 0 ? config->map_bytes : MAP_BYTES_DEFAULT,
-                   &clean, err, err_size);
+    const struct store_config store = {
+        config->dir, config->map_bytes != 0 ? config->map_bytes : MAP_BYTES_DEFAULT, config->memory_bytes};
+    int code = store_open(&sm->store, &store, err, err_size);
     if (code != ASSENT_OK) {
         free(nest);
         free(sm);
@@ -129,7 +128,7 @@ int sm_open(struct sm **out, const struct sm_config *config, char *err, size_t e
     codec_writer_init(&sm->answer);
     load(sm);
     if (!level_known(sm, err, err_size)) {
-        sm_close(sm, clean);
+        sm_close(sm, false);
         return ASSENT_UNSUPPORTED;
     }
     *out = sm;
@@ -141,8 +140,6 @@ const char *sm_rebuild_reason(const struct sm *sm, bool *damaged)
     static const char *const reasons[] = {
         [STORE_FOUND_NOTHING] = NULL,
         [STORE_FOUND_WHOLE] = NULL,
-        [STORE_FOUND_HELD] = NULL,
-        [STORE_FOUND_LEFT] = NULL,
         [STORE_FOUND_UNCLOSED] =
             "this node was not stopped cleanly, and not all of its state reached the disk",
         [STORE_FOUND_OLDER] = "another version of assent wrote the kept state",
@@ -151,26 +148,6 @@ const char *sm_rebuild_reason(const struct sm *sm, bool *damaged)
     const enum store_found found = store_found(sm->store);
     *damaged = found == STORE_FOUND_DAMAGED;
     return reasons[found];
-}
-
-bool sm_unseen(const struct sm *sm)
-{
-    return store_unseen(sm->store);
-}
-
-void sm_look(struct sm *sm, const atomic_bool *stop)
-{
-    store_look(sm->store, stop);
-}
-
-void sm_looked(struct sm *sm)
-{
-    store_looked(sm->store);
-}
-
-void sm_distrust(struct sm *sm)
-{
-    store_distrust(sm->store);
 }
 
 void sm_set_cluster_tag(struct sm *sm, uint64_t cluster_tag)
@@ -358,12 +335,12 @@ void sm_apply(struct sm *sm, struct sm_command *cmds, uint32_t n, uint64_t index
     if (index <= sm->place.index)
         return;
     uint64_t applied = sm->place.index;
-    store_set_compression(sm->store, sm->level >= LEVEL_COMPRESSED);
     struct store_txn *txn = store_begin(sm->store);
     for (uint32_t i = 0; i < n; i++) {
         assert(cmds[i].index <= index && (i == 0 || cmds[i].index >= cmds[i - 1].index));
         if (cmds[i].index > applied)
             apply_one(sm, txn, &cmds[i]);
+        store_release_values(txn, 0);
     }
     timers_look(&sm->timers, sm, txn);
     sm->place.index = index;
@@ -470,11 +447,6 @@ struct assent_bytes sm_query_with_lookup(struct sm *sm, struct assent_bytes quer
 
 /* ---- snapshots */
 
-void sm_settle(struct sm *sm)
-{
-    store_settle(sm->store);
-}
-
 void *sm_pin(struct sm *sm)
 {
     return store_begin_read(sm->store);
@@ -490,7 +462,10 @@ int sm_dump(struct sm *sm, void *pin, const char *path, uint64_t *size, uint64_t
 {
     char err[256];
     const bool compress = feature_level_load(pin) >= LEVEL_COMPRESSED;
-    int code = store_dump(pin, path, compress, size, digest, err, sizeof err);
+    /* A state that is older than its snapshot would have to be restored from it after a crash. */
+    int code = store_sync(sm->store);
+    if (code == ASSENT_OK)
+        code = store_dump(pin, path, compress, size, digest, err, sizeof err);
     sm_unpin(sm, pin);
     return code;
 }
@@ -503,11 +478,35 @@ int sm_image_check(const char *path, uint64_t offset, struct sm_image *out, char
     return code;
 }
 
-int sm_restore(struct sm *sm, const char *path, char *err, size_t err_size)
+static int finish_restore(struct sm *sm, int code, char *err, size_t err_size)
 {
-    int code = store_restore(sm->store, path, err, err_size);
     load(sm);
     if (code == ASSENT_OK && !level_known(sm, err, err_size))
         code = ASSENT_UNSUPPORTED;
     return code;
+}
+
+int sm_restore(struct sm *sm, const char *path, char *err, size_t err_size)
+{
+    return finish_restore(sm, store_restore(sm->store, path, err, err_size), err, err_size);
+}
+
+bool sm_prefers_checkpoint(const struct sm *sm)
+{
+    return sm->level >= LEVEL_CHECKPOINTS && store_is_large(sm->store);
+}
+
+void sm_hold(struct sm *sm)
+{
+    store_hold(sm->store);
+}
+
+int sm_write_checkpoint(struct sm *sm, const char *path)
+{
+    return store_write_checkpoint(sm->store, path);
+}
+
+int sm_restore_checkpoint(struct sm *sm, const char *path, char *err, size_t err_size)
+{
+    return finish_restore(sm, store_restore_checkpoint(sm->store, path, err, err_size), err, err_size);
 }

@@ -1,85 +1,72 @@
-/* Tables of ordered keys in LMDB, one write transaction at a time, and the running digest of
- * every change. */
+/* Tables of ordered keys, one write transaction at a time, and the running digest of every change. */
 #include "statemachine/store/store.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <lmdb.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "common/codec/bytes.h"
 #include "common/planted.h"
 #include "statemachine/store/store_private.h"
 
 #define PLACE_FORMAT 2 /* what another format kept is built anew */
 #define PLACE_SIZE   (1 + 3 * 8 + STORE_EXTRA_MAX)
-
-/* LMDB commits after so many changed rows.  It copies and writes a page once for each commit, so rows with
- * random keys cost less the more of them share one: a saga writes 18 pages with 1,000 and 11 with this.  But
- * those pages are in memory twice, and the loop waits until all are in the page cache. */
-#define SETTLE_CHANGES 12000
-/* A value counts as one more change for so many bytes: large ones share no pages, and 4 MB are enough. */
-#define CHANGE_BYTES 336
-/* LMDB gets the recent rows (store_recent.h) when there are so many: a transaction of two calls is over
- * before. */
-#define RECENT_ROWS 2048
+/* A read transaction passes each row once. */
+#define READER_CACHE_BYTES 16384
 
 static const char place_key[] = "place";
 
-static void (*broken_callback)(void *data, const char *sentence);
-static void *broken_data;
+/* ---- rows, wherever they are ---- */
 
-void store_on_broken(void (*callback)(void *data, const char *sentence), void *data)
+/* A copy, because the key may lie in a page of LMDB that the write moves. */
+static struct assent_bytes copy_key(struct store_key *copy, struct assent_bytes key)
 {
-    broken_callback = callback;
-    broken_data = data;
+    key_init(copy);
+    key_tail(copy, key);
+    return key_bytes(copy);
 }
 
-void store_give_up(const char *sentence)
+static void put_row(struct store *store, enum store_table table, struct assent_bytes key,
+                    struct assent_bytes value)
 {
-    if (broken_callback != NULL)
-        broken_callback(broken_data, sentence);
-    else
-        fprintf(stderr, "assent: %s\n", sentence);
-    abort();
-}
-
-void store_broken(const char *what, int rc)
-{
-    char sentence[256];
-    snprintf(sentence, sizeof sentence, "the state store cannot go on: %s: %s", what, mdb_strerror(rc));
-    store_give_up(sentence);
-}
-
-int store_write_begin(struct store *store)
-{
-    assert(store->writer.mdb == NULL);
-    memset(store->cursors, 0, sizeof store->cursors);
-    return mdb_txn_begin(store->env, NULL, 0, &store->writer.mdb);
-}
-
-int store_write_commit(struct store *store)
-{
-    MDB_txn *txn = store->writer.mdb;
-    store->writer.mdb = NULL;
-    return mdb_txn_commit(txn);
-}
-
-void store_write_abort(struct store *store)
-{
-    mdb_txn_abort(store->writer.mdb);
-    store->writer.mdb = NULL;
-    recent_clear(store->recent);
-}
-
-static MDB_val checked_key(struct assent_bytes key)
-{
+    struct store_key copy;
     assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
-    return val(key);
+    store->changes++;
+    if (partition_is_history(table, key)) {
+        history_put(&store->history, table, key, value);
+        return;
+    }
+    key = copy_key(&copy, key);
+    struct value *row = value_copy(&store->history.values, value);
+    const bool existed = live_put(store->live, table, key, value_bytes(row));
+    cache_set(store->history.cache, KEYSPACE_LIVE + table, key, row, existed);
+}
+
+static bool delete_row(struct store *store, enum store_table table, struct assent_bytes key)
+{
+    struct store_key copy;
+    assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
+    store->changes++;
+    if (partition_is_history(table, key))
+        return history_delete(&store->history, table, key);
+    key = copy_key(&copy, key);
+    if (!live_delete(store->live, table, key))
+        return false;
+    cache_set(store->history.cache, KEYSPACE_LIVE + table, key, NULL, true);
+    return true;
+}
+
+void store_append_row(struct store *store, enum store_table table, struct assent_bytes previous,
+                      struct assent_bytes key, struct assent_bytes value)
+{
+    if (partition_is_history(table, key))
+        history_append(&store->history, table, previous, key, value);
+    else
+        put_row(store, table, key, value);
+    values_release(&store->history.values, 0);
 }
 
 /* ---- the place: index, time, digest, the state machine's numbers; one row of META */
@@ -106,26 +93,19 @@ static void place_write(struct store_txn *txn)
     put_be64(row + 9, (uint64_t)txn->place.time_us);
     put_be64(row + 17, txn->digest);
     memcpy(row + 25, txn->place.extra, STORE_EXTRA_MAX);
-    MDB_val k = {sizeof place_key - 1, (void *)(uintptr_t)place_key};
-    MDB_val v = {sizeof row, row};
-    must(store_row_put(txn->store, STORE_META, k, v, 0), "write the applied index");
+    put_row(txn->store, STORE_META, bytes_of(place_key), (struct assent_bytes){row, sizeof row});
 }
 
 /* False: a row of another format. */
 bool store_place_read(struct store_txn *txn)
 {
-    MDB_val k = {sizeof place_key - 1, (void *)(uintptr_t)place_key};
-    MDB_val v;
+    struct assent_bytes value;
     txn->place = (struct store_place){.index = 0};
     txn->digest = 0;
-    int rc = mdb_get(txn->mdb, txn->store->tables[STORE_META], &k, &v);
-    if (rc == MDB_NOTFOUND)
+    if (!store_get(txn, STORE_META, bytes_of(place_key), &value))
         return true;
-    must(rc, "read the applied index");
-    if (v.mv_size != PLACE_SIZE + STORE_CHECK_SIZE)
-        return false;
-    const uint8_t *row = store_row(txn, STORE_META, k, v).base;
-    if (row[0] != PLACE_FORMAT)
+    const uint8_t *row = value.base;
+    if (value.size != PLACE_SIZE || row[0] != PLACE_FORMAT)
         return false;
     txn->place.index = get_be64(row + 1);
     txn->place.time_us = (int64_t)get_be64(row + 9);
@@ -152,93 +132,47 @@ uint64_t store_digest(struct store_txn *txn)
 
 /* ---- transactions */
 
-/* The newest state is about to change: what nobody sees any more may be written over. */
-static void let_go(struct store *store)
-{
-    if (store->reading)
-        store_reset_read(store->reader);
-    store->reading = false;
-}
-
 struct store_txn *store_begin(struct store *store)
 {
-    struct store_txn *txn = &store->writer;
     assert(!store->writing);
-    if (txn->mdb == NULL) {
-        let_go(store);
-        *txn = (struct store_txn){.store = store, .write = true, .copies = &store->copies};
-        must(store_write_begin(store), "begin a write transaction");
-        if (!store_place_read(txn))
-            store_broken("read the applied index", MDB_CORRUPTED);
-    }
-    store_release_values(txn, 0);
-    store->writing = true;
-    return txn;
-}
-
-static void give_recent_rows(struct store *store)
-{
-    store->unsettled += recent_rows(store->recent);
-    for (int i = 0; i < STORE_TABLE_NR; i++)
-        store_give_table(store, (enum store_table)i);
-    recent_clear(store->recent);
-}
-
-void store_commit(struct store_txn *txn)
-{
-    assert(txn->write && txn->store->writing);
-    txn->store->writing = false;
-    if (recent_rows(txn->store->recent) >= RECENT_ROWS)
-        give_recent_rows(txn->store);
-    if (txn->store->unsettled >= SETTLE_CHANGES)
-        store_settle(txn->store);
+    store_release_values(&store->writer, 0);
+    store->writing = store->unsettled = true;
+    return &store->writer;
 }
 
 void store_settle(struct store *store)
 {
-    struct store_txn *txn = &store->writer;
     assert(!store->writing);
-    if (txn->mdb == NULL)
+    if (!store->unsettled)
         return;
-    give_recent_rows(store);
+    assert(!store->held);
     if (PLANTED(INDEX_APART)) {
-        must(store_write_commit(store), "commit");
-        must(store_write_begin(store), "begin a write transaction");
+        store_write_batch(store);
+        (void)store_sync(store);
     }
-    place_write(txn);
-    must(store_sum_put(store), "write the sum of all checks");
-    must(store_write_commit(store), "commit");
-    store->unsettled = 0;
+    place_write(&store->writer);
+    store_write_batch(store);
 }
 
 struct store_txn *store_newest(struct store *store)
 {
     assert(!store->writing);
-    if (store->writer.mdb != NULL) {
-        store->view = store->writer;
-        store->view.write = false;
-        return &store->view;
-    }
-    if (store->reader == NULL) {
-        store->reader = store_begin_read(store);
-        store->reader->copies = &store->copies;
-    } else if (!store->reading) {
-        store_renew_read(store->reader);
-    }
-    store->reading = true;
-    return store->reader;
+    store->view = store->writer;
+    store->view.write = false;
+    return &store->view;
 }
 
 struct store_txn *store_begin_read(struct store *store)
 {
-    struct store_txn *txn = calloc(1, sizeof *txn);
-    if (txn == NULL)
-        store_broken("begin a read transaction", ENOMEM);
+    struct store_txn *txn = store_require_memory(malloc(sizeof *txn));
+    struct history *h = store_require_memory(malloc(sizeof *h));
     store_settle(store);
-    txn->store = store;
-    txn->copies = &txn->own_copies;
-    must(mdb_txn_begin(store->env, NULL, MDB_RDONLY, &txn->mdb), "begin a read transaction");
-    store_place_read(txn);
+    *txn = store->writer;
+    txn->write = false;
+    txn->history = h;
+    txn->snapshot = rocks_take_snapshot(store->rocks);
+    *h = (struct history){.values.dir = store->dir, .totals = store->history.totals};
+    h->cache = cache_open(store->rocks, txn->snapshot, &h->values, READER_CACHE_BYTES);
     return txn;
 }
 
@@ -246,74 +180,40 @@ void store_end_read(struct store_txn *txn)
 {
     if (txn == NULL)
         return;
-    assert(!txn->write);
-    mdb_txn_abort(txn->mdb);
-    store_close_copies(&txn->own_copies);
+    assert(txn->snapshot != NULL);
+    cache_close(txn->history->cache);
+    values_close(&txn->history->values);
+    rocks_release_snapshot(txn->store->rocks, txn->snapshot);
+    free(txn->history);
     free(txn);
 }
 
-void store_reset_read(struct store_txn *txn)
+uint32_t store_mark_values(const struct store_txn *txn)
 {
-    assert(!txn->write);
-    mdb_txn_reset(txn->mdb);
-    store_release_values(txn, 0);
+    return txn->history->values.n;
 }
 
-void store_renew_read(struct store_txn *txn)
+void store_release_values(struct store_txn *txn, uint32_t mark)
 {
-    assert(!txn->write);
-    store_settle(txn->store);
-    must(mdb_txn_renew(txn->mdb), "renew a read transaction");
-    store_place_read(txn);
-}
-
-void store_wipe(struct store *store)
-{
-    assert(!store->writing);
-    store_held_drop(store->dir); /* until there is a state again */
-    store->unseen = false;
-    if (store->writer.mdb != NULL)
-        store_write_abort(store);
-    let_go(store);
-    /* not store_begin(): what is there may be what a restore has just found unreadable */
-    must(store_write_begin(store), "begin a write transaction");
-    for (int i = 0; i < STORE_TABLE_NR; i++) {
-        must(mdb_drop(store->writer.mdb, store->tables[i], 0), "empty a table");
-        store->writes[i]++;
-    }
-    must(mdb_drop(store->writer.mdb, store->sum_table, 0),
-         "empty a table"); /* until there is a state again */
-    store->sum = 0;
-    must(store_write_commit(store), "commit");
+    values_release(&txn->history->values, mark);
 }
 
 /* ---- rows */
 
-/* With `size`, a compressed value is read in part and `*size` is set. */
+/* With `size`, a large value may be read in part, and then `*size` is set. */
 static bool get_value(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                       struct assent_bytes *value, size_t *size)
 {
-    MDB_val k = checked_key(key), v;
-    struct store *store = txn->store;
-    const bool recent = sees_recent(txn);
-    enum recent_state state = RECENT_UNKNOWN;
-    if (recent && recent_keeps(table))
-        state = recent_get(store->recent, table, key, value);
-    if (state != RECENT_UNKNOWN)
-        return state != RECENT_GONE;
-    int rc = recent ? store_row_get(store, table, k, &v) : mdb_get(txn->mdb, store->tables[table], &k, &v);
-    if (rc == MDB_NOTFOUND) {
-        *value = (struct assent_bytes){NULL, 0};
-        return false;
-    }
-    must(rc, "get");
-    uint32_t check = 0;
-    if (size == NULL)
-        *value = store_row(txn, table, k, v);
-    else
-        *value =
-            store_verify_row(table, k, &v, &check) ? store_decompress_prefix(txn, v, check, size) : bytes(v);
-    return true;
+    assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
+    *value = (struct assent_bytes){NULL, 0};
+    if (partition_is_history(table, key))
+        return history_get(txn->history, table, key, value, size);
+    if (txn->snapshot == NULL)
+        return live_get(txn->store->live, table, key, value);
+    struct value *row = cache_get(txn->history->cache, KEYSPACE_LIVE + table, key);
+    if (row != NULL)
+        *value = values_hold(&txn->history->values, row);
+    return row != NULL;
 }
 
 bool store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
@@ -346,43 +246,26 @@ static void mix(struct store_txn *txn, enum change change, enum store_table tabl
     txn->store->writes[table]++;
 }
 
-static void put(struct store_txn *txn, enum store_table table, struct assent_bytes key,
-                struct assent_bytes value)
-{
-    MDB_val k = checked_key(key), v = val(value);
-    struct store *store = txn->store;
-    assert(txn->write);
-    if (recent_keeps(table)) {
-        if (store->walks[table] == 0 && recent_put(store->recent, table, key, value))
-            return;
-        recent_forget(store->recent, table, key);
-    }
-    store->unsettled += 1 + (uint32_t)(value.size / CHANGE_BYTES);
-    must(store_row_put(store, table, k, v, 0), "put");
-}
-
 void store_put(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes value)
 {
+    assert(txn->write);
     mix(txn, CHANGE_PUT, table, key, value);
-    put(txn, table, key, value);
+    put_row(txn->store, table, key, value);
 }
 
 void store_put_noted(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                      struct assent_bytes value)
 {
-    put(txn, table, key, value);
+    assert(txn->write);
+    put_row(txn->store, table, key, value);
     txn->store->writes[table]++;
 }
 
 void store_del_noted(struct store_txn *txn, enum store_table table, struct assent_bytes key)
 {
-    MDB_val k = checked_key(key);
     assert(txn->write);
-    txn->store->unsettled++;
-    int rc = store_row_del(txn->store, table, k);
-    if (rc != MDB_NOTFOUND)
-        must(rc, "delete");
+    (void)delete_row(txn->store, table, key);
     txn->store->writes[table]++;
 }
 
@@ -393,49 +276,17 @@ void store_note(struct store_txn *txn, enum store_table table, struct assent_byt
     mix(txn, CHANGE_NOTE, table, key, value);
 }
 
-/* A row is deleted that may be here.  PUT: it was, and LMDB learns of its end later; GONE: it was gone
- * before; UNKNOWN: LMDB has to delete it. */
-static enum recent_state take_away(struct store *store, enum store_table table, struct assent_bytes key)
-{
-    struct assent_bytes value;
-    enum recent_state state = recent_get(store->recent, table, key, &value);
-    if (state == RECENT_UNKNOWN || state == RECENT_GONE)
-        return state;
-    if (store->walks[table] == 0 && recent_del(store->recent, table, key))
-        return RECENT_PUT;
-    assert(state == RECENT_SAME); /* a table that is walked was given before */
-    recent_forget(store->recent, table, key);
-    return RECENT_UNKNOWN;
-}
-
 bool store_del(struct store_txn *txn, enum store_table table, struct assent_bytes key)
 {
-    MDB_val k = checked_key(key);
     assert(txn->write);
     /* The key may lie in the page the delete compacts: mix first, and take it back when nothing
      * was there. */
     uint64_t before = txn->digest;
     mix(txn, CHANGE_DEL, table, key, (struct assent_bytes){NULL, 0});
-    enum recent_state state = recent_keeps(table) ? take_away(txn->store, table, key) : RECENT_UNKNOWN;
-    if (state == RECENT_PUT)
+    if (delete_row(txn->store, table, key))
         return true;
-    txn->store->unsettled++;
-    int rc = state == RECENT_GONE ? MDB_NOTFOUND : store_row_del(txn->store, table, k);
-    if (rc == MDB_NOTFOUND) {
-        txn->digest = before;
-        return false;
-    }
-    must(rc, "delete");
-    return true;
-}
-
-uint64_t store_count(struct store_txn *txn, enum store_table table)
-{
-    MDB_stat stat;
-    if (sees_recent(txn))
-        store_give_table(txn->store, table);
-    must(mdb_stat(txn->mdb, txn->store->tables[table], &stat), "count");
-    return stat.ms_entries;
+    txn->digest = before;
+    return false;
 }
 
 uint64_t store_writes(const struct store *store, enum store_table table)

@@ -1,12 +1,9 @@
-/* What the cluster agreed, in LMDB: tables of ordered keys, one write transaction per applied
- * batch, snapshots for readers.
+/* What the cluster agreed: tables of ordered keys, and one write transaction per applied batch.
  *
- * The environment runs with NOSYNC: it is a cache of snapshot + log, not the durable truth.  A
- * clean close syncs and sets a mark with a digest of the file.  Without the mark every page and row
- * is looked at: before anything else if the system may have lost some of it, else while it is used.
- * A file that does not pass is thrown away at open.  Each row has a check that every read compares.
- * Values are borrowed until the next write or the end of the transaction: decode them, never carry
- * the pointer upward.
+ * The live state is in LMDB, and what accumulates with time is in RocksDB; callers see no difference.  The
+ * store is a cache of snapshot + log, not the durable truth: after a crash it opens at an earlier applied
+ * index, and what is damaged is thrown away at open.  Values are borrowed until the next write or the end of
+ * the transaction: decode them, never carry the pointer upward.
  *
  * A failure inside a write transaction means that this replica cannot go on, since another
  * one may have applied the same command: store functions then say what failed and end the
@@ -14,7 +11,6 @@
 #ifndef STATEMACHINE_STORE_H
 #define STATEMACHINE_STORE_H
 
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -57,51 +53,43 @@ enum store_table {
     STORE_TABLE_NR = 24
 };
 
-/* What an open found in the directory.  All but WHOLE, HELD and LEFT begin with an empty store. */
+/* What an open found in the directory.  All but WHOLE begin with an empty store. */
 enum store_found {
     STORE_FOUND_NOTHING,
-    STORE_FOUND_WHOLE, /* as a clean stop left it */
-    STORE_FOUND_HELD,  /* the process ended without a clean stop, and the system held what it left */
-    STORE_FOUND_LEFT, /* the process ended without a clean stop, and a look says that what it left is whole */
-    STORE_FOUND_UNCLOSED, /* the same, and it is not */
+    STORE_FOUND_WHOLE,    /* the state at some applied index */
+    STORE_FOUND_UNCLOSED, /* the process ended during a restore */
     STORE_FOUND_OLDER,    /* written in a form that this version does not read */
-    STORE_FOUND_DAMAGED,  /* the disk changed it after a clean stop */
+    STORE_FOUND_DAMAGED,
 };
 
-/* Open or create.  `*clean` tells whether what is inside may be used; when false the store
- * is empty. */
-int store_open(struct store **store, const char *dir, uint64_t limit_bytes, bool *clean, char *err,
-               size_t err_size);
+#define STORE_MEMORY_BYTES_DEFAULT (UINT64_C(256) << 20)
+struct store_config {
+    const char *dir;
+    uint64_t limit_bytes;  /* of store_space() */
+    uint64_t memory_bytes; /* for caches and write buffers; 0: the default */
+};
+
+/* See sm_start_threads(). */
+void store_start_threads(void);
+/* Open or create. */
+int store_open(struct store **store, const struct store_config *config, char *err, size_t err_size);
 enum store_found store_found(const struct store *store);
-
-/* What was HELD is as good as it was to the process that ended, which may have ended because of it.  So it is
- * looked at while it is used, and until that is over, the next open does not trust a killed process again. */
-bool store_unseen(const struct store *store);
-/* ANY THREAD, for seconds: look at all that is committed now, or until `*stop` is set.  The store must stay
- * open. */
-void store_look(struct store *store, const atomic_bool *stop);
-/* Loop thread, after it: act on what it has found.  Damage ends the process. */
-void store_looked(struct store *store);
-/* ANY THREAD: this process ends because something is wrong.  The next open looks first. */
-void store_distrust(struct store *store);
-
-/* Close; `clean`: sync, read the file once for its digest and mark it, so that the next open
- * keeps it. */
+/* Remove the files of a release that kept the whole state in LMDB.  Until then that release can use them. */
+void store_remove_predecessor(struct store *store);
+/* Close; `clean`: keep all that was committed. */
 void store_close(struct store *store, bool clean);
 /* Remove everything (before a restore); inside no transaction. */
 void store_wipe(struct store *store);
 
-/* Bytes of the file in use; grows with the state, shrinks only by a restore into a
- * new directory. */
+/* Bytes of its files. */
 uint64_t store_bytes(const struct store *store);
-/* The descriptor of its file. */
-int store_file(const struct store *store);
+/* Call every few seconds, while nothing is borrowed: it frees the disk space of deleted rows. */
+void store_maintain(struct store *store);
+/* No write waits for the disk.  While this is true, each one takes more memory, so callers should pause. */
+bool store_is_behind(struct store *store);
 
 /* A transaction.  One write transaction at a time, on the loop thread; any number of
- * read transactions.
- *
- * Nobody relies on the state's file, so a commit gives it nothing: many of them share one commit of
- * LMDB, which writes each page once for all.  A read transaction that begins asks for that commit. */
+ * read transactions.  Many commits share one batch of RocksDB. */
 struct store_txn;
 struct store_txn *store_begin(struct store *store); /* write */
 void store_commit(struct store_txn *txn);
@@ -111,12 +99,10 @@ void store_end_read(struct store_txn *txn);
 /* The newest state, for the loop thread: cheaper than a read transaction.  Valid until the next
  * store_begin(), store_begin_read() or store_settle(). */
 struct store_txn *store_newest(struct store *store);
-/* Give the file what was committed, before another thread writes: LMDB knows its writer by the thread. */
+/* Write what was committed to RocksDB's memory. */
 void store_settle(struct store *store);
-/* Let go of the state a read transaction sees, keeping its memory; take the newest state again.
- * Cheaper than end and begin. */
-void store_reset_read(struct store_txn *txn);
-void store_renew_read(struct store_txn *txn);
+/* ANY THREAD: make what is settled durable.  NO_SPACE, IO. */
+int store_sync(struct store *store);
 
 /* Bytes that rows take, and how many they should take at most.  The store itself takes several
  * times as much before it is full, so that a caller who stops in time never meets that. */
@@ -128,8 +114,8 @@ struct store_space store_space(struct store_txn *txn);
 /* False: no such key. */
 bool store_get(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes *value);
-/* As store_get(), but of a compressed value it may return only the first STORE_PREFIX_BYTES.  `size` is that
- * of the complete value.  Replicas compress differently, so apply must not depend on how much it gets. */
+/* As store_get(), but of a large value it may return only the first STORE_PREFIX_BYTES.  `size` is that of
+ * the complete value.  Versions differ in this, so apply must not depend on how much it gets. */
 #define STORE_PREFIX_BYTES 1024
 bool store_get_prefix(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                       struct assent_bytes *prefix, size_t *size);
@@ -137,6 +123,7 @@ void store_put(struct store_txn *txn, enum store_table table, struct assent_byte
                struct assent_bytes value);
 /* False: it was not there. */
 bool store_del(struct store_txn *txn, enum store_table table, struct assent_bytes key);
+/* Reads all rows of REPLIES, TIMERS, TXN_INDEX, EVENT_INDEX and AUDIT; the others have a counter. */
 uint64_t store_count(struct store_txn *txn, enum store_table table);
 /* First key of a table; false: the table is empty. */
 bool store_first(struct store_txn *txn, enum store_table table, struct assent_bytes *key,
@@ -145,20 +132,20 @@ bool store_first(struct store_txn *txn, enum store_table table, struct assent_by
  * was read is fresh. */
 uint64_t store_writes(const struct store *store, enum store_table table);
 
-/* From now on, store large values of transactions and branches compressed, which older versions cannot
- * read.  Only the space that they take tells a caller the difference. */
-void store_set_compression(struct store *store, bool on);
-/* Reading a compressed value makes a copy, which lives until the next store_begin() or the end of the read
- * transaction.  A caller that reads many frees those made since a mark. */
+/* Reading history makes a copy, which lives until the next store_begin() or the end of the read transaction.
+ * A caller that reads many frees those made since a mark. */
 uint32_t store_mark_values(const struct store_txn *txn);
 void store_release_values(struct store_txn *txn, uint32_t mark);
 
 /* Walk keys in order from the first >= `from`, or backwards.  The store may be written between
- * steps: each step seeks again.  `value` may be NULL, which saves decompressing it. */
+ * steps: each step seeks again.  `value` may be NULL, which saves reading a large one. */
 struct store_cursor {
     void *cursor; /* private */
 };
 void store_cursor_open(struct store_cursor *c, struct store_txn *txn, enum store_table table);
+/* A cursor that sees only keys with this prefix.  It never steps over deleted rows beyond them. */
+void store_cursor_open_prefix(struct store_cursor *c, struct store_txn *txn, enum store_table table,
+                              struct assent_bytes prefix);
 bool store_cursor_seek(struct store_cursor *c, struct assent_bytes from, struct assent_bytes *key,
                        struct assent_bytes *value);
 bool store_cursor_next(struct store_cursor *c, struct assent_bytes *key, struct assent_bytes *value);
@@ -210,6 +197,16 @@ struct store_image {
 /* See sm_image_check(). */
 int store_image_check(const char *path, uint64_t offset, struct store_image *out, char *err, size_t err_size);
 
+/* A checkpoint is a directory of hard links to the store's files, so its cost does not grow with the state.
+ * It is worthwhile once the state is large. */
+bool store_is_large(const struct store *store);
+/* Fix the content of the next checkpoint.  Until that is written, no read transaction may begin. */
+void store_hold(struct store *store);
+/* ANY THREAD, after store_hold().  `path` must not exist; NULL cancels.  NO_SPACE, IO. */
+int store_write_checkpoint(struct store *store, const char *path);
+/* Replace the content, and verify all of it.  After a failure the store is empty. */
+int store_restore_checkpoint(struct store *store, const char *path, char *err, size_t err_size);
+
 /* XXH3-64 of the bytes: the same on every machine, so it may be stored. */
 uint64_t store_hash(struct assent_bytes v, uint64_t seed);
 
@@ -232,6 +229,8 @@ void key_u8(struct store_key *k, uint8_t v);
 void key_text(struct store_key *k, struct assent_bytes v);
 void key_tail(struct store_key *k, struct assent_bytes v);
 struct assent_bytes key_bytes(const struct store_key *k);
+/* Change a prefix into the least key above all that have it.  Returns its size; 0: there is none. */
+size_t key_increment(uint8_t *prefix, size_t size);
 /* Reading back; false when the key is shorter. Each advances `*key`. */
 bool key_take_u64(struct assent_bytes *key, uint64_t *v);
 bool key_take_u8(struct assent_bytes *key, uint8_t *v);

@@ -1,38 +1,42 @@
-/* Walks over the rows of a table, in the order of their keys. */
+/* Walks over the rows of a table, in the order of their keys.  Each step searches again, in the live state
+ * and in history, and takes the nearer row. */
 #include <assert.h>
-#include <errno.h>
-#include <lmdb.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "statemachine/store/store_private.h"
 
 struct cursor {
-    MDB_cursor *mdb;
     struct store_txn *txn;
     enum store_table table;
-    bool write;            /* of a write transaction: every step seeks again */
-    struct store *walked;  /* where it counts among `walks`; NULL: nowhere */
-    struct store_key last; /* the key it stands on; of a write transaction only */
+    struct cache_scan *live_scan, *history_scan;
+    struct store_key prefix;
+    size_t last_size;
+    uint8_t last[STORE_KEY_MAX + 1]; /* the key it stands on, and a zero byte */
 };
+
+static void init_cursor(struct cursor *x, struct store_txn *txn, enum store_table table,
+                        struct assent_bytes prefix)
+{
+    x->txn = txn;
+    x->table = table;
+    x->live_scan = x->history_scan = NULL;
+    key_init(&x->prefix);
+    key_tail(&x->prefix, prefix);
+    x->last_size = 0;
+}
+
+void store_cursor_open_prefix(struct store_cursor *c, struct store_txn *txn, enum store_table table,
+                              struct assent_bytes prefix)
+{
+    c->cursor = store_require_memory(malloc(sizeof(struct cursor)));
+    init_cursor(c->cursor, txn, table, prefix);
+}
 
 void store_cursor_open(struct store_cursor *c, struct store_txn *txn, enum store_table table)
 {
-    struct cursor *x = malloc(sizeof *x);
-    if (x == NULL)
-        store_broken("open a cursor", ENOMEM);
-    x->walked = NULL;
-    if (sees_recent(txn)) {
-        x->walked = txn->store;
-        store_give_table(txn->store, table);
-        txn->store->walks[table]++;
-    }
-    must(mdb_cursor_open(txn->mdb, txn->store->tables[table], &x->mdb), "open a cursor");
-    x->txn = txn;
-    x->table = table;
-    x->write = txn->write;
-    x->last.size = 0;
-    c->cursor = x;
+    store_cursor_open_prefix(c, txn, table, (struct assent_bytes){NULL, 0});
 }
 
 void store_cursor_close(struct store_cursor *c)
@@ -40,101 +44,129 @@ void store_cursor_close(struct store_cursor *c)
     struct cursor *x = c->cursor;
     if (x == NULL)
         return;
-    mdb_cursor_close(x->mdb);
-    if (x->walked != NULL)
-        x->walked->walks[x->table]--;
+    cache_close_scan(x->live_scan);
+    cache_close_scan(x->history_scan);
     free(x);
     c->cursor = NULL;
 }
 
-static bool step(struct cursor *x, MDB_cursor_op op, MDB_val *k, struct assent_bytes *key,
-                 struct assent_bytes *value)
+static bool find_live_row(struct cursor *x, struct cache_search search, struct assent_bytes *key,
+                          struct assent_bytes *value)
 {
-    MDB_val v;
-    int rc = mdb_cursor_get(x->mdb, k, &v, op);
-    if (rc == MDB_NOTFOUND)
+    struct store_key found;
+    struct history *h = x->txn->history;
+    if (x->txn->snapshot == NULL)
+        return live_seek(x->txn->store->live, x->table, search.from, search.forward, key, value);
+    search.scan = search.scan != NULL ? &x->live_scan : NULL;
+    struct value *row = cache_find(h->cache, KEYSPACE_LIVE + x->table, &search, &found);
+    if (row == NULL)
         return false;
-    must(rc, "step a cursor");
-    *key = bytes(*k);
-    if (value != NULL)
-        *value = store_row(x->txn, x->table, *k, v);
-    else
-        (void)store_verify_row(x->table, *k, &v, &(uint32_t){0});
-    if (x->write) {
-        x->last.size = (uint32_t)k->mv_size;
-        memcpy(x->last.bytes, k->mv_data, k->mv_size);
+    *value = values_hold(&h->values, row);
+    *key = values_hold_copy(&h->values, key_bytes(&found));
+    return true;
+}
+
+/* A search that would begin outside the prefix begins at its edge, which `buffer` may hold. */
+static struct assent_bytes clamp_start(struct assent_bytes prefix, struct assent_bytes from, bool forward,
+                                       uint8_t buffer[STORE_KEY_MAX])
+{
+    if (prefix.size == 0 || bytes_have_prefix(from, prefix))
+        return from;
+    if (forward)
+        return bytes_compare(from, prefix) < 0 ? prefix : from;
+    if (from.size > 0 && bytes_compare(from, prefix) < 0)
+        return from;
+    memcpy(buffer, prefix.base, prefix.size);
+    return (struct assent_bytes){buffer, key_increment(buffer, prefix.size)};
+}
+
+static bool move_cursor(struct cursor *x, struct assent_bytes from, bool forward, bool step,
+                        struct assent_bytes *key, struct assent_bytes *value)
+{
+    uint8_t buffer[STORE_KEY_MAX];
+    struct store_key history_key;
+    struct assent_bytes found_key, found_value, history_value = {NULL, 0};
+    const struct assent_bytes prefix = key_bytes(&x->prefix);
+    const struct cache_search search = {prefix, clamp_start(prefix, from, forward, buffer), forward,
+                                        step ? &x->history_scan : NULL};
+    const enum partition partition = partition_classify_table(x->table);
+    bool found = partition <= PARTITION_MIXED && find_live_row(x, search, &found_key, &found_value);
+    if (partition >= PARTITION_MIXED &&
+        history_find(x->txn->history, x->table, &search, &history_key,
+                     value != NULL ? &history_value : NULL) &&
+        (!found || (bytes_compare(key_bytes(&history_key), found_key) < 0) == forward)) {
+        found = true;
+        found_key = values_hold_copy(&x->txn->history->values, key_bytes(&history_key));
+        found_value = history_value;
     }
+    if (!found || !bytes_have_prefix(found_key, prefix))
+        return false;
+    *key = found_key;
+    if (value != NULL)
+        *value = found_value;
+    x->last_size = found_key.size;
+    memcpy(x->last, found_key.base, found_key.size);
+    x->last[found_key.size] = 0;
     return true;
 }
 
 bool store_cursor_seek(struct store_cursor *c, struct assent_bytes from, struct assent_bytes *key,
                        struct assent_bytes *value)
 {
-    MDB_val k = val(from);
-    return step(c->cursor, from.size == 0 ? MDB_FIRST : MDB_SET_RANGE, &k, key, value);
+    return move_cursor(c->cursor, from, true, false, key, value);
 }
 
 bool store_cursor_next(struct store_cursor *c, struct assent_bytes *key, struct assent_bytes *value)
 {
     struct cursor *x = c->cursor;
-    if (!x->write) {
-        MDB_val k;
-        return step(x, MDB_NEXT, &k, key, value);
-    }
-    assert(x->last.size > 0);
-    struct store_key at = x->last;
-    MDB_val k = val(key_bytes(&at));
-    if (!step(x, MDB_SET_RANGE, &k, key, value))
-        return false;
-    if (key->size != at.size || memcmp(key->base, at.bytes, at.size) != 0)
-        return true; /* the key it stood on is gone; this is its successor */
-    return step(x, MDB_NEXT, &k, key, value);
+    assert(x->last_size > 0);
+    return move_cursor(x, (struct assent_bytes){x->last, x->last_size + 1}, true, true, key, value);
 }
 
 bool store_cursor_before(struct store_cursor *c, struct assent_bytes end, struct assent_bytes *key,
                          struct assent_bytes *value)
 {
-    struct cursor *x = c->cursor;
-    MDB_val k = val(end), v;
-    int rc = mdb_cursor_get(x->mdb, &k, &v, MDB_SET_RANGE);
-    if (rc != MDB_NOTFOUND)
-        must(rc, "step a cursor");
-    MDB_val at;
-    return step(x, rc == MDB_NOTFOUND ? MDB_LAST : MDB_PREV, &at, key, value);
+    assert(end.size > 0);
+    return move_cursor(c->cursor, end, false, false, key, value);
 }
 
 bool store_cursor_prev(struct store_cursor *c, struct assent_bytes *key, struct assent_bytes *value)
 {
     struct cursor *x = c->cursor;
-    if (x->write) {
-        assert(x->last.size > 0);
-        struct store_key at = x->last;
-        return store_cursor_before(c, key_bytes(&at), key, value);
-    }
-    MDB_val k;
-    return step(x, MDB_PREV, &k, key, value);
+    assert(x->last_size > 0);
+    return move_cursor(x, (struct assent_bytes){x->last, x->last_size}, false, true, key, value);
 }
 
 bool store_cursor_last(struct store_cursor *c, struct assent_bytes *key, struct assent_bytes *value)
 {
-    MDB_val k;
-    return step(c->cursor, MDB_LAST, &k, key, value);
+    return move_cursor(c->cursor, (struct assent_bytes){NULL, 0}, false, false, key, value);
 }
 
 bool store_first(struct store_txn *txn, enum store_table table, struct assent_bytes *key,
                  struct assent_bytes *value)
 {
-    MDB_cursor *cursor;
-    MDB_val k, v;
-    if (sees_recent(txn))
-        store_give_table(txn->store, table);
-    must(mdb_cursor_open(txn->mdb, txn->store->tables[table], &cursor), "open a cursor");
-    int rc = mdb_cursor_get(cursor, &k, &v, MDB_FIRST);
-    mdb_cursor_close(cursor);
-    if (rc == MDB_NOTFOUND)
-        return false;
-    must(rc, "read the first row");
-    *key = bytes(k);
-    *value = store_row(txn, table, k, v);
-    return true;
+    struct cursor x;
+    const struct assent_bytes nothing = {NULL, 0};
+    init_cursor(&x, txn, table, nothing);
+    return move_cursor(&x, nothing, true, false, key, value);
+}
+
+uint64_t store_count(struct store_txn *txn, enum store_table table)
+{
+    struct store_cursor c;
+    struct assent_bytes key;
+    uint64_t rows = 0;
+    const enum partition partition = partition_classify_table(table);
+    if (partition == PARTITION_GROUPED)
+        return txn->history->totals.rows[table];
+    if (partition == PARTITION_LIVE && txn->snapshot == NULL)
+        return live_count(txn->store->live, table);
+    const uint32_t mark = store_mark_values(txn);
+    store_cursor_open(&c, txn, table);
+    for (bool more = store_cursor_seek(&c, (struct assent_bytes){NULL, 0}, &key, NULL); more; rows++) {
+        store_release_values(txn, mark);
+        more = store_cursor_next(&c, &key, NULL);
+    }
+    store_cursor_close(&c);
+    return rows;
 }

@@ -19,6 +19,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
+#include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "common/image.h"
 #include "common/planted.h"
@@ -32,8 +33,6 @@
 /* So much of it is in the system's memory, where gigabytes that become free at once would hold up the disk:
  * many virtual machines hand them back by the thread that serves it. */
 #define CACHED_BYTES (8u * 1024 * 1024)
-/* Rows of one transaction while restoring: bounds the dirty pages LMDB holds in memory. */
-#define RESTORE_BYTES (8u * 1024 * 1024)
 /* A node has no more encryption keys than this. */
 #define SEAL_KEYS 64
 
@@ -266,6 +265,8 @@ struct source {
     uint64_t left; /* bytes of the plain body not handed out yet */
     uint8_t *buffer;
     size_t capacity, start, end;
+    int table; /* of the last row */
+    struct store_key key;
 };
 
 static int spoil(struct source *s, int code, const char *why)
@@ -306,7 +307,7 @@ static const uint8_t *take(struct source *s, size_t size)
     return p;
 }
 
-/* One row into the open transaction.  Returns its bytes; 0: the end mark or a failure. */
+/* One row into the store.  Returns its bytes; 0: the end mark or a failure. */
 static size_t load_row(struct source *s, struct store *store)
 {
     const uint8_t *p = take(s, 1);
@@ -325,45 +326,30 @@ static size_t load_row(struct source *s, struct store *store)
     p = take(s, key_size + value_size);
     if (p == NULL)
         return 0;
-    MDB_val k = {key_size, (void *)(uintptr_t)p};
-    MDB_val v = {value_size, (void *)(uintptr_t)(p + key_size)};
-    /* APPEND refuses a key that is not larger than the last: order is checked on the way. */
-    int rc = store_row_put(store, (enum store_table)table, k, v, MDB_APPEND);
-    if (rc != 0) {
-        spoil(s,
-              rc == MDB_KEYEXIST                   ? ASSENT_CORRUPT
-              : rc == MDB_MAP_FULL || rc == ENOSPC ? ASSENT_NO_SPACE
-                                                   : ASSENT_IO,
-              rc == MDB_KEYEXIST ? "rows are out of order" : mdb_strerror(rc));
+    const struct assent_bytes key = {p, key_size}, value = {p + key_size, value_size};
+    if (table > s->table)
+        key_init(&s->key);
+    if (table < s->table || bytes_compare(key, key_bytes(&s->key)) <= 0) {
+        spoil(s, ASSENT_CORRUPT, "rows are out of order");
         return 0;
     }
+    store_append_row(store, (enum store_table)table, key_bytes(&s->key), key, value);
+    s->table = table;
+    key_init(&s->key);
+    key_tail(&s->key, key);
     return ROW_HEAD + key_size + value_size;
 }
 
 static int load_body(struct source *s, struct store *store, const struct image_header *h)
 {
-    uint64_t rows = 0;
-    bool more = true;
-    while (more && s->image.code == ASSENT_OK) {
-        int rc = store_write_begin(store);
-        if (rc != 0)
-            return spoil(s, ASSENT_IO, mdb_strerror(rc));
-        size_t loaded = 0;
-        while (more && loaded < RESTORE_BYTES) {
-            size_t n = load_row(s, store);
-            more = n > 0;
-            rows += more;
-            loaded += n;
+    uint64_t rows = 0, cached = 0;
+    for (size_t n; s->image.code == ASSENT_OK && (n = load_row(s, store)) > 0; rows++) {
+        store_write_partial_batch(store);
+        cached += n;
+        if (cached >= CACHED_BYTES) {
+            cached = 0;
+            image_evict(&s->image); /* its memory is the state's now */
         }
-        if (s->image.code == ASSENT_OK && !more)
-            rc = store_sum_put(store); /* the last piece: from now on it is a state */
-        if (s->image.code != ASSENT_OK || rc != 0)
-            store_write_abort(store);
-        else
-            rc = store_write_commit(store);
-        if (rc != 0)
-            spoil(s, rc == ENOSPC || rc == MDB_MAP_FULL ? ASSENT_NO_SPACE : ASSENT_IO, mdb_strerror(rc));
-        image_evict(&s->image); /* its memory is the state's now */
     }
     if (s->image.code == ASSENT_OK && (s->left != 0 || rows != h->rows))
         spoil(s, ASSENT_CORRUPT, "the image holds more or fewer rows than it says");
@@ -374,11 +360,10 @@ static int load_body(struct source *s, struct store *store, const struct image_h
  * else made. */
 static int check_place(struct source *s, struct store *store, const struct image_header *h)
 {
-    struct store_txn *read = store_begin_read(store);
-    if (!store_place_read(read) || read->place.index != h->index || read->place.time_us != h->time_us ||
-        read->digest != h->running_digest)
+    struct store_txn *txn = &store->writer;
+    if (!store_place_read(txn) || txn->place.index != h->index || txn->place.time_us != h->time_us ||
+        txn->digest != h->running_digest)
         spoil(s, ASSENT_CORRUPT, "the header contradicts the content");
-    store_end_read(read);
     return s->image.code;
 }
 
@@ -413,15 +398,14 @@ int store_restore(struct store *store, const char *path, char *err, size_t err_s
     assert(!store->writing);
     if (source_open(&s, path, 0) == ASSENT_OK) {
         store_wipe(store);
-        store_set_compression(store, h->compressed); /* both begin at the same feature level */
-        if (load_body(&s, store, h) == ASSENT_OK)
-            check_place(&s, store, h);
-        for (int i = 0; i < STORE_TABLE_NR; i++)
-            store->writes[i]++;
+        if (load_body(&s, store, h) == ASSENT_OK && check_place(&s, store, h) == ASSENT_OK) {
+            store_write_batch(store); /* from now on it is a state */
+            const int code = store_sync(store);
+            if (code != ASSENT_OK)
+                spoil(&s, code, "the restored state cannot be written");
+        }
         if (s.image.code != ASSENT_OK)
             store_wipe(store); /* half an image is no state */
-        else
-            store_held_write(store->dir);
     }
     return source_close(&s, path, err, err_size);
 }

@@ -50,6 +50,15 @@ struct assent_bytes key_bytes(const struct store_key *k)
     return (struct assent_bytes){k->bytes, k->size};
 }
 
+size_t key_increment(uint8_t *prefix, size_t size)
+{
+    while (size > 0 && prefix[size - 1] == UINT8_MAX)
+        size--;
+    if (size > 0)
+        prefix[size - 1]++;
+    return size;
+}
+
 static void advance(struct assent_bytes *key, size_t size)
 {
     key->base += size;

@@ -1,249 +1,258 @@
-/* The environment of LMDB: its directory, its files and its map, from open to close.
+/* The life of a store: open, batches, checkpoints, close.
  *
- * LMDB copies a page before it changes it, so readers keep their state without locks.  With
- * MDB_NOSYNC a power failure may leave any mixture of pages on disk: hence the mark file, which
- * exists only between a synced close and the next open. */
-#include <assert.h>
+ * RocksDB is the only thing that survives the process.  Each batch holds the changed rows of both history and
+ * the live state, and the applied index, so whatever a crash leaves is the state at one index.  Open copies
+ * the live rows to LMDB. */
 #include <errno.h>
-#include <fcntl.h>
-#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "assent/error.h"
-#include "common/planted.h"
+#include "common/codec/bytes.h"
+#include "statemachine/store/row.h"
 #include "statemachine/store/store_private.h"
 
-#define READERS_MAX 256
-#define LOCK_SIZE   (READERS_MAX * 64 + 128) /* of LMDB 0.9: a cache line a reader, and two */
+#define TOTALS_FORMAT 1 /* of all of the database; what another format kept is built anew */
+#define TOTALS_BYTES  (1 + sizeof(struct history_totals))
 
-/* LMDB cannot write beyond its map, and a replica that cannot write is lost.  The map is
- * address space, so it is made this much larger than what the rows should take: room for the
- * pages that a dump under way still sees, and for what ends transactions after new ones are
- * refused. */
-#define MAP_ROOM 4
-#ifdef __SANITIZE_THREAD__ /* which leaves a program 1.5 TiB of addresses, in pieces */
-#define MAP_BYTES_MAX (UINT64_C(64) << 30)
-#else
-#define MAP_BYTES_MAX (UINT64_C(1) << 46)
-#endif
-#define MAP_BYTES_MIN (UINT64_C(1) << 28)
+/* Shares of the memory option, as divisors.  RocksDB takes the rest. */
+#define CLEAN_SHARE 128  /* unchanged entries of the cache */
+#define BATCH_SHARE 1024 /* changed ones, until they are written: the event loop does that in one piece */
+#define HELD_SHARE  16   /* the same while a checkpoint is taken */
+/* A state above this share is large: its snapshots are checkpoints. */
+#define LARGE_SHARE 4
+/* Less wasted disk space than this share is not worth a compaction. */
+#define WASTE_SHARE 8
+/* Open verifies all of a database up to this size. */
+#define VERIFIED_BYTES_MAX (UINT64_C(8) << 20)
+/* Changes to the same few rows never fill a batch or a memtable.  These limits bound LMDB's dirty pages, and
+ * the log that a start after a crash replays. */
+#define BATCH_CHANGES_MAX 50000
+#define FLUSH_CHANGES_MAX 500000
+/* Each compaction moves the deleted keys one level down. */
+#define ROCKSDB_LEVELS 7
 
-static const char *const table_names[STORE_TABLE_NR] = {
-    [STORE_META] = "meta",
-    [STORE_SESSIONS] = "sessions",
-    [STORE_REPLIES] = "replies",
-    [STORE_TIMERS] = "timers",
-    [STORE_NODES] = "nodes",
-    [STORE_SEQUENCES] = "sequences",
-    [STORE_LAMPORT] = "lamport",
-    [STORE_VECTORS] = "vectors",
-    [STORE_VECTOR_EPOCHS] = "vector_epochs",
-    [STORE_VERSIONS] = "versions",
-    [STORE_VERSION_HISTORY] = "version_history",
-    [STORE_EVENTS] = "events",
-    [STORE_EVENT_INDEX] = "event_index",
-    [STORE_TXNS] = "txns",
-    [STORE_BRANCHES] = "branches",
-    [STORE_TXN_INDEX] = "txn_index",
-    [STORE_WORK] = "work",
-    [STORE_FREEZES] = "freezes",
-    [STORE_TOPICS] = "topics",
-    [STORE_AUDIT] = "audit",
-    [STORE_BUSINESS] = "business",
-    [STORE_STATISTICS] = "statistics",
-    [STORE_RESOURCES] = "resources",
-    [STORE_IDENTITIES] = "identities",
+static const struct assent_bytes totals_key = {(const uint8_t *)"totals", 6};
+
+/* ---- batches ---- */
+
+void store_write_batch(struct store *s)
+{
+    const struct history_totals *t = &s->history.totals;
+    struct value *row = value_create(&s->history.values, TOTALS_BYTES);
+    struct row_writer w = {row->bytes, 0, row->size};
+    row_put_u8(&w, TOTALS_FORMAT);
+    row_put_u64(&w, t->bytes);
+    row_put_u64(&w, t->deleted_bytes);
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        row_put_u64(&w, t->rows[i]);
+    cache_set(s->history.cache, KEYSPACE_TOTALS, totals_key, row, true);
+    cache_write_back(s->history.cache);
+    live_commit(s->live);
+    s->unsettled = false;
+    s->changes_settled = s->changes;
+    if (s->changes - s->changes_flushed >= FLUSH_CHANGES_MAX) {
+        s->changes_flushed = s->changes;
+        rocks_start_flush(s->rocks);
+    }
+    s->behind = rocks_is_behind(s->rocks);
+}
+
+static bool is_batch_full(const struct store *s)
+{
+    return cache_measure_changes(s->history.cache) >= s->memory_bytes / BATCH_SHARE;
+}
+
+void store_write_partial_batch(struct store *s)
+{
+    if (!is_batch_full(s))
+        return;
+    cache_write_back(s->history.cache);
+    live_commit(s->live);
+    if (rocks_is_behind(s->rocks))
+        (void)rocks_flush(s->rocks); /* a failure also fails the next write */
+}
+
+void store_commit(struct store_txn *txn)
+{
+    struct store *s = txn->store;
+    assert(txn->write && s->writing);
+    s->writing = false;
+    if (!s->held && (is_batch_full(s) || s->changes - s->changes_settled >= BATCH_CHANGES_MAX))
+        store_settle(s);
+}
+
+bool store_is_behind(struct store *s)
+{
+    if (s->behind)
+        s->behind = rocks_is_behind(s->rocks);
+    return s->behind || (s->held && cache_measure_changes(s->history.cache) >= s->memory_bytes / HELD_SHARE);
+}
+
+int store_sync(struct store *s)
+{
+    return rocks_flush(s->rocks);
+}
+
+/* ---- space ---- */
+
+/* Ordinary compactions follow writes, and deletions write little.  The amount deleted pays for this one. */
+static bool wastes_space(const struct store *s)
+{
+    const struct history_totals *t = &s->history.totals;
+    const uint64_t used = t->bytes + live_measure_rows(s->live), least = s->memory_bytes / WASTE_SHARE;
+    return t->deleted_bytes >= MAX(least, used / 2) && rocks_measure_files(s->rocks) >= 2 * used + least;
+}
+
+void store_maintain(struct store *s)
+{
+    assert(!s->writing);
+    values_release(&s->history.values, 0);
+    cache_close_iterators(s->history.cache);
+    s->behind = rocks_is_behind(s->rocks);
+    if (s->compactions > 0) {
+        s->compactions -= rocks_start_compaction(s->rocks);
+    } else if (!s->held && wastes_space(s)) {
+        s->history.totals.deleted_bytes = 0;
+        s->compactions = ROCKSDB_LEVELS;
+        store_settle(s);
+        rocks_start_flush(s->rocks);
+    }
+}
+
+struct store_space store_space(struct store_txn *txn)
+{
+    const struct store *s = txn->store;
+    return (struct store_space){s->history.totals.bytes + live_measure_rows(s->live), s->limit_bytes};
+}
+
+uint64_t store_bytes(const struct store *s)
+{
+    return rocks_measure_files(s->rocks) + live_measure_file(s->live);
+}
+
+bool store_is_large(const struct store *s)
+{
+    return s->history.totals.bytes + live_measure_rows(s->live) > s->memory_bytes / LARGE_SHARE;
+}
+
+/* ---- open and close ---- */
+
+struct loader {
+    struct store *store;
+    uint64_t uncommitted_bytes;
+    bool any, complete, known;
 };
 
-const char *store_table_name(enum store_table table)
+static bool decode_totals(struct assent_bytes row, struct history_totals *t)
 {
-    return table_names[table];
+    if (row.size != TOTALS_BYTES || row_take_u8(&row) != TOTALS_FORMAT)
+        return false;
+    t->bytes = row_take_u64(&row);
+    t->deleted_bytes = row_take_u64(&row);
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        t->rows[i] = row_take_u64(&row);
+    return true;
 }
 
-static int complain(char *err, size_t err_size, int code, const char *dir, const char *what, const char *why)
+static void load_row(void *data, struct assent_bytes key, struct assent_bytes value)
 {
-    snprintf(err, err_size, "%s: %s: %s", dir, what, why);
+    struct loader *l = data;
+    const unsigned keyspace = row_take_u8(&key);
+    l->any = true;
+    if (keyspace == KEYSPACE_TOTALS) {
+        l->complete = true;
+        l->known = decode_totals(value, &l->store->history.totals);
+    } else if (l->known && keyspace >= KEYSPACE_LIVE && keyspace < KEYSPACE_LIVE + STORE_TABLE_NR) {
+        (void)live_put(l->store->live, (enum store_table)(keyspace - KEYSPACE_LIVE), key, value);
+        l->uncommitted_bytes += key.size + value.size;
+        if (l->uncommitted_bytes >= l->store->memory_bytes / HELD_SHARE) {
+            l->uncommitted_bytes = 0;
+            live_commit(l->store->live);
+        }
+    }
+}
+
+static void close_parts(struct store *s)
+{
+    values_release(&s->history.values, 0);
+    cache_close(s->history.cache);
+    live_close(s->live);
+    rocks_close(s->rocks);
+    s->history.cache = NULL;
+    s->live = NULL;
+    s->rocks = NULL;
+}
+
+static int report_errno(const struct store *s, int error, const char *what, char *err, size_t err_size)
+{
+    if (error == 0)
+        return ASSENT_OK;
+    snprintf(err, err_size, "%s: %s: %s", s->dir, what, strerror(error));
+    return error == ENOSPC || error == EDQUOT ? ASSENT_NO_SPACE : ASSENT_IO;
+}
+
+/* Open what the directory holds, and say in `*found` whether it is usable.  `verify`: read all of it. */
+static int open_parts(struct store *s, bool verify, enum store_found *found, char *err, size_t err_size)
+{
+    static const uint8_t history[] = {KEYSPACE_HISTORY};
+    struct loader l = {.store = s};
+    s->history.totals = (struct history_totals){.bytes = 0};
+    s->writer = (struct store_txn){.store = s, .history = &s->history, .write = true};
+    s->unsettled = s->behind = false;
+    int code = rocks_open(&s->rocks, s->dir, s->memory_bytes, err, err_size);
+    if (code == ASSENT_OK)
+        code = live_open(&s->live, s->dir, &s->limit_bytes, err, err_size);
+    if (code == ASSENT_OK) {
+        s->history.cache = cache_open(s->rocks, NULL, &s->history.values, s->memory_bytes / CLEAN_SHARE);
+        const bool all = verify || rocks_measure_files(s->rocks) <= VERIFIED_BYTES_MAX;
+        code =
+            rocks_visit(s->rocks, (struct assent_bytes){history, all ? 0 : 1}, load_row, &l, err, err_size);
+    }
+    if (code != ASSENT_OK)
+        *found = STORE_FOUND_DAMAGED;
+    else if (!l.complete)
+        *found = l.any || rocks_measure_files(s->rocks) > 0 ? STORE_FOUND_UNCLOSED : STORE_FOUND_NOTHING;
+    else
+        *found = l.known && store_place_read(&s->writer) ? STORE_FOUND_WHOLE : STORE_FOUND_OLDER;
+    return code == ASSENT_CORRUPT ? ASSENT_OK : code;
+}
+
+static int open_empty(struct store *s, char *err, size_t err_size)
+{
+    enum store_found found = STORE_FOUND_NOTHING;
+    close_parts(s);
+    int code = report_errno(s, rocks_remove(s->dir), "remove the old state", err, err_size);
+    if (code == ASSENT_OK)
+        code = open_parts(s, false, &found, err, err_size);
+    return code == ASSENT_OK && found != STORE_FOUND_NOTHING ? ASSENT_IO : code;
+}
+
+void store_start_threads(void)
+{
+    rocks_start_threads();
+}
+
+int store_open(struct store **store, const struct store_config *config, char *err, size_t err_size)
+{
+    struct store *s = store_require_memory(calloc(1, sizeof *s));
+    s->dir = store_require_memory(strdup(config->dir));
+    s->history.values.dir = s->dir;
+    s->limit_bytes = config->limit_bytes;
+    s->memory_bytes = config->memory_bytes != 0 ? config->memory_bytes : STORE_MEMORY_BYTES_DEFAULT;
+    int code = report_errno(s, rocks_prepare_directory(s->dir), "create", err, err_size);
+    if (code == ASSENT_OK && rocks_has_predecessor(s->dir))
+        s->found = STORE_FOUND_OLDER;
+    else if (code == ASSENT_OK)
+        code = open_parts(s, false, &s->found, err, err_size);
+    if (code == ASSENT_OK && s->found != STORE_FOUND_WHOLE && s->found != STORE_FOUND_NOTHING)
+        code = open_empty(s, err, err_size);
+    if (code != ASSENT_OK)
+        store_close(s, false);
+    *store = code == ASSENT_OK ? s : NULL;
     return code;
-}
-
-int store_sync_dir(const char *dir)
-{
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return -1;
-    int rc = fsync(fd);
-    close(fd);
-    return rc;
-}
-
-bool store_in_dir(char *path, size_t size, const char *dir, const char *name)
-{
-    int n = snprintf(path, size, "%s/%s", dir, name);
-    return n > 0 && (size_t)n < size;
-}
-
-static bool is_kept(enum store_found found)
-{
-    return found == STORE_FOUND_WHOLE || found == STORE_FOUND_HELD || found == STORE_FOUND_LEFT;
-}
-
-static int remove_state(const char *dir, char *err, size_t err_size)
-{
-    static const char *const files[] = {"data.mdb", "lock.mdb"};
-    char path[4096];
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
-        if (!store_in_dir(path, sizeof path, dir, files[i]) || (unlink(path) != 0 && errno != ENOENT))
-            return complain(err, err_size, ASSENT_IO, dir, "remove the old state", strerror(errno));
-    return ASSENT_OK;
-}
-
-/* Take the mark away, durably, before the first change; without a mark, or when the data
- * does not match it, take the data away. */
-static int prepare_dir(const char *dir, enum store_found *found, char *err, size_t err_size)
-{
-    char mark[4096], path[4096];
-    if (!store_in_dir(mark, sizeof mark, dir, STORE_MARK))
-        return complain(err, err_size, ASSENT_INVALID, dir, "open", "the path is too long");
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return complain(err, err_size, ASSENT_IO, dir, "create", strerror(errno));
-    const bool held = store_held_take(dir);
-    *found = store_mark_check(dir);
-    store_in_dir(path, sizeof path, dir, "data.mdb");
-    if (*found == STORE_FOUND_UNCLOSED && held)
-        *found = STORE_FOUND_HELD;
-    else if (*found == STORE_FOUND_UNCLOSED) {
-        enum store_seen seen = store_file_look(path);
-        if (seen == STORE_SEEN_NOTHING)
-            return complain(err, err_size, ASSENT_NOMEM, dir, "look at the kept state", "out of memory");
-        if (seen == STORE_SEEN_WHOLE)
-            *found = STORE_FOUND_LEFT;
-    }
-    if (unlink(mark) != 0 && errno != ENOENT)
-        return complain(err, err_size, ASSENT_IO, dir, "remove the mark", strerror(errno));
-    if (PLANTED(STORE_KEPT) || PLANTED(INDEX_APART))
-        *found = STORE_FOUND_WHOLE;
-    int code = is_kept(*found) ? ASSENT_OK : remove_state(dir, err, err_size);
-    if (code != ASSENT_OK)
-        return code;
-    if (store_sync_dir(dir) != 0)
-        return complain(err, err_size, ASSENT_IO, dir, "sync", strerror(errno));
-    return ASSENT_OK;
-}
-
-/* LMDB writes to its lock file through a map, where a full disk is SIGBUS: its blocks must be
- * there before. */
-static int reserve_lock(const char *dir)
-{
-    char path[4096];
-    if (!store_in_dir(path, sizeof path, dir, "lock.mdb"))
-        return ENAMETOOLONG;
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return errno;
-    int rc = posix_fallocate(fd, 0, LOCK_SIZE);
-    close(fd);
-    return rc;
-}
-
-/* Without MDB_NOMEMINIT: what no row covers of a page would be what the process had in memory there
- * before, such as a token or an open payload. */
-static int open_env(struct store *s, uint64_t map_bytes)
-{
-    MDB_txn *txn = NULL;
-    int rc = mdb_env_create(&s->env);
-    if (rc != 0)
-        return rc;
-    if ((rc = reserve_lock(s->dir)) != 0 || (rc = mdb_env_set_mapsize(s->env, (size_t)map_bytes)) != 0 ||
-        (rc = mdb_env_set_maxdbs(s->env, STORE_TABLE_NR + 1)) != 0 ||
-        (rc = mdb_env_set_maxreaders(s->env, READERS_MAX)) != 0 ||
-        (rc = mdb_env_open(s->env, s->dir, MDB_NOSYNC | MDB_NOTLS, 0600)) != 0 ||
-        (rc = mdb_txn_begin(s->env, NULL, 0, &txn)) != 0)
-        return rc;
-    for (int i = 0; i < STORE_TABLE_NR && rc == 0; i++)
-        rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE, &s->tables[i]);
-    rc = rc == 0 ? store_sum_open(s, txn) : rc;
-    if (rc != 0) {
-        mdb_txn_abort(txn);
-        return rc;
-    }
-    return mdb_txn_commit(txn);
-}
-
-static void close_env(struct store *s)
-{
-    if (s->env != NULL)
-        mdb_env_close(s->env);
-    s->env = NULL;
-}
-
-/* Open with the largest map that this machine has addresses for. */
-static int open_mapped(struct store *s, uint64_t limit_bytes)
-{
-    uint64_t map_bytes = limit_bytes < MAP_BYTES_MAX / MAP_ROOM ? limit_bytes * MAP_ROOM : MAP_BYTES_MAX;
-    int rc;
-    while ((rc = open_env(s, map_bytes)) == ENOMEM && map_bytes / 2 >= MAP_BYTES_MIN) {
-        close_env(s);
-        map_bytes /= 2;
-    }
-    s->limit = limit_bytes < map_bytes / 2 ? limit_bytes : map_bytes / 2;
-    return rc;
-}
-
-int store_open(struct store **store, const char *dir, uint64_t limit_bytes, bool *clean, char *err,
-               size_t err_size)
-{
-    enum store_found found;
-    uint64_t index = 0;
-    *store = NULL;
-    int code = prepare_dir(dir, &found, err, err_size);
-    if (code != ASSENT_OK)
-        return code;
-    struct store *s = calloc(1, sizeof *s);
-    if (s == NULL || (s->dir = strdup(dir)) == NULL || (s->recent = recent_open()) == NULL) {
-        free(s != NULL ? s->dir : NULL);
-        free(s);
-        return complain(err, err_size, ASSENT_NOMEM, dir, "open", "out of memory");
-    }
-    for (bool again = false;; again = true) {
-        int rc = open_mapped(s, limit_bytes);
-        if (rc == 0) {
-            struct store_txn *read = store_begin_read(s);
-            bool known = store_place_read(read);
-            index = store_place(read).index;
-            store_end_read(read);
-            if (known)
-                break;
-            rc = MDB_VERSION_MISMATCH;
-        }
-        close_env(s);
-        /* Kept data that cannot be read is as good as none: once more, from nothing.  A look finds no fault
-         * with what another version wrote. */
-        if (again || !is_kept(found) ||
-            (rc == MDB_VERSION_MISMATCH && remove_state(dir, err, err_size) != ASSENT_OK) ||
-            prepare_dir(dir, &found, err, err_size) != ASSENT_OK) {
-            code = complain(err, err_size, rc == ENOSPC ? ASSENT_NO_SPACE : ASSENT_IO, dir,
-                            "open the state store", mdb_strerror(rc));
-            recent_close(s->recent);
-            free(s->dir);
-            free(s);
-            return code;
-        }
-        if (found == STORE_FOUND_NOTHING)
-            found = STORE_FOUND_OLDER;
-    }
-    if (found == STORE_FOUND_HELD && index == 0)
-        found = STORE_FOUND_NOTHING; /* the process was killed before its first commit */
-    s->found = found;
-    s->unseen = found == STORE_FOUND_HELD;
-    if (!s->unseen)
-        store_held_write(dir);
-    *clean = is_kept(found);
-    *store = s;
-    return ASSENT_OK;
 }
 
 enum store_found store_found(const struct store *store)
@@ -251,76 +260,73 @@ enum store_found store_found(const struct store *store)
     return store->found;
 }
 
-bool store_unseen(const struct store *store)
+void store_remove_predecessor(struct store *s)
 {
-    return store->unseen;
+    if (s->found == STORE_FOUND_OLDER)
+        rocks_remove_predecessor(s->dir);
 }
 
-void store_looked(struct store *store)
+void store_close(struct store *s, bool clean)
 {
-    if (!store->unseen)
-        return; /* it was replaced meanwhile */
-    if (store->seen == STORE_SEEN_DAMAGED)
-        store_give_up(
-            "the state that a killed process left is damaged: the disk or the memory of this machine "
-            "changed it; the next start builds the state anew from snapshot and log");
-    if (store->seen == STORE_SEEN_WHOLE) {
-        store_held_write(store->dir);
-        store->unseen = false;
-    }
-}
-
-void store_distrust(struct store *store)
-{
-    store_held_drop(store->dir);
-}
-
-void store_close(struct store *store, bool clean)
-{
-    if (store == NULL)
+    if (s == NULL)
         return;
-    assert(!store->writing);
-    if (clean)
-        store_settle(store);
-    else if (store->writer.mdb != NULL)
-        store_write_abort(store);
-    recent_close(store->recent);
-    store_end_read(store->reader);
-    store_close_copies(&store->copies);
-    ZSTD_freeCCtx(store->zstd);
-    bool synced = clean && (PLANTED(MARK_BEFORE_SYNC) || mdb_env_sync(store->env, 1) == 0);
-    close_env(store);
-    if (synced && !store->unseen)
-        (void)store_mark_write(store->dir); /* without it the next start looks at all of it */
-    else if (synced)
-        store_held_write(store->dir);
-    free(store->dir);
-    free(store);
-}
-
-struct store_space store_space(struct store_txn *txn)
-{
-    uint64_t bytes = 0;
-    for (int i = 0; i < STORE_TABLE_NR; i++) {
-        MDB_stat stat;
-        must(mdb_stat(txn->mdb, txn->store->tables[i], &stat), "count pages");
-        bytes += (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
+    assert(!s->writing);
+    if (clean) {
+        store_settle(s);
+        (void)store_sync(s); /* without it the next start replays more of the log */
     }
-    return (struct store_space){.used = bytes, .limit = txn->store->limit};
+    close_parts(s);
+    values_close(&s->history.values);
+    free(s->dir);
+    free(s);
 }
 
-int store_file(const struct store *store)
+void store_wipe(struct store *s)
 {
-    int fd = -1;
-    (void)mdb_env_get_fd(store->env, &fd); /* it fails without an environment only */
-    return fd;
+    char err[256];
+    assert(!s->writing && !s->held);
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        s->writes[i]++;
+    if (open_empty(s, err, sizeof err) != ASSENT_OK)
+        store_fail("empty the state", err);
 }
 
-uint64_t store_bytes(const struct store *store)
+/* ---- checkpoints ---- */
+
+void store_hold(struct store *s)
 {
-    MDB_envinfo info;
-    MDB_stat stat;
-    mdb_env_info(store->env, &info);
-    mdb_env_stat(store->env, &stat);
-    return (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize;
+    store_settle(s);
+    s->changes_flushed = s->changes;
+    s->held = true;
+}
+
+int store_write_checkpoint(struct store *s, const char *path)
+{
+    assert(s->held);
+    const int code = path != NULL ? rocks_write_checkpoint(s->rocks, path) : ASSENT_OK;
+    s->held = false;
+    return code;
+}
+
+int store_restore_checkpoint(struct store *s, const char *path, char *err, size_t err_size)
+{
+    enum store_found found = STORE_FOUND_NOTHING;
+    assert(!s->writing && !s->held);
+    close_parts(s);
+    int error = rocks_remove(s->dir);
+    if (error == 0)
+        error = rocks_adopt_checkpoint(s->dir, path);
+    int code = report_errno(s, error, "copy the checkpoint", err, err_size);
+    if (code == ASSENT_OK)
+        code = open_parts(s, true, &found, err, err_size);
+    if (code == ASSENT_OK && found != STORE_FOUND_WHOLE) {
+        code = found == STORE_FOUND_OLDER ? ASSENT_UNSUPPORTED : ASSENT_CORRUPT;
+        if (found != STORE_FOUND_DAMAGED)
+            snprintf(err, err_size, "%s holds no complete state that this version can read", path);
+    }
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        s->writes[i]++;
+    if (code != ASSENT_OK)
+        store_wipe(s);
+    return code;
 }

@@ -545,12 +545,12 @@ bool branch_remove_below(struct store_txn *store, struct assent_bytes xid, uint8
     key_init(&prefix);
     key_text(&prefix, xid);
     struct store_cursor c;
-    store_cursor_open(&c, store, STORE_BRANCHES);
+    store_cursor_open_prefix(&c, store, STORE_BRANCHES, key_bytes(&prefix));
     bool none = false;
     for (uint32_t i = 0; i < rows && !none; i++) {
         struct assent_bytes key;
         none = !store_cursor_seek(&c, key_bytes(&prefix), &key, NULL) || key.size <= prefix.size ||
-               memcmp(key.base, prefix.bytes, prefix.size) != 0 || key.base[prefix.size] >= kind;
+               key.base[prefix.size] >= kind;
         if (none)
             break;
         struct store_key k;

@@ -52,10 +52,9 @@ uint32_t nest_children(struct store_txn *store, struct assent_bytes parent, stru
     struct store_cursor c;
     struct assent_bytes key, value;
     uint32_t n = 0;
-    store_cursor_open(&c, store, STORE_TXNS);
+    store_cursor_open_prefix(&c, store, STORE_TXNS, key_bytes(&prefix));
     for (bool there = store_cursor_seek(&c, key_bytes(&prefix), &key, &value);
-         there && n < max && key.size > prefix.size && memcmp(key.base, prefix.bytes, prefix.size) == 0;
-         there = store_cursor_next(&c, &key, &value)) {
+         there && n < max && key.size > prefix.size; there = store_cursor_next(&c, &key, &value)) {
         key_init(&out[n]);
         key_tail(&out[n++], (struct assent_bytes){key.base + prefix.size, key.size - prefix.size});
     }

@@ -61,11 +61,6 @@ static void change_count(struct store_txn *store, struct assent_bytes key, bool 
         store_del(store, STORE_TXN_INDEX, key);
 }
 
-static bool has_prefix(struct assent_bytes key, struct assent_bytes prefix)
-{
-    return key.size >= prefix.size && memcmp(key.base, prefix.base, prefix.size) == 0;
-}
-
 /* Copy the xid of the first message.  False: the queue is empty. */
 static bool find_first(struct store_txn *store, struct queue q, struct store_key *xid)
 {
@@ -74,7 +69,7 @@ static bool find_first(struct store_txn *store, struct queue q, struct store_key
     struct assent_bytes key, value;
     const struct assent_bytes prefix = make_key(&k, TXN_INDEX_QUEUE, q);
     store_cursor_open(&cursor, store, STORE_TXN_INDEX);
-    const bool found = store_cursor_seek(&cursor, prefix, &key, &value) && has_prefix(key, prefix);
+    const bool found = store_cursor_seek(&cursor, prefix, &key, &value) && bytes_have_prefix(key, prefix);
     key_init(xid);
     if (found)
         key_tail(xid, value);
@@ -219,8 +214,9 @@ static void write_page(struct apply *a, enum txn_index_kind kind, struct assent_
     key_u8(&from, 0); /* past the row of `after` */
     codec_writer_init(&rows);
     store_cursor_open(&cursor, a->txn, STORE_TXN_INDEX);
-    bool more = store_cursor_seek(&cursor, key_bytes(&from), &key, NULL) && has_prefix(key, prefix);
-    for (; more && n < limit; more = store_cursor_next(&cursor, &key, NULL) && has_prefix(key, prefix)) {
+    bool more = store_cursor_seek(&cursor, key_bytes(&from), &key, NULL) && bytes_have_prefix(key, prefix);
+    for (; more && n < limit;
+         more = store_cursor_next(&cursor, &key, NULL) && bytes_have_prefix(key, prefix)) {
         key_init(&last);
         key_tail(&last, (struct assent_bytes){key.base + prefix.size, key.size - prefix.size - 1});
         q.key = key_bytes(&last);

@@ -229,10 +229,9 @@ void result_show_status(struct apply *a, struct assent_bytes xid, const struct t
     key_text(&prefix, xid);
     key_u8(&prefix, BRANCH_KEY_RESULT);
     codec_writer_init(&pairs);
-    store_cursor_open(&cursor, a->txn, STORE_BRANCHES);
+    store_cursor_open_prefix(&cursor, a->txn, STORE_BRANCHES, key_bytes(&prefix));
     for (bool there = store_cursor_seek(&cursor, key_bytes(&prefix), &key, &row);
-         there && key.size > prefix.size && memcmp(key.base, prefix.bytes, prefix.size) == 0;
-         there = store_cursor_next(&cursor, &key, &row)) {
+         there && key.size > prefix.size; there = store_cursor_next(&cursor, &key, &row)) {
         const struct sm_result r = decode_result(row);
         if (r.kind == SM_RESULT_TOO_LARGE || codec_written(&pairs).size + row.size > STATUS_BYTES_MAX) {
             omitted++;

@@ -362,8 +362,7 @@ void txn_place_write(struct apply *a, const struct txn_place *place)
  * the range. */
 static void lane_take(struct txn_walk *w, struct txn_lane *lane, bool there, struct assent_bytes key)
 {
-    lane->there =
-        there && key.size > lane->prefix.size && memcmp(key.base, lane->prefix.bytes, lane->prefix.size) == 0;
+    lane->there = there && key.size > lane->prefix.size;
     if (!lane->there)
         return;
     lane->place = (struct assent_bytes){key.base + lane->prefix.size, key.size - lane->prefix.size};
@@ -382,7 +381,7 @@ static void lane_open(struct txn_walk *w, struct store_txn *store, const struct 
     struct store_key from = lane->prefix = *prefix;
     struct assent_bytes key, value;
     const struct txn_place *after = r->after;
-    store_cursor_open(&lane->cursor, store, STORE_TXN_INDEX);
+    store_cursor_open_prefix(&lane->cursor, store, STORE_TXN_INDEX, key_bytes(prefix));
     bool there;
     if (r->newest) {
         if (after != NULL && after->created_us < r->to_us)
@@ -433,15 +432,6 @@ void txn_walk_close(struct txn_walk *w)
     w->lanes = 0;
 }
 
-static int place_order(struct assent_bytes a, struct assent_bytes b)
-{
-    size_t n = a.size < b.size ? a.size : b.size;
-    int order = memcmp(a.base, b.base, n);
-    if (order != 0)
-        return order;
-    return a.size < b.size ? -1 : a.size > b.size;
-}
-
 bool txn_walk_next(struct txn_walk *w, struct txn_place *place, struct store_key *xid)
 {
     struct assent_bytes key = {NULL, 0}, value;
@@ -455,7 +445,7 @@ bool txn_walk_next(struct txn_walk *w, struct txn_place *place, struct store_key
         struct txn_lane *lane = &w->lane[i];
         if (!lane->there)
             continue;
-        int order = first == NULL ? -1 : place_order(lane->place, first->place);
+        int order = first == NULL ? -1 : bytes_compare(lane->place, first->place);
         assert(order != 0); /* a transaction has one status */
         if (first == NULL || (w->range.newest ? order > 0 : order < 0))
             first = lane;

@@ -173,14 +173,10 @@ static bool has_branch_at(struct store_txn *store, struct assent_bytes xid, cons
     return false;
 }
 
-static bool has_prefix(struct assent_bytes text, struct assent_bytes prefix)
-{
-    return text.size >= prefix.size && memcmp(text.base, prefix.base, prefix.size) == 0;
-}
-
 static bool matches(const struct txn_filter *f, struct assent_bytes name, const struct txn *t)
 {
-    if (f->prefix.size > 0 && !has_prefix(name, f->prefix) && !has_prefix(t->business_key, f->prefix))
+    if (f->prefix.size > 0 && !bytes_have_prefix(name, f->prefix) &&
+        !bytes_have_prefix(t->business_key, f->prefix))
         return false;
     int64_t begun_us = wall_of(f->wall, t->created_us);
     if (begun_us < f->from_us || begun_us >= f->to_us)
@@ -283,8 +279,7 @@ int query_txn_list(struct apply *a)
                       (const char *)f.resource.base);
     if (f.resource.size > 0)
         f.range.statuses &= txn_unfinished();
-    if (f.scanned_max < SCANNED_BY_QUERY)
-        f.scanned_max = SCANNED_BY_QUERY;
+    f.scanned_max = SCANNED_BY_QUERY;
     f.branch_bytes_max = BRANCH_BYTES_BY_QUERY;
     codec_writer_init(&p.rows);
     bool more = txn_page(a->txn, &f, page_row, &p, &next);

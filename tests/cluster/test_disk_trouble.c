@@ -5,6 +5,7 @@
  * needs root. */
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -304,6 +305,22 @@ static void expect_needle(struct cluster_node *node)
     http_answer_clear(&a);
 }
 
+/* The files are compressed, so any byte of the first block will do. */
+static void damage_state(const struct cluster_node *node)
+{
+    char pattern[600];
+    glob_t tables;
+    uint8_t byte;
+    snprintf(pattern, sizeof pattern, "%s/state/rocksdb/*.sst", node->dir);
+    assert_int_equal(glob(pattern, 0, NULL, &tables), 0);
+    const int fd = open(tables.gl_pathv[0], O_RDWR | O_CLOEXEC);
+    assert_int_equal(pread(fd, &byte, 1, 20), 1);
+    byte ^= 0x10;
+    assert_int_equal(pwrite(fd, &byte, 1, 20), 1);
+    close(fd);
+    globfree(&tables);
+}
+
 /* The state of a stopped node is a cache: the node finds the damage at its start, says so,
  * and builds the state again from what it has checksums for. */
 static void a_damaged_state_is_built_anew(void **state)
@@ -311,7 +328,7 @@ static void a_damaged_state_is_built_anew(void **state)
     (void)state;
     struct cluster_node *leader = with_needle(), *bad = &c.nodes[leader->id % c.n];
     assert_int_equal(cluster_stop(bad), 0);
-    assert_true(damage(bad, "state/data.mdb", NEEDLE) > 0);
+    damage_state(bad);
     cluster_start(&c, bad);
     assert_true(cluster_log_gets(bad, "state_rebuilt"));
     assert_true(cluster_log_has(bad, "does not match its checksum"));
@@ -321,26 +338,16 @@ static void a_damaged_state_is_built_anew(void **state)
     passed = true;
 }
 
-/* That of a killed one is used at once, and looked at meanwhile; where nobody can tell whether the system
- * has held it since, it is looked at first. */
-static void a_damaged_state_of_a_killed_node_ends_it_once(void **state)
+static void a_damaged_state_of_a_killed_node_is_built_anew(void **state)
 {
-    char held[600];
     (void)state;
     struct cluster_node *leader = with_needle(), *bad = &c.nodes[leader->id % c.n];
     assert_int_equal(cluster_stop(bad), 0); /* its file has the clock */
     cluster_start(&c, bad);
     assert_true(cluster_agrees(&c));
     cluster_kill(bad);
-    snprintf(held, sizeof held, "%s/state/held", bad->dir);
-    const bool used = access(held, F_OK) == 0;
-    assert_true(damage(bad, "state/data.mdb", NEEDLE) > 0);
+    damage_state(bad);
     cluster_start(&c, bad);
-    if (used) {
-        assert_int_equal(cluster_wait_exit(bad), EXIT_BROKEN);
-        assert_true(cluster_log_has(bad, "the state that a killed process left is damaged"));
-        cluster_start(&c, bad);
-    }
     assert_true(cluster_log_gets(bad, "state_rebuilt"));
     assert_true(cluster_agrees(&c));
     expect_needle(bad);
@@ -357,7 +364,7 @@ int main(void)
         T(a_cluster_short_of_space_refuses_commands_by_name),
         T(a_damaged_entry_is_refused_and_the_node_replaced),
         T(a_damaged_state_is_built_anew),
-        T(a_damaged_state_of_a_killed_node_ends_it_once),
+        T(a_damaged_state_of_a_killed_node_is_built_anew),
     };
     return cmocka_run_group_tests(tests, group_setup, NULL);
 }

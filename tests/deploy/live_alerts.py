@@ -344,8 +344,8 @@ def cause_corrupt_state():
         watch, node, name = Prometheus(cluster), cluster.nodes[0], os.urandom(20).hex()
         cluster.call("POST", "/lamport/tick", {"clock": name})
         node.stop()
-        for file in filter(lambda file: file.is_file(), (node.data / "state").rglob("*")):
-            file.write_bytes(file.read_bytes().replace(name.encode(), name[::-1].encode()))
+        for file in (node.data / "state").rglob("*.sst"):
+            file.write_bytes(b"damage" + file.read_bytes()[6:])
         cluster.start()
         watch.expect_firing("AssentStateDamaged")
         node.stop()

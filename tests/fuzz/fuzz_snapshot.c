@@ -31,12 +31,11 @@ static void leave(void)
 
 int LLVMFuzzerInitialize(int *argc, char ***argv)
 {
-    bool clean;
     char err[256];
     (void)argc, (void)argv;
     temp_dir_make(dir, sizeof dir);
     snprintf(path, sizeof path, "%s/state", dir);
-    if (store_open(&store, path, UINT64_C(1) << 28, &clean, err, sizeof err) != ASSENT_OK)
+    if (store_open(&store, &(struct store_config){path, UINT64_C(1) << 28, 0}, err, sizeof err) != ASSENT_OK)
         abort();
     snprintf(path, sizeof path, "%s/image", dir);
     atexit(leave);

@@ -152,6 +152,13 @@ static void app_broken(void *data, const char *reason)
     snprintf(node->reason, sizeof node->reason, "%s", reason);
 }
 
+static bool app_is_behind(void *data)
+{
+    struct node *n = data;
+    n->pauses += n->behind;
+    return n->behind;
+}
+
 static uint64_t app_state_bytes(void *data)
 {
     return ((const struct node *)data)->state_bytes;
@@ -183,8 +190,17 @@ void node_config(struct node *n, uint32_t i, uint32_t voters)
 
 int node_open_kept(struct node *n)
 {
-    struct raftlog_app app = {n,         app_apply,  app_pin, app_dump, app_restore, app_role,       app_post,
-                              app_event, app_broken, NULL,    NULL,     NULL,        app_state_bytes};
+    struct raftlog_app app = {.data = n,
+                              .apply = app_apply,
+                              .pin = app_pin,
+                              .dump = app_dump,
+                              .restore = app_restore,
+                              .role = app_role,
+                              .post = app_post,
+                              .event = app_event,
+                              .broken = app_broken,
+                              .state_bytes = app_state_bytes,
+                              .is_behind = app_is_behind};
     n->closed = false;
     n->role = RAFTLOG_FOLLOWER;
     n->leader = 0;

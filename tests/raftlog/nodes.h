@@ -36,6 +36,8 @@ struct node {
     uint64_t state_bytes;   /* what it claims as the size of its state */
     _Atomic bool dump_held; /* a dump does not go on meanwhile */
     int dump_error;
+    bool behind;             /* it wants nothing applied */
+    uint32_t pauses;         /* how often it has said so */
     uint32_t apply_ms;       /* each call of apply takes this long */
     uint32_t command_us;     /* and this much longer for each command */
     uint32_t apply_cpu_ms;   /* each call of apply computes this long without sleeping */

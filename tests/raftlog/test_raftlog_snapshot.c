@@ -504,6 +504,45 @@ static void only_members_are_served_a_snapshot(void **state)
     assert_int_equal(n->log->snapshots.serves_n, serving + 1);
 }
 
+static void a_checkpoint_waits_for_no_more_log_than_a_small_state_unless_a_follower_needs_it(void **state)
+{
+    (void)state;
+    const struct snapshot_schedule large = {.map_bytes = UINT64_C(1) << 40,
+                                            .free_bytes = UINT64_C(1) << 40,
+                                            .state_bytes = UINT64_C(8) << 30,
+                                            .log_bytes = SNAPSHOT_LOG_BYTES_MIN,
+                                            .apply_us = 60000000,
+                                            .members = 1};
+    struct snapshot_schedule s = large;
+    snapshot_schedule_assume_checkpoint(&s, false);
+    assert_true(snapshot_schedule_is_due(&s));
+    s.log_bytes--;
+    assert_false(snapshot_schedule_is_due(&s));
+    s = large;
+    snapshot_schedule_assume_checkpoint(&s, true);
+    assert_false(snapshot_schedule_is_due(&s));
+    s.log_bytes *= 8;
+    assert_true(snapshot_schedule_is_due(&s));
+}
+
+static void nothing_is_applied_while_the_application_is_behind(void **state)
+{
+    (void)state;
+    cluster_open(3);
+    struct node *l = await_leader();
+    write_some(l, 1);
+    until(all_applied(1));
+    struct node *f = follower();
+    f->behind = true;
+    write_some(l, 5);
+    until(f->pauses > 20);
+    assert_int_equal(f->state.count, 1);
+    assert_true(has_event(f, "apply_paused"));
+    assert_false(uv_is_active((uv_handle_t *)&f->log->idle)); /* the loop does not spin meanwhile */
+    f->behind = false;
+    until(all_applied(6));
+}
+
 int main(int argc, char **argv)
 {
 #define CLAIM(f) cmocka_unit_test_setup_teardown(f, nodes_set_up, nodes_tear_down)
@@ -519,6 +558,8 @@ int main(int argc, char **argv)
         CLAIM(a_failed_snapshot_is_tried_again_without_new_entries),
         CLAIM(a_damaged_snapshot_is_refused_at_start),
         CLAIM(an_empty_node_installs_a_snapshot_in_chunks),
+        CLAIM(a_checkpoint_waits_for_no_more_log_than_a_small_state_unless_a_follower_needs_it),
+        CLAIM(nothing_is_applied_while_the_application_is_behind),
         CLAIM(only_members_are_served_a_snapshot),
         CLAIM(a_changed_snapshot_is_replaced),
         CLAIM(a_truncated_snapshot_is_replaced),

@@ -1,14 +1,14 @@
 # The simulator: the whole cluster in one process on virtual time.  Production code of three folders, with the edges of
-# the world replaced at link time: libuv's timers, HTTP calls, and the store's LMDB.
+# the world replaced at link time: libuv's timers, HTTP calls, and the store's RocksDB and LMDB.
 include(clients.cmake)
 add_library(sim_world OBJECT world.c faults.c script.c marks.c knobs.c sim_node.c sim_uv.c sim_caller.c ${sim_clients})
 target_compile_definitions(sim_world PUBLIC ASSENT_MARKS)
 target_include_directories(sim_world PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib
     $<TARGET_PROPERTY:assent_statemachine,INTERFACE_INCLUDE_DIRECTORIES>
     $<TARGET_PROPERTY:PkgConfig::LIBUV,INTERFACE_INCLUDE_DIRECTORIES>)
-assent_archives(sim_world executor call grpc_wire json seal statemachine codec chain)
+assent_archives(sim_world executor call grpc_wire json seal statemachine image codec chain)
 target_link_libraries(sim_world PUBLIC core_cluster assent_headers PkgConfig::MSGPACK PkgConfig::NETTLE PkgConfig::LIBXXHASH
-    PkgConfig::JANSSON PkgConfig::LIBCURL)
+    PkgConfig::JANSSON PkgConfig::LIBCURL PkgConfig::LIBZSTD)
 
 # What a run says it is a run of.
 add_custom_target(sim_version BYPRODUCTS ${CMAKE_CURRENT_BINARY_DIR}/sim_version.h
@@ -24,10 +24,9 @@ add_dependencies(generated sim_version)
 foreach(part raftlog statemachine executor)
     assent_switched(marked_${part} assent_${part} "mark\\.h" ASSENT_MARKS)
     # With guards that can be switched off, and bugs that can be switched on (ASSENT_PLANTED).  The
-    # simulator has no disk and a store of its own.
+    # simulator has no disk.
     assent_switched(sim_planted_${part} assent_${part} "(mark|planted)\\.h|guard_on" ASSENT_MARKS ASSENT_TEST_GUARDS ASSENT_MUSEUM
-        EXCEPT storage/writer.c storage/logdb_open.c store/store.c store/store_dump.c store/store_mark.c
-        store/store_open.c)
+        EXCEPT storage/writer.c storage/logdb_open.c)
 endforeach()
 add_executable(assent-sim sim_store.c)
 target_link_libraries(assent-sim PRIVATE sim_main marked_raftlog marked_statemachine marked_executor sim_world)

@@ -282,11 +282,12 @@ static void app_open(void *data, uint32_t id, uint64_t applied, bool kept)
     char dir[64], path[64], err[256] = "";
     snprintf(dir, sizeof dir, "state/%u", id);
     struct sm_config config = {.dir = dir, .cluster_tag = 0xa55e47};
+    config.memory_bytes = UINT64_C(1) << (18 + 3 * id % 9); /* replicas write and evict at different times */
     int rv = sm_open(&n->sm, &config, err, sizeof err);
     assert(rv == ASSENT_OK);
     if (!kept && applied > 0) {
         image_path(path, id, applied);
-        rv = sm_restore(n->sm, path, err, sizeof err);
+        rv = sm_restore_checkpoint(n->sm, path, err, sizeof err);
         if (rv != ASSENT_OK)
             cluster_fail(w->cluster, "node %u has a snapshot of %llu but no image: %s", id,
                          (unsigned long long)applied, err);
@@ -409,10 +410,10 @@ static void app_dump(void *data, uint32_t id, uint64_t index, uint64_t forget)
     struct world *w = data;
     struct sim_node *n = &w->nodes[id];
     char path[64];
-    uint64_t size, digest;
     assert(sm_applied_index(n->sm) == index);
     image_path(path, id, index);
-    int rv = sm_dump(n->sm, sm_pin(n->sm), path, &size, &digest);
+    sm_hold(n->sm);
+    int rv = sm_write_checkpoint(n->sm, path);
     assert(rv == ASSENT_OK);
     (void)forget; /* the one on disk may still be the newest when the node dies now */
 }
@@ -433,7 +434,7 @@ static void app_restore(void *data, uint32_t id, uint64_t index)
     char path[64], err[256] = "";
     image_path(path, id, index);
     MARK_IF(SNAPSHOT_OF_OPEN, oracle_unfinished(w) > 0);
-    int rv = sm_restore(n->sm, path, err, sizeof err);
+    int rv = sm_restore_checkpoint(n->sm, path, err, sizeof err);
     if (rv != ASSENT_OK || sm_applied_index(n->sm) != index)
         cluster_fail(w->cluster, "node %u cannot take the snapshot of %llu: %s", id,
                      (unsigned long long)index, err);

@@ -1,8 +1,8 @@
-/* The state's store in memory, with the interface of statemachine/store/store.h.
+/* RocksDB and LMDB in memory, with the interfaces of statemachine/store/rocks.h and live.h.
  *
- * The simulator links it in place of LMDB's.  Tables are persistent trees: a read transaction,
- * a dump and a kept directory are each a root, and writing copies the path it changes.
- * Directories and images live in the process under their path, until sim_store_reset(). */
+ * The simulator links them under the real store.  Both are persistent trees: an iterator, a checkpoint and
+ * a kept directory are each a root, and writing copies the path it changes.  Directories and checkpoints
+ * live in the process under their path, until sim_store_reset(). */
 #ifndef TESTS_SIM_STORE_H
 #define TESTS_SIM_STORE_H
 

@@ -1,4 +1,4 @@
-/* The work of a request, counted in rows read and values decompressed. */
+/* The work of a request, counted in rows and large values read. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,23 +6,22 @@
 #include <string.h>
 
 #include <cmocka.h>
-#include <zstd.h>
 
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/store/store.h"
+#include "statemachine/store/cache.h"
 
 #define PAYLOAD_BYTES 20000
 
 static unsigned decompressions, rows_read;
 
 /* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
-__typeof__(ZSTD_decompressDCtx) __real_ZSTD_decompressDCtx, __wrap_ZSTD_decompressDCtx;
+__typeof__(cache_get) __real_cache_get, __wrap_cache_get;
 
-size_t __wrap_ZSTD_decompressDCtx(ZSTD_DCtx *zstd, void *to, size_t to_size, const void *from, size_t size)
+struct value *__wrap_cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key)
 {
-    decompressions++;
-    return __real_ZSTD_decompressDCtx(zstd, to, to_size, from, size);
+    decompressions += keyspace >= KEYSPACE_LARGE;
+    return __real_cache_get(cache, keyspace, key);
 }
 
 __typeof__(store_get) __real_store_get, __wrap_store_get;
@@ -87,7 +86,6 @@ static void only_a_call_decompresses_its_payload(void **state)
         assert_true(bytes_equal(work.url, bytes_of(url)));
         assert_int_equal(decompressions, n);
         sm_work_load(h->sm, &c, &work);
-        sm_work_load(h->sm, &c, &work); /* finds the first copy */
         assert_int_equal(work.payload.size, PAYLOAD_BYTES + 2);
         assert_memory_equal(work.payload.base + PAYLOAD_BYTES - 1, url + strlen("http://p/"), 2);
     }

@@ -276,8 +276,8 @@ static uint64_t image_size(struct sm_harness *h)
     return size;
 }
 
-/* Nodes of older releases can read neither. */
-static void rows_and_images_are_compressed_from_their_level_on(void **state)
+/* Nodes of older releases cannot read them. */
+static void images_are_compressed_from_their_level_on(void **state)
 {
     struct sm_harness *h = *state;
     char level[32];
@@ -289,7 +289,7 @@ static void rows_and_images_are_compressed_from_their_level_on(void **state)
     assert_true(sm_space(h->sm).used > 200000);
     snprintf(level, sizeof level, "{'level':%d}", LEVEL_COMPRESSED);
     assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, level), ASSENT_OK);
-    assert_true(store_large_saga(h, "new") < 100000);
+    assert_true(store_large_saga(h, "new") > 200000);
     assert_true(image_size(h) < 10000);
     sm_reincarnate(h);
     assert_int_equal(sm_ask(h, QUERY_TXN, "{'xid':'old'}"), ASSENT_OK);
@@ -697,7 +697,7 @@ int main(void)
         TEST(an_undecodable_committed_command_stops_the_process),
         cmocka_unit_test(a_stop_keeps_the_state),
         TEST(a_pin_holds_while_commands_go_on),
-        TEST(rows_and_images_are_compressed_from_their_level_on),
+        TEST(images_are_compressed_from_their_level_on),
         TEST(the_feature_level_only_rises),
         TEST(names_never_come_back),
         TEST(the_largest_arguments_break_nothing),

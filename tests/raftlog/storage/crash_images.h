@@ -24,7 +24,7 @@ struct image_judge {
     uint64_t (*expectation)(uint64_t point);
 };
 /* `growing_judge`: a log without preallocated space. */
-extern const struct image_judge log_judge, journal_judge, growing_judge, store_judge;
+extern const struct image_judge log_judge, journal_judge, growing_judge;
 
 /* As journal_judge.judge(), for an image whose synced bytes were damaged: it may be refused as corrupt, or
  * lose its last record with a warning.  `*noticed`: one of these has happened. */

@@ -71,17 +71,16 @@ static bool image_good(const struct image_judge *j, uint64_t point, enum trace_v
     return false;
 }
 
-/* All images.  `killed`: only those of a process that died while the system lived on.  False:
- * one is wrong. */
-static bool images_good(const struct image_judge *j, bool killed, uint64_t *images)
+/* All images.  False: one is wrong. */
+static bool images_good(const struct image_judge *j, uint64_t *images)
 {
     for (uint64_t point = 0; point <= trace_count(); point++) {
         if (point < trace_count() && trace_at(point)->type == TRACE_NOTE)
             continue; /* the disk is as at the next event */
-        if (!image_good(j, point, TRACE_ALL, 0) || (!killed && !image_good(j, point, TRACE_SYNCED, 0)))
+        if (!image_good(j, point, TRACE_ALL, 0) || !image_good(j, point, TRACE_SYNCED, 0))
             return false;
         *images += 2;
-        for (uint64_t seed = 1; !killed && seed <= SEEDS; seed++, ++*images)
+        for (uint64_t seed = 1; seed <= SEEDS; seed++, ++*images)
             if (!image_good(j, point, TRACE_ANY, seed * 1000003 + point))
                 return false;
     }
@@ -112,7 +111,7 @@ static void crash_everywhere(const struct image_judge *j)
     if (!trace_complete(why, sizeof why))
         fail_msg("the recorder missed something: %s", why);
     trace_quick(true);
-    if (!images_good(j, false, &images))
+    if (!images_good(j, &images))
         fail_msg("%s", found);
     trace_quick(false);
     print_message("%s: %zu events, %llu images, %llu distinct\n", j->name, trace_count(),
@@ -188,12 +187,6 @@ static void journal_loses_nothing_in_silence_when_it_is_damaged(void **state)
     print_message("journal: %u damaged images noticed\n", noticed_n);
     assert_true(noticed_n > 10);
     forget(dir);
-}
-
-static void a_store_that_is_kept_agrees_with_its_applied_index(void **state)
-{
-    (void)state;
-    crash_everywhere(&store_judge);
 }
 
 /* Bytes that were synced come back from before their last write, as a lying disk or a restored
@@ -281,58 +274,6 @@ static void a_full_disk_ends_writing_and_loses_nothing(void **state)
     fail_everywhere(&log_judge, ENOSPC, true);
 }
 
-enum { ENDED = 0, BROKEN = 70, WRONG = 3 };
-static char store_dir[256];
-
-static void on_broken(void *data, const char *sentence)
-{
-    const int *out = data;
-    trace_end();
-    bool good = strlen(sentence) > 0 && image_good(&store_judge, trace_count(), TRACE_ALL, 0) &&
-                image_good(&store_judge, trace_count(), TRACE_SYNCED, 0);
-    dprintf(*out, "%s", found);
-    temp_dir_remove(store_dir);
-    _exit(good ? BROKEN : WRONG);
-}
-
-/* The k-th write or sync of the store fails, for every k: the process says so and ends, or had
- * no need of it. */
-static void an_error_under_the_store_ends_the_process_and_corrupts_nothing(void **state)
-{
-    uint32_t broken = 0, calls = 0;
-    (void)state;
-    for (bool more = true; more; calls++) {
-        int ends[2], status = 0;
-        char text[1024] = "";
-        assert_int_equal(pipe(ends), 0);
-        fflush(NULL);
-        pid_t child = fork();
-        if (child == 0) {
-            temp_dir_make(store_dir, sizeof store_dir);
-            trace_quick(true);
-            sm_on_broken(on_broken, &ends[1]);
-            trace_begin(store_dir);
-            trace_fail(calls + 1, EIO, false);
-            store_judge.run(store_dir);
-            trace_end();
-            bool good = image_good(&store_judge, trace_count(), TRACE_SYNCED, 0);
-            dprintf(ends[1], "%s", found);
-            temp_dir_remove(store_dir);
-            _exit(!good ? WRONG : trace_calls() <= calls ? 1 : ENDED);
-        }
-        close(ends[1]);
-        ssize_t got = read(ends[0], text, sizeof text - 1);
-        close(ends[0]);
-        assert_int_equal(waitpid(child, &status, 0), child);
-        if (got > 0 || !WIFEXITED(status) || WEXITSTATUS(status) == WRONG)
-            fail_msg("call %u failed: %s", calls + 1, got > 0 ? text : "the process died");
-        broken += WEXITSTATUS(status) == BROKEN;
-        more = WEXITSTATUS(status) != 1;
-    }
-    print_message("store: %u calls failed one by one, the process ended %u times\n", calls - 1, broken);
-    assert_true(broken > 50);
-}
-
 /* The program makes the data directory, the log the folders in it.  One that is lost with its name
  * would be a damaged node, or one that forgot its vote. */
 static void the_folders_survive_a_crash(void **state)
@@ -373,7 +314,7 @@ static void the_folders_survive_a_crash(void **state)
 /* ---- planted bugs: the same must be found ---- */
 
 /* In a process of its own: what the images or the failures say. */
-enum by { BY_KILL, BY_CRASH, BY_ERROR };
+enum by { BY_CRASH, BY_ERROR };
 static void planted(enum planted bug, const struct image_judge *j, enum by by)
 {
     int ends[2];
@@ -400,7 +341,7 @@ static void planted(enum planted bug, const struct image_judge *j, enum by by)
         } else {
             record(j, dir, sizeof dir);
             trace_quick(true);
-            good = images_good(j, by == BY_KILL, &images);
+            good = images_good(j, &images);
             forget(dir);
         }
         dprintf(ends[1], "%s", found);
@@ -437,43 +378,19 @@ static void journal_without_its_syncs_or_errors_is_found(void **state)
     planted(PLANTED_ERROR_IGNORED, &journal_judge, BY_ERROR);
 }
 
-static void an_applied_index_of_its_own_is_found(void **state)
-{
-    (void)state;
-    planted(PLANTED_INDEX_APART, &store_judge, BY_KILL);
-}
-
-static void a_store_kept_without_a_close_is_found(void **state)
-{
-    (void)state;
-    planted(PLANTED_STORE_KEPT, &store_judge, BY_CRASH);
-}
-
-static void a_mark_before_its_sync_is_found(void **state)
-{
-    (void)state;
-    planted(PLANTED_MARK_BEFORE_SYNC, &store_judge, BY_CRASH);
-}
-
 /* A pattern as argument: only the tests whose names fit it; else all but the journal's, which have a
  * run of their own. */
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        /* First, while the heap is small: it forks hundreds of times. */
-        cmocka_unit_test(an_error_under_the_store_ends_the_process_and_corrupts_nothing),
         cmocka_unit_test(an_acknowledged_entry_vote_or_snapshot_survives_every_crash),
         cmocka_unit_test(a_log_without_preallocated_space_survives_every_crash),
-        cmocka_unit_test(a_store_that_is_kept_agrees_with_its_applied_index),
         cmocka_unit_test(an_older_state_of_the_log_is_refused_by_name),
         cmocka_unit_test(the_folders_survive_a_crash),
         cmocka_unit_test(an_error_of_the_disk_ends_writing_and_loses_nothing),
         cmocka_unit_test(a_full_disk_ends_writing_and_loses_nothing),
         cmocka_unit_test(a_reply_before_the_sync_is_found),
         cmocka_unit_test(an_ignored_error_is_found),
-        cmocka_unit_test(an_applied_index_of_its_own_is_found),
-        cmocka_unit_test(a_store_kept_without_a_close_is_found),
-        cmocka_unit_test(a_mark_before_its_sync_is_found),
         cmocka_unit_test(journal_keeps_what_was_acknowledged_through_every_crash),
         cmocka_unit_test(journal_loses_nothing_in_silence_when_it_is_damaged),
         cmocka_unit_test(journal_ends_with_the_first_error_and_loses_nothing),

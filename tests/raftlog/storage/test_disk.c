@@ -303,14 +303,14 @@ static void recovery_of_a_damaged_log_is_refused(void **state)
 static void a_log_of_another_format_is_foreign(void **state)
 {
     struct fixture *f = *state;
-    const uint64_t format = DISK_FORMAT + 1;
+    const uint64_t format = DISK_FORMAT_CHECKPOINT + 1;
     struct MDB_txn *txn;
     struct disk *disk = fixture_member(f);
     assert_int_equal(logdb_begin(&disk->db, true, &txn), 0);
     assert_int_equal(logdb_put_record(&disk->db, txn, RECORD_FORMAT, &format, 1), 0);
     assert_int_equal(logdb_commit(txn), 0);
     disk_close(disk, NULL, NULL);
-    open_is_refused(f, ASSENT_FOREIGN, "has format 3");
+    open_is_refused(f, ASSENT_FOREIGN, "has format 4");
 }
 
 /* ---- locking ---- */

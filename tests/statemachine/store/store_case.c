@@ -17,21 +17,17 @@
 char dir[256], image[300], err[512];
 struct store *store;
 bool compressed;
+uint64_t memory_bytes;
 
 struct store *open_at(const char *name, bool *clean)
 {
     char path[300];
     struct store *s;
     snprintf(path, sizeof path, "%s/%s", dir, name);
-    assert_int_equal(store_open(&s, path, MAP_BYTES, clean, err, sizeof err), ASSENT_OK);
+    assert_int_equal(store_open(&s, &(struct store_config){path, MAP_BYTES, memory_bytes}, err, sizeof err),
+                     ASSENT_OK);
+    *clean = store_found(s) == STORE_FOUND_WHOLE;
     return s;
-}
-
-void cut_power(const char *name)
-{
-    char path[300];
-    snprintf(path, sizeof path, "%s/%s/held", dir, name);
-    (void)unlink(path);
 }
 
 int store_case_open(void **state)
@@ -39,6 +35,7 @@ int store_case_open(void **state)
     (void)state;
     bool clean;
     compressed = false;
+    memory_bytes = 0;
     temp_dir_make(dir, sizeof dir);
     snprintf(image, sizeof image, "%s/image", dir);
     store = open_at("a", &clean);
@@ -122,7 +119,7 @@ void churn(struct store *s, uint64_t index, int rounds)
         }
         store_set_place(txn, &place);
         store_commit(txn);
-        if (r % 3 == 2) /* LMDB reuses pages only after two commits of its own */
+        if (r % 3 == 2)
             store_settle(s);
     }
 }
@@ -150,13 +147,6 @@ void flip(const char *file, long at, int bit)
     assert_int_equal(fseek(f, at, SEEK_SET), 0);
     fputc(byte ^ 1 << bit, f);
     fclose(f);
-}
-
-void copy_file(const char *from, const char *to)
-{
-    char command[700];
-    snprintf(command, sizeof command, "cp -p '%s' '%s'", from, to);
-    assert_int_equal(system(command), 0);
 }
 
 #define BROKEN 7

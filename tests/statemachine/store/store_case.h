@@ -19,12 +19,11 @@ extern char dir[256];
 extern char err[512] __asm__("store_case_err"); /* the C library has a function of this name */
 extern char image[300];                         /* where dump() and image_of() write to, in `dir` */
 extern struct store *store;
-extern bool compressed; /* the format of dump(); false at the start of each test */
+extern bool compressed;       /* the format of dump(); false at the start of each test */
+extern uint64_t memory_bytes; /* of open_at(); 0 at the start of each test */
 
-/* Open or create the store `name` in `dir`; the caller closes it.  `*clean`: see store_open(). */
+/* Open or create the store `name` in `dir`; the caller closes it.  `*clean`: its content was kept. */
 struct store *open_at(const char *name, bool *clean);
-/* What a killed process left in `name` is looked at before it is used again, as after a power cut. */
-void cut_power(const char *name);
 
 /* A row of the table STORE_LAMPORT. */
 void put(struct store_txn *txn, const char *key, const char *value);
@@ -42,8 +41,6 @@ uint64_t image_of(struct store *s);
 
 /* Change one bit of a file. */
 void flip(const char *file, long at, int bit);
-/* With its times. */
-void copy_file(const char *from, const char *to);
 
 /* In a process of its own `act` makes a store give up with a sentence that holds `part`. */
 void expect_broken(const char *part, void (*act)(const void *data), const void *data);

@@ -48,8 +48,8 @@ static void readers_keep_what_they_saw(void **state)
     store_commit(txn);
     assert_true(store_get(read, STORE_LAMPORT, bytes_of("k"), &v));
     assert_memory_equal(v.base, "old", 3);
-    store_reset_read(read);
-    store_renew_read(read);
+    store_end_read(read);
+    read = store_begin_read(store);
     assert_true(store_get(read, STORE_LAMPORT, bytes_of("k"), &v));
     assert_memory_equal(v.base, "new", 3);
     store_end_read(read);
@@ -117,7 +117,7 @@ static void table_key_and_value_all_count_in_the_digest(void **state)
     }
 }
 
-/* ---- compressed values ---- */
+/* ---- large values ---- */
 
 enum { LARGE = 1 << 20 };
 
@@ -146,60 +146,6 @@ static void put_values(struct store *s, int n, size_t size)
     store_settle(s);
 }
 
-static uint64_t used_bytes(struct store *s)
-{
-    return store_space(store_newest(s)).used;
-}
-
-static void compression_changes_only_the_space(void **state)
-{
-    (void)state;
-    bool clean;
-    struct store *plain = open_at("b", &clean);
-    store_set_compression(store, true);
-    static const size_t sizes[] = {4096, 4097, 100, 100000}; /* each overwrites the one before */
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        put_values(store, 50, sizes[i]);
-        put_values(plain, 50, sizes[i]);
-        assert_true(digest_now(store) == digest_now(plain));
-        assert_true(image_of(store) == image_of(plain));
-        assert_int_equal(used_bytes(store) < used_bytes(plain) / 10, sizes[i] > 4096);
-    }
-    const uint64_t expected = image_of(plain), large = used_bytes(plain);
-
-    /* only the image of a state that may compress is restored so */
-    assert_int_equal(store_restore(store, image, err, sizeof err), ASSENT_OK);
-    assert_true(used_bytes(store) >= large - large / 10);
-    compressed = true;
-    assert_true(image_of(plain) == expected);
-    assert_int_equal(store_restore(plain, image, err, sizeof err), ASSENT_OK);
-    assert_true(used_bytes(plain) < large / 10);
-
-    /* the verification after a power cut accepts compressed rows */
-    store_close(plain, false);
-    cut_power("b");
-    plain = open_at("b", &clean);
-    assert_int_equal(store_found(plain), STORE_FOUND_LEFT);
-    assert_true(image_of(plain) == expected);
-    store_close(plain, false);
-}
-
-static void a_value_that_does_not_shrink_is_stored_as_it_is(void **state)
-{
-    (void)state;
-    uint64_t noise[2000], x = 1;
-    struct assent_bytes value;
-    for (size_t i = 0; i < sizeof noise / sizeof noise[0]; i++)
-        noise[i] = x = store_hash((struct assent_bytes){(const uint8_t *)&x, sizeof x}, 0);
-    store_set_compression(store, true);
-    struct store_txn *txn = store_begin(store);
-    store_put(txn, STORE_TXNS, make_key(0), (struct assent_bytes){(const uint8_t *)noise, sizeof noise});
-    assert_true(store_get(txn, STORE_TXNS, make_key(0), &value));
-    assert_true(bytes_equal(value, (struct assent_bytes){(const uint8_t *)noise, sizeof noise}));
-    assert_int_equal(store_mark_values(txn), 0);
-    store_commit(txn);
-}
-
 static unsigned count_temporary_files(void)
 {
     char line[1024];
@@ -212,26 +158,24 @@ static unsigned count_temporary_files(void)
     return n;
 }
 
-static void decompressed_values_outlive_writes_with_a_bounded_heap(void **state)
+static void large_values_outlive_writes_with_a_bounded_heap(void **state)
 {
     (void)state;
     enum { N = 70 };
-    struct assent_bytes values[N], key, again;
+    struct assent_bytes values[N], key;
     struct store_cursor c;
-    store_set_compression(store, true);
     put_values(store, N, LARGE);
+    store_close(store, true); /* nothing stays in the cache */
+    store = open_at("a", &(bool){false});
     struct store_txn *txn = store_begin(store);
     store_cursor_open(&c, txn, STORE_BRANCHES);
     assert_true(store_cursor_last(&c, &key, NULL));
-    assert_int_equal(store_mark_values(txn), 0);
-    assert_true(store_cursor_last(&c, &key, &again));
     store_cursor_close(&c);
     for (int i = 0; i < N; i++) {
         assert_true(store_get(txn, STORE_BRANCHES, make_key(i), &values[i]));
         assert_true(store_del(txn, STORE_BRANCHES, make_key(i)));
     }
-    assert_ptr_equal(again.base, values[N - 1].base);
-    assert_int_equal(count_temporary_files(), N - 63); /* 63 fit into 64 MiB */
+    assert_in_range(count_temporary_files(), N - 64, N - 60); /* the others fit into 64 MiB */
     for (int i = 0; i < N; i++)
         assert_true(bytes_equal(values[i], make_value(i, LARGE)));
     store_commit(txn);
@@ -248,9 +192,7 @@ int main(void)
         STORE_CASE(readers_keep_what_they_saw),
         STORE_CASE(digest_sees_every_change_and_no_gathering),
         STORE_CASE(table_key_and_value_all_count_in_the_digest),
-        STORE_CASE(compression_changes_only_the_space),
-        STORE_CASE(a_value_that_does_not_shrink_is_stored_as_it_is),
-        STORE_CASE(decompressed_values_outlive_writes_with_a_bounded_heap),
+        STORE_CASE(large_values_outlive_writes_with_a_bounded_heap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

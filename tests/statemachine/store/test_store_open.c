@@ -1,12 +1,13 @@
-/* Opening a store, and what a clean stop keeps. */
-#include <errno.h>
+/* Opening a store: what is kept, what is discarded, and checkpoints. */
 #include <fcntl.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -14,144 +15,243 @@
 #include "statemachine/store/store_private.h"
 #include "store_case.h"
 
-/* How often the disk has no room for the lock file. */
-static int full;
-
-/* In place of the C library's. */
-int posix_fallocate(int fd, off_t offset, off_t size)
+/* Borrowed until the next call. */
+static const char *in_dir(const char *name)
 {
-    if (full > 0) {
-        full--;
-        return ENOSPC;
-    }
-    return fallocate(fd, 0, offset, size) == 0 ? 0 : errno;
+    static char path[400];
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    return path;
 }
 
-static void a_clean_stop_keeps_the_state(void **state)
+static void reopen(bool clean, enum store_found expected)
+{
+    store_close(store, clean);
+    store = open_at("a", &clean);
+    assert_int_equal(store_found(store), expected);
+    if (!clean)
+        assert_string_equal(content(store, STORE_LAMPORT), "");
+}
+
+static uint64_t applied_index(void)
+{
+    return store_place(store_newest(store)).index;
+}
+
+/* Flip a bit in the middle of the largest file that matches, or `offset` bytes from its start. */
+static void damage_file(const char *pattern, long offset)
+{
+    glob_t files;
+    struct stat info;
+    size_t largest = 0;
+    off_t size = 0;
+    assert_int_equal(glob(in_dir(pattern), 0, NULL, &files), 0);
+    for (size_t i = 0; i < files.gl_pathc; i++)
+        if (stat(files.gl_pathv[i], &info) == 0 && info.st_size > size) {
+            size = info.st_size;
+            largest = i;
+        }
+    flip(files.gl_pathv[largest], offset > 0 ? offset : size / 2, 3);
+    globfree(&files);
+}
+
+static void a_clean_stop_keeps_everything_and_a_crash_what_was_flushed(void **state)
 {
     (void)state;
-    bool clean;
-    char data[300];
-    struct store *s = open_at("b", &clean);
-    assert_false(clean);
-    fill(s, 5, 10, 10);
-    uint64_t digest = digest_now(s);
-    store_close(s, true);
-    s = open_at("b", &clean);
-    assert_true(clean);
-    assert_true(digest_now(s) == digest);
-    store_close(s, true);
-    /* the mark is there, the data is not LMDB's */
-    snprintf(data, sizeof data, "%s/b/data.mdb", dir);
-    FILE *f = fopen(data, "r+");
-    for (int i = 0; i < 8192; i++)
-        fputc('x', f);
-    fclose(f);
-    s = open_at("b", &clean);
-    assert_false(clean);
-    store_close(s, false);
+    fill(store, 5, 10, 10);
+    const uint64_t expected = image_of(store);
+    reopen(true, STORE_FOUND_WHOLE);
+    assert_true(image_of(store) == expected);
+    fill(store, 6, 20, 30);
+    store_settle(store);
+    reopen(false, STORE_FOUND_WHOLE);
+    assert_int_equal(applied_index(), 5);
+    assert_true(image_of(store) == expected);
 }
 
-/* Wherever the bit lies: in a value, a key, a page's head or a page that nobody uses. */
 static void a_flipped_bit_costs_the_kept_state(void **state)
 {
     (void)state;
-    bool clean;
-    struct stat info;
-    store_close(open_at("b", &clean), true);
-    char data[320];
-    snprintf(data, sizeof data, "%s/b/data.mdb", dir);
-    for (long i = 0; i < 60; i++) {
-        struct store *s = open_at("b", &clean);
-        fill(s, (uint64_t)i + 1, 40, 30);
-        store_close(s, true);
-        assert_int_equal(stat(data, &info), 0);
-        flip(data, (i * 7919 + 13) % info.st_size, (int)i % 8);
-        s = open_at("b", &clean);
-        assert_false(clean);
-        assert_string_equal(content(s, STORE_LAMPORT), "");
-        store_close(s, true);
-        store_close(open_at("b", &clean), true);
-        assert_true(clean);
+    static const char *const patterns[] = {"a/rocksdb/*.sst", "a/rocksdb/*.blob", "a/rocksdb/MANIFEST-*"};
+    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+        bool clean;
+        fill(store, 5, 100, 1000);
+        store_close(store, true);
+        damage_file(patterns[i], 100);
+        store = open_at("a", &clean);
+        assert_int_equal(store_found(store), STORE_FOUND_DAMAGED);
+        assert_int_equal(applied_index(), 0);
+        assert_int_equal(store_count(store_newest(store), STORE_EVENTS), 0);
     }
+}
+
+static void read_all_events(const void *data)
+{
+    (void)data;
+    (void)content(store, STORE_EVENTS);
+}
+
+static void damage_that_a_read_finds_ends_the_process_and_the_next_start_has_none(void **state)
+{
+    (void)state;
+    fill(store, 5, 4, 900);
+    reopen(true, STORE_FOUND_WHOLE);
+    struct store_txn *txn = store_begin(store);
+    store_put(txn, STORE_EVENTS, bytes_of("z"), (struct assent_bytes){(const uint8_t[1000]){0}, 1000});
+    store_del(txn, STORE_EVENTS, bytes_of("key 00000001"));
+    store_commit(txn);
+    store_settle(store);
+    assert_int_equal(store_sync(store), ASSENT_OK);
+    glob_t blobs;
+    assert_int_equal(glob(in_dir("a/rocksdb/*.blob"), 0, NULL, &blobs), 0);
+    flip(blobs.gl_pathv[blobs.gl_pathc - 1], 70, 0); /* in its only record */
+    globfree(&blobs);
+    expect_broken("the state is damaged", read_all_events, NULL);
+    assert_int_equal(access(in_dir("a/rocksdb/damaged"), F_OK), 0);
+    reopen(false, STORE_FOUND_DAMAGED);
+    reopen(false, STORE_FOUND_NOTHING);
+}
+
+static void read_live_row(const void *data)
+{
+    struct assent_bytes value;
+    (void)store_get(store_newest(store), STORE_LAMPORT, bytes_of(data), &value);
+}
+
+static void a_live_row_that_changed_by_itself_is_never_read(void **state)
+{
+    (void)state;
+    static char file[1 << 16];
+    struct store_txn *txn = store_begin(store);
+    put(txn, "k", "a needle");
+    store_commit(txn);
+    store_settle(store);
+    const int fd = open(in_dir("a/live.mdb"), O_RDONLY);
+    const ssize_t size = read(fd, file, sizeof file);
+    close(fd);
+    assert_true(size > 0);
+    const char *needle = memmem(file, (size_t)size, "a needle", 8);
+    assert_non_null(needle);
+    flip(in_dir("a/live.mdb"), needle - file, 0);
+    expect_broken("does not match its checksum", read_live_row, "k");
+    reopen(true, STORE_FOUND_WHOLE);
+    assert_string_equal(content(store, STORE_LAMPORT), "k=a needle ");
 }
 
 /* A later version may keep more of a state than this one can read. */
 static void a_state_in_an_unknown_form_is_built_anew(void **state)
 {
     (void)state;
-    bool clean;
-    struct store *s = open_at("b", &clean);
-    fill(s, 5, 10, 10);
-    store_settle(s);
-    struct store_txn *txn = store_begin(s);
+    fill(store, 5, 10, 10);
+    struct store_txn *txn = store_begin(store);
     store_put_noted(txn, STORE_META, bytes_of("place"), bytes_of("in another form"));
-    store_give_table(s, STORE_META);
-    assert_int_equal(store_sum_put(s), 0);
-    assert_int_equal(store_write_commit(s), 0);
     store_commit(txn);
-    store_close(s, true);
-    s = open_at("b", &clean);
-    assert_false(clean);
-    assert_int_equal(store_found(s), STORE_FOUND_OLDER);
-    assert_string_equal(content(s, STORE_LAMPORT), "");
-    store_close(s, false);
+    store_write_batch(store);
+    reopen(true, STORE_FOUND_OLDER);
 }
 
-static void a_full_disk_costs_no_state(void **state)
+/* An earlier release has run in between, and may run again until this one has restored its state. */
+static void the_files_of_an_earlier_release_stay_until_they_are_given_up(void **state)
 {
     (void)state;
-    bool clean;
-    char path[300];
-    struct store *s = open_at("b", &clean);
-    fill(s, 5, 10, 10);
-    uint64_t digest = digest_now(s);
-    store_close(s, true);
-    snprintf(path, sizeof path, "%s/b", dir);
-    full = 2;
-    assert_int_equal(store_open(&s, path, MAP_BYTES, &clean, err, sizeof err), ASSENT_NO_SPACE);
-    full = 1;
-    s = open_at("b", &clean);
-    assert_true(clean);
-    assert_true(digest_now(s) == digest);
-    store_close(s, true);
+    fill(store, 5, 10, 10);
+    close(creat(in_dir("a/data.mdb"), 0600));
+    reopen(true, STORE_FOUND_OLDER);
+    assert_int_equal(access(in_dir("a/data.mdb"), F_OK), 0);
+    store_remove_predecessor(store);
+    fill(store, 6, 10, 10);
+    reopen(true, STORE_FOUND_WHOLE);
+}
+
+static void half_a_restore_is_never_used(void **state)
+{
+    (void)state;
+    for (uint8_t i = 1; i <= 20; i++)
+        store_append_row(store, STORE_LAMPORT, bytes_of(""), (struct assent_bytes){&i, 1},
+                         (struct assent_bytes){(const uint8_t[100000]){0}, 100000});
+    store_write_partial_batch(store);
+    assert_int_equal(store_sync(store), ASSENT_OK);
+    reopen(false, STORE_FOUND_UNCLOSED);
 }
 
 static void a_directory_that_cannot_be_is_an_error(void **state)
 {
     (void)state;
-    bool clean;
-    char path[300];
     struct store *s;
-    snprintf(path, sizeof path, "%s/no/such", dir);
-    assert_int_equal(store_open(&s, path, MAP_BYTES, &clean, err, sizeof err), ASSENT_IO);
+    assert_int_equal(store_open(&s, &(struct store_config){in_dir("no/such"), MAP_BYTES, 0}, err, sizeof err),
+                     ASSENT_IO);
     assert_non_null(strstr(err, "No such file"));
     assert_null(s);
     store_close(s, true);
 }
 
-/* LMDB writes to its lock file through a map: on a full disk a block that is missing would
- * be SIGBUS. */
-static void the_lock_file_has_all_its_blocks(void **state)
+/* Such an error says nothing about the files. */
+static void a_store_that_cannot_be_opened_is_not_discarded(void **state)
 {
     (void)state;
-    struct stat info;
-    char lock[320];
-    snprintf(lock, sizeof lock, "%s/a/lock.mdb", dir);
-    assert_int_equal(stat(lock, &info), 0);
-    assert_true(info.st_size > 4096);
-    assert_true(info.st_blocks * 512 >= info.st_size);
+    struct store *s;
+    fill(store, 5, 10, 10);
+    reopen(true, STORE_FOUND_WHOLE);
+    assert_int_equal(store_open(&s, &(struct store_config){in_dir("a"), MAP_BYTES, 0}, err, sizeof err),
+                     ASSENT_IO);
+    assert_non_null(strstr(err, "lock"));
+    reopen(true, STORE_FOUND_WHOLE);
+    assert_int_equal(applied_index(), 5);
+}
+
+/* ---- checkpoints ---- */
+
+static void a_checkpoint_has_the_state_that_was_held_and_outlives_its_restores(void **state)
+{
+    (void)state;
+    fill(store, 5, 300, 1000);
+    const uint64_t expected = image_of(store);
+    store_hold(store);
+    assert_false(store_is_behind(store));
+    fill(store, 6, 9000, 2000); /* many batches */
+    assert_true(store_is_behind(store));
+    assert_int_equal(store_write_checkpoint(store, in_dir("checkpoint")), ASSENT_OK);
+    assert_false(store_is_behind(store));
+    for (int i = 0; i < 2; i++) {
+        churn(store, 7, 10);
+        reopen(true, STORE_FOUND_WHOLE);
+        assert_int_equal(store_restore_checkpoint(store, in_dir("checkpoint"), err, sizeof err), ASSENT_OK);
+        assert_int_equal(applied_index(), 5);
+        assert_true(image_of(store) == expected);
+    }
+}
+
+static void a_damaged_or_missing_checkpoint_is_refused(void **state)
+{
+    (void)state;
+    fill(store, 5, 300, 1000);
+    store_hold(store);
+    assert_int_equal(store_write_checkpoint(store, in_dir("checkpoint")), ASSENT_OK);
+    damage_file("checkpoint/*.blob", 0);
+    assert_int_equal(store_restore_checkpoint(store, in_dir("checkpoint"), err, sizeof err), ASSENT_CORRUPT);
+    assert_non_null(strstr(err, "Corruption"));
+    assert_int_equal(applied_index(), 0);
+    assert_int_equal(store_restore_checkpoint(store, in_dir("none"), err, sizeof err), ASSENT_IO);
+    assert_non_null(strstr(err, "No such file"));
+    store_hold(store);
+    assert_int_equal(store_write_checkpoint(store, in_dir("no/such")), ASSENT_IO);
+    fill(store, 6, 10, 10);
+    reopen(true, STORE_FOUND_WHOLE);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        STORE_CASE(a_clean_stop_keeps_the_state),
+        STORE_CASE(a_clean_stop_keeps_everything_and_a_crash_what_was_flushed),
         STORE_CASE(a_flipped_bit_costs_the_kept_state),
+        STORE_CASE(damage_that_a_read_finds_ends_the_process_and_the_next_start_has_none),
+        STORE_CASE(a_live_row_that_changed_by_itself_is_never_read),
         STORE_CASE(a_state_in_an_unknown_form_is_built_anew),
-        STORE_CASE(a_full_disk_costs_no_state),
+        STORE_CASE(the_files_of_an_earlier_release_stay_until_they_are_given_up),
+        STORE_CASE(half_a_restore_is_never_used),
         STORE_CASE(a_directory_that_cannot_be_is_an_error),
-        STORE_CASE(the_lock_file_has_all_its_blocks),
+        STORE_CASE(a_store_that_cannot_be_opened_is_not_discarded),
+        STORE_CASE(a_checkpoint_has_the_state_that_was_held_and_outlives_its_restores),
+        STORE_CASE(a_damaged_or_missing_checkpoint_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

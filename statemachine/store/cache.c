@@ -1,0 +1,268 @@
+/* The entries of the cache, in a hash table.  Clean ones are evicted oldest first. */
+#include <stdlib.h>
+
+#include "statemachine/store/cache_private.h"
+#include "statemachine/store/failure.h"
+
+#define BUCKETS_MIN 256
+
+static inline int compare_entries(const struct cache_entry *a, const struct cache_entry *b)
+{
+    return bytes_compare(a->key, b->key);
+}
+
+RB_GENERATE_INTERNAL(cache_tree, cache_entry, tree, compare_entries, __attribute__((unused)) static)
+
+/* ---- the hash table ---- */
+
+static struct cache_entry **select_bucket(const struct cache *cache, uint64_t hash)
+{
+    return &cache->buckets[hash & (cache->buckets_n - 1)];
+}
+
+static void add_to_bucket(struct cache *cache, struct cache_entry *e)
+{
+    struct cache_entry **bucket = select_bucket(cache, e->hash);
+    e->next = *bucket;
+    *bucket = e;
+}
+
+static void grow_buckets(struct cache *cache)
+{
+    struct cache_entry **old = cache->buckets;
+    const size_t old_n = cache->buckets_n;
+    cache->buckets_n = old_n > 0 ? 2 * old_n : BUCKETS_MIN;
+    cache->buckets = store_require_memory(calloc(cache->buckets_n, sizeof(void *)));
+    for (size_t i = 0; i < old_n; i++) {
+        for (struct cache_entry *e = old[i], *next; e != NULL; e = next) {
+            next = e->next;
+            add_to_bucket(cache, e);
+        }
+    }
+    free(old);
+}
+
+struct cache *cache_open(struct rocks *rocks, const struct rocks_snapshot *snapshot, struct values *values,
+                         uint64_t clean_bytes_max)
+{
+    struct cache *cache = store_require_memory(calloc(1, sizeof *cache));
+    cache->rocks = rocks;
+    cache->snapshot = snapshot;
+    cache->values = values;
+    cache->clean_bytes_max = clean_bytes_max;
+    grow_buckets(cache);
+    TAILQ_INIT(&cache->clean);
+    for (int i = 0; i < KEYSPACE_NR; i++)
+        TAILQ_INIT(&cache->keyspaces[i].dirty);
+    return cache;
+}
+
+void cache_close(struct cache *cache)
+{
+    if (cache == NULL)
+        return;
+    cache_close_iterators(cache);
+    for (size_t i = 0; i < cache->buckets_n; i++) {
+        for (struct cache_entry *e = cache->buckets[i], *next; e != NULL; e = next) {
+            next = e->next;
+            value_drop(e->value);
+            free(e);
+        }
+    }
+    for (int i = 0; i < KEYSPACE_NR; i++)
+        free(cache->keyspaces[i].seeks);
+    free(cache->buckets);
+    free(cache);
+}
+
+/* ---- entries ---- */
+
+static uint64_t measure_entry(const struct cache_entry *e)
+{
+    return sizeof *e + e->key.size + (e->value != NULL ? sizeof *e->value + e->value->size : 0);
+}
+
+static struct cache_list *select_list(struct cache *cache, const struct cache_entry *e)
+{
+    return e->dirty ? &cache->keyspaces[e->key.base[0]].dirty : &cache->clean;
+}
+
+static void link_entry(struct cache *cache, struct cache_entry *e)
+{
+    struct cache_list *list = select_list(cache, e);
+    TAILQ_INSERT_TAIL(list, e, list);
+    *(e->dirty ? &cache->dirty_bytes : &cache->clean_bytes) += measure_entry(e);
+}
+
+static void unlink_entry(struct cache *cache, struct cache_entry *e)
+{
+    struct cache_list *list = select_list(cache, e);
+    TAILQ_REMOVE(list, e, list);
+    *(e->dirty ? &cache->dirty_bytes : &cache->clean_bytes) -= measure_entry(e);
+}
+
+/* The new entry is in no list. */
+static struct cache_entry *create_entry(struct cache *cache, struct assent_bytes key)
+{
+    struct cache_entry *e = store_require_memory(malloc(sizeof *e + key.size));
+    *e = (struct cache_entry){.hash = store_hash(key, 0), .key.size = key.size};
+    e->key.base = memcpy(e + 1, key.base, key.size);
+    if (2 * ++cache->entries_n > cache->buckets_n)
+        grow_buckets(cache);
+    add_to_bucket(cache, e);
+    cache->keyspaces[key.base[0]].last = e;
+    return e;
+}
+
+/* The entry must be in no list. */
+static void destroy_entry(struct cache *cache, struct cache_entry *e)
+{
+    struct keyspace *keyspace = &cache->keyspaces[e->key.base[0]];
+    struct cache_entry **link = select_bucket(cache, e->hash);
+    while (*link != e)
+        link = &(*link)->next;
+    *link = e->next;
+    cache->entries_n--;
+    if (e->ordered)
+        RB_REMOVE(cache_tree, &keyspace->tree, e);
+    if (keyspace->last == e)
+        keyspace->last = NULL;
+    value_drop(e->value);
+    free(e);
+}
+
+static void evict_entries(struct cache *cache)
+{
+    struct cache_entry *e = TAILQ_FIRST(&cache->clean);
+    while (e != NULL && cache->clean_bytes > cache->clean_bytes_max) {
+        struct cache_entry *next = TAILQ_NEXT(e, list);
+        unlink_entry(cache, e);
+        destroy_entry(cache, e);
+        e = next;
+    }
+}
+
+struct cache_entry *cache_add_entry(struct cache *cache, struct assent_bytes key, struct value *value)
+{
+    evict_entries(cache);
+    struct cache_entry *e = create_entry(cache, key);
+    e->value = value;
+    e->stored = value != NULL;
+    link_entry(cache, e);
+    return e;
+}
+
+struct cache_entry *cache_find_entry(struct cache *cache, struct assent_bytes key)
+{
+    struct keyspace *keyspace = &cache->keyspaces[key.base[0]];
+    if (keyspace->last != NULL && bytes_equal(keyspace->last->key, key))
+        return keyspace->last;
+    const uint64_t hash = store_hash(key, 0);
+    struct cache_entry *e = *select_bucket(cache, hash);
+    while (e != NULL && (e->hash != hash || !bytes_equal(e->key, key)))
+        e = e->next;
+    if (e != NULL)
+        keyspace->last = e;
+    return e;
+}
+
+struct cache_entry *cache_step_entry(struct cache_entry *e, bool forward)
+{
+    return forward ? RB_NEXT(cache_tree, NULL, e) : RB_PREV(cache_tree, NULL, e);
+}
+
+struct cache_entry *cache_seek_entry(struct keyspace *keyspace, struct assent_bytes from, bool forward)
+{
+    struct cache_entry probe = {.key = from}, *e = TAILQ_LAST(&keyspace->dirty, cache_list);
+    for (; e != NULL && !e->ordered; e = TAILQ_PREV(e, cache_list, list)) {
+        e->ordered = true;
+        RB_INSERT(cache_tree, &keyspace->tree, e);
+    }
+    e = RB_NFIND(cache_tree, &keyspace->tree, &probe);
+    if (forward)
+        return e;
+    return e != NULL ? cache_step_entry(e, false) : RB_MAX(cache_tree, &keyspace->tree);
+}
+
+/* ---- reads and writes ---- */
+
+struct value *cache_peek(struct cache *cache, unsigned keyspace, struct assent_bytes key)
+{
+    struct full_key full;
+    key = full_key_make(&full, keyspace, key);
+    const struct cache_entry *e = cache_find_entry(cache, key);
+    return e != NULL ? e->value : NULL;
+}
+
+struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key)
+{
+    struct full_key full;
+    key = full_key_make(&full, keyspace, key);
+    const struct cache_entry *e = cache_find_entry(cache, key);
+    if (e != NULL)
+        return e->value;
+    const bool absent = cache_is_above_all(cache, key);
+    e = cache_find_entry(cache, key); /* that may have read it */
+    if (e != NULL)
+        return e->value;
+    struct value *value = absent ? NULL : rocks_get(cache->rocks, cache->snapshot, key, cache->values);
+    return cache_add_entry(cache, key, value)->value;
+}
+
+void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, struct value *value,
+               bool may_exist)
+{
+    struct full_key full;
+    assert(cache->snapshot == NULL);
+    key = full_key_make(&full, keyspace, key);
+    struct keyspace *k = &cache->keyspaces[keyspace];
+    struct cache_entry *e = cache_find_entry(cache, key);
+    if (e == NULL) {
+        e = create_entry(cache, key);
+        e->stored = may_exist;
+        e->dirty = true;
+        link_entry(cache, e);
+    } else if (!e->dirty) {
+        unlink_entry(cache, e);
+        e->dirty = true;
+        link_entry(cache, e);
+    }
+    if (value != NULL && e->value == NULL && k->seeks != NULL)
+        seeks_note_key(k->seeks, key);
+    cache->dirty_bytes -= measure_entry(e);
+    value_drop(e->value);
+    e->value = value;
+    cache->dirty_bytes += measure_entry(e);
+    if (value == NULL && !e->stored) {
+        unlink_entry(cache, e);
+        destroy_entry(cache, e);
+    }
+}
+
+uint64_t cache_measure_changes(const struct cache *cache)
+{
+    return cache->dirty_bytes;
+}
+
+/* One keyspace after the other, because RocksDB inserts neighbouring keys faster. */
+void cache_write_back(struct cache *cache)
+{
+    for (int i = 0; i < KEYSPACE_NR; i++) {
+        RB_INIT(&cache->keyspaces[i].tree);
+        for (struct cache_entry *e = TAILQ_FIRST(&cache->keyspaces[i].dirty), *next; e != NULL; e = next) {
+            next = TAILQ_NEXT(e, list);
+            rocks_stage(cache->rocks, e->key, e->value);
+            unlink_entry(cache, e);
+            e->dirty = e->ordered = false;
+            e->stored = true;
+            if (e->value != NULL && i >= KEYSPACE_HISTORY) /* LMDB serves the live state */
+                link_entry(cache, e);
+            else
+                destroy_entry(cache, e);
+        }
+    }
+    rocks_write(cache->rocks);
+    cache->generation++;
+    cache_close_iterators(cache);
+    evict_entries(cache);
+}

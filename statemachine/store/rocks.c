@@ -1,0 +1,424 @@
+/* The calls and options of RocksDB; see rocks.h. */
+#include "statemachine/store/rocks.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <rocksdb/c.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "statemachine/store/failure.h"
+#include "statemachine/store/store.h"
+
+/* A file in the database's directory: a process has found corruption. */
+#define DAMAGE_MARK "damaged"
+/* More than an open writes. */
+#define OPEN_BYTES 262144
+/* At either number, writers should pause. */
+#define UNFLUSHED_MEMTABLES_MAX 2
+#define LEVEL0_FILES_MAX        24
+
+static const char fixed_options[] =
+    "create_if_missing=true;avoid_flush_during_shutdown=true;avoid_unnecessary_blocking_io=true;"
+    /* Debian 12's RocksDB aborts if a write to its own log fails, so only the open writes there. */
+    "info_log_level=HEADER_LEVEL;keep_log_file_num=1;"
+    "stats_dump_period_sec=0;stats_persist_period_sec=0;"
+    "manifest_preallocation_size=65536;max_manifest_file_size=16777216;"
+    "max_open_files=512;table_cache_numshardbits=2;max_file_opening_threads=1;"
+    "max_background_jobs=2;allow_concurrent_memtable_write=false;"
+    /* Files reach the disk in pieces, so that syncs of the Raft log stay short. */
+    "bytes_per_sync=1048576;compaction_readahead_size=1048576;"
+    /* No write stalls. */
+    "max_write_buffer_number=64;level0_slowdown_writes_trigger=1000000;level0_stop_writes_trigger=1000000;"
+    "soft_pending_compaction_bytes_limit=0;hard_pending_compaction_bytes_limit=0;"
+    /* Most lookups are for the id of a new transaction or request. */
+    "memtable_prefix_bloom_size_ratio=0.02;memtable_whole_key_filtering=true;"
+    "level_compaction_dynamic_level_bytes=true;level0_file_num_compaction_trigger=6;"
+    "max_bytes_for_level_multiplier=6;compression=kLZ4Compression;"
+    /* Payloads go to blob files, which compactions do not rewrite.  Most expire as a whole; collection only
+     * moves what outlives its neighbours. */
+    "enable_blob_files=true;min_blob_size=640;blob_compression_type=kLZ4Compression;"
+    "enable_blob_garbage_collection=true;blob_garbage_collection_age_cutoff=0.1;"
+    "blob_garbage_collection_force_threshold=0.5;";
+
+struct rocks {
+    rocksdb_t *db;
+    rocksdb_readoptions_t *read_options;
+    rocksdb_writeoptions_t *write_options;
+    rocksdb_writebatch_t *batch;
+    char path[PATH_MAX - 32];
+};
+
+struct rocks_snapshot {
+    const rocksdb_snapshot_t *snapshot;
+    rocksdb_readoptions_t *options;
+};
+
+struct rocks_iterator {
+    struct rocks *rocks;
+    rocksdb_iterator_t *iterator;
+    rocksdb_readoptions_t *options;
+};
+
+/* ---- errors: the C API has only their texts ---- */
+
+static int classify_error(const char *error)
+{
+    if (strstr(error, "No space left") != NULL || strstr(error, "quota exceeded") != NULL)
+        return ASSENT_NO_SPACE;
+    const bool is_io = bytes_have_prefix(bytes_of(error), bytes_of("IO error"));
+    return is_io && strstr(error, "No such file") == NULL ? ASSENT_IO : ASSENT_CORRUPT;
+}
+
+/* Takes `error`, which may be NULL. */
+static int report_error(char *error, char *err, size_t err_size)
+{
+    if (error == NULL)
+        return ASSENT_OK;
+    const int code = classify_error(error);
+    snprintf(err, err_size, "%s", error);
+    rocksdb_free(error);
+    return code;
+}
+
+static void format_mark_path(const struct rocks *rocks, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/" DAMAGE_MARK, rocks->path);
+}
+
+static void check_error(const struct rocks *rocks, const char *what, const char *error)
+{
+    char path[PATH_MAX], sentence[448];
+    if (error == NULL)
+        return;
+    if (classify_error(error) != ASSENT_CORRUPT)
+        store_fail(what, error);
+    format_mark_path(rocks, path);
+    const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        close(fd);
+    snprintf(sentence, sizeof sentence,
+             "the state is damaged (%.280s); the next start builds the state anew from snapshot and log",
+             error);
+    store_give_up(sentence);
+}
+
+/* ---- open and close ---- */
+
+/* Half of the memory is the block cache, and each memtable takes an eighth.  Indexes and filters are in
+ * partitions, so that they may outgrow the cache. */
+static rocksdb_options_t *create_options(uint64_t memory_bytes, char **error)
+{
+    char text[sizeof fixed_options + 160];
+    snprintf(text, sizeof text,
+             "%swrite_buffer_size=%" PRIu64 ";target_file_size_base=%" PRIu64
+             ";max_bytes_for_level_base=%" PRIu64,
+             fixed_options, memory_bytes / 8, memory_bytes / 8, memory_bytes / 2);
+    rocksdb_options_t *defaults = rocksdb_options_create(), *options = rocksdb_options_create();
+    rocksdb_get_options_from_string(defaults, text, options, error);
+    rocksdb_options_destroy(defaults);
+    rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
+    rocksdb_cache_t *cache = rocksdb_cache_create_lru(memory_bytes / 2);
+    rocksdb_block_based_options_set_block_cache(table, cache);
+    rocksdb_block_based_options_set_format_version(table, 5); /* the newest that RocksDB 7.8 reads */
+    rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(10));
+    rocksdb_block_based_options_set_index_type(table,
+                                               rocksdb_block_based_table_index_type_two_level_index_search);
+    rocksdb_block_based_options_set_partition_filters(table, true);
+    rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, true);
+    rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, true);
+    rocksdb_options_set_block_based_table_factory(options, table);
+    rocksdb_block_based_options_destroy(table);
+    rocksdb_cache_destroy(cache);
+    return options;
+}
+
+void rocks_start_threads(void)
+{
+    rocksdb_env_t *env = rocksdb_create_default_env();
+    rocksdb_env_set_background_threads(env, 1);
+    rocksdb_env_set_high_priority_background_threads(env, 1);
+    rocksdb_env_destroy(env);
+}
+
+static int open_database(struct rocks *rocks, const char *dir, uint64_t memory_bytes, char *err,
+                         size_t err_size)
+{
+    char mark[PATH_MAX], *error = NULL;
+    format_mark_path(rocks, mark);
+    if (access(mark, F_OK) == 0) {
+        snprintf(err, err_size, "%s: an earlier process found it damaged", rocks->path);
+        return ASSENT_CORRUPT;
+    }
+    struct statvfs disk;
+    if (statvfs(dir, &disk) == 0 && disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < OPEN_BYTES) {
+        snprintf(err, err_size, "%s: the disk is full: free some space, then start this node again", dir);
+        return ASSENT_NO_SPACE;
+    }
+    (void)mkdir(rocks->path, 0700); /* RocksDB would let others read it */
+    rocksdb_options_t *options = create_options(memory_bytes, &error);
+    const bool configured = error == NULL;
+    if (configured)
+        rocks->db = rocksdb_open(options, rocks->path, &error);
+    rocksdb_options_destroy(options);
+    const int code = report_error(error, err, err_size);
+    return configured ? code : ASSENT_UNSUPPORTED;
+}
+
+int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char *err, size_t err_size)
+{
+    struct rocks *rocks = store_require_memory(calloc(1, sizeof *rocks));
+    snprintf(rocks->path, sizeof rocks->path, "%s/" ROCKS_DIRECTORY, dir);
+    const int code = open_database(rocks, dir, memory_bytes, err, err_size);
+    *out = NULL;
+    if (code != ASSENT_OK) {
+        free(rocks);
+        return code;
+    }
+    rocks->read_options = rocksdb_readoptions_create();
+    rocks->write_options = rocksdb_writeoptions_create();
+    rocksdb_writeoptions_disable_WAL(rocks->write_options, true);
+    rocks->batch = rocksdb_writebatch_create();
+    *out = rocks;
+    return ASSENT_OK;
+}
+
+void rocks_close(struct rocks *rocks)
+{
+    if (rocks == NULL)
+        return;
+    rocksdb_close(rocks->db);
+    rocksdb_readoptions_destroy(rocks->read_options);
+    rocksdb_writeoptions_destroy(rocks->write_options);
+    rocksdb_writebatch_destroy(rocks->batch);
+    free(rocks);
+}
+
+/* ---- reads ---- */
+
+/* A snapshot is read once from end to end, which must not evict what the event loop needs. */
+static rocksdb_readoptions_t *create_read_options(const rocksdb_snapshot_t *snapshot)
+{
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_snapshot(options, snapshot);
+    rocksdb_readoptions_set_fill_cache(options, snapshot == NULL);
+    return options;
+}
+
+const struct rocks_snapshot *rocks_take_snapshot(struct rocks *rocks)
+{
+    struct rocks_snapshot *s = store_require_memory(malloc(sizeof *s));
+    s->snapshot = rocksdb_create_snapshot(rocks->db);
+    s->options = create_read_options(s->snapshot);
+    return s;
+}
+
+void rocks_release_snapshot(struct rocks *rocks, const struct rocks_snapshot *snapshot)
+{
+    rocksdb_release_snapshot(rocks->db, snapshot->snapshot);
+    rocksdb_readoptions_destroy(snapshot->options);
+    free((void *)(uintptr_t)snapshot);
+}
+
+struct value *rocks_get(struct rocks *rocks, const struct rocks_snapshot *snapshot, struct assent_bytes key,
+                        const struct values *values)
+{
+    char *error = NULL;
+    struct assent_bytes bytes;
+    const rocksdb_readoptions_t *options = snapshot != NULL ? snapshot->options : rocks->read_options;
+    rocksdb_pinnableslice_t *slice =
+        rocksdb_get_pinned(rocks->db, options, (const char *)key.base, key.size, &error);
+    check_error(rocks, "read a row", error);
+    if (slice == NULL)
+        return NULL;
+    bytes.base = (const uint8_t *)rocksdb_pinnableslice_value(slice, &bytes.size);
+    struct value *value = value_copy(values, bytes);
+    rocksdb_pinnableslice_destroy(slice);
+    return value;
+}
+
+struct rocks_iterator *rocks_open_iterator(struct rocks *rocks, const struct rocks_snapshot *snapshot,
+                                           struct assent_bytes lower, struct assent_bytes upper)
+{
+    struct rocks_iterator *it = store_require_memory(malloc(sizeof *it));
+    it->rocks = rocks;
+    it->options = create_read_options(snapshot != NULL ? snapshot->snapshot : NULL);
+    if (lower.size > 0)
+        rocksdb_readoptions_set_iterate_lower_bound(it->options, (const char *)lower.base, lower.size);
+    if (upper.size > 0)
+        rocksdb_readoptions_set_iterate_upper_bound(it->options, (const char *)upper.base, upper.size);
+    it->iterator = rocksdb_create_iterator(rocks->db, it->options);
+    return it;
+}
+
+void rocks_close_iterator(struct rocks_iterator *it)
+{
+    rocksdb_iter_destroy(it->iterator);
+    rocksdb_readoptions_destroy(it->options);
+    free(it);
+}
+
+struct assent_bytes rocks_read_key(const struct rocks_iterator *it)
+{
+    struct assent_bytes key;
+    key.base = (const uint8_t *)rocksdb_iter_key(it->iterator, &key.size);
+    return key;
+}
+
+struct assent_bytes rocks_read_value(const struct rocks_iterator *it)
+{
+    struct assent_bytes value;
+    value.base = (const uint8_t *)rocksdb_iter_value(it->iterator, &value.size);
+    return value;
+}
+
+/* An iterator that met an error looks like one that reached its end. */
+static bool check_position(const struct rocks_iterator *it)
+{
+    char *error = NULL;
+    if (rocksdb_iter_valid(it->iterator))
+        return true;
+    rocksdb_iter_get_error(it->iterator, &error);
+    check_error(it->rocks, "scan rows", error);
+    return false;
+}
+
+bool rocks_step(struct rocks_iterator *it, bool forward)
+{
+    if (forward)
+        rocksdb_iter_next(it->iterator);
+    else
+        rocksdb_iter_prev(it->iterator);
+    return check_position(it);
+}
+
+bool rocks_seek(struct rocks_iterator *it, struct assent_bytes from, bool forward)
+{
+    if (forward)
+        rocksdb_iter_seek(it->iterator, (const char *)from.base, from.size);
+    else
+        rocksdb_iter_seek_for_prev(it->iterator, (const char *)from.base, from.size);
+    return check_position(it) && (forward || !bytes_equal(rocks_read_key(it), from) || rocks_step(it, false));
+}
+
+int rocks_visit(struct rocks *rocks, struct assent_bytes end, rocks_visit_fn visit, void *data, char *err,
+                size_t err_size)
+{
+    char *error = NULL;
+    const struct rocks_snapshot *snapshot = rocks_take_snapshot(rocks);
+    struct rocks_iterator *it = rocks_open_iterator(rocks, snapshot, (struct assent_bytes){NULL, 0}, end);
+    rocksdb_iter_seek_to_first(it->iterator);
+    for (; rocksdb_iter_valid(it->iterator); rocksdb_iter_next(it->iterator))
+        visit(data, rocks_read_key(it), rocks_read_value(it));
+    rocksdb_iter_get_error(it->iterator, &error);
+    rocks_close_iterator(it);
+    rocks_release_snapshot(rocks, snapshot);
+    return report_error(error, err, err_size);
+}
+
+/* ---- writes ---- */
+
+void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value)
+{
+    if (value != NULL)
+        rocksdb_writebatch_put(rocks->batch, (const char *)key.base, key.size, (const char *)value->bytes,
+                               value->size);
+    else
+        rocksdb_writebatch_delete(rocks->batch, (const char *)key.base, key.size);
+}
+
+void rocks_write(struct rocks *rocks)
+{
+    char *error = NULL;
+    rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
+    check_error(rocks, "write rows", error);
+    rocksdb_writebatch_destroy(rocks->batch); /* clearing would keep the memory of the largest */
+    rocks->batch = rocksdb_writebatch_create();
+}
+
+static char *flush_memtable(struct rocks *rocks, bool wait)
+{
+    char *error = NULL;
+    rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
+    rocksdb_flushoptions_set_wait(options, wait);
+    rocksdb_flush(rocks->db, options, &error);
+    rocksdb_flushoptions_destroy(options);
+    return error;
+}
+
+void rocks_start_flush(struct rocks *rocks)
+{
+    check_error(rocks, "flush", flush_memtable(rocks, false));
+}
+
+/* Only corruption ends the process. */
+static int report_write_error(const struct rocks *rocks, char *error)
+{
+    if (error != NULL && bytes_have_prefix(bytes_of(error), bytes_of("Corruption")))
+        check_error(rocks, "flush", error);
+    const int code = report_error(error, NULL, 0);
+    return code == ASSENT_CORRUPT ? ASSENT_IO : code;
+}
+
+int rocks_flush(struct rocks *rocks)
+{
+    return report_write_error(rocks, flush_memtable(rocks, true));
+}
+
+int rocks_write_checkpoint(struct rocks *rocks, const char *path)
+{
+    char *error = NULL;
+    rocksdb_checkpoint_t *checkpoint = rocksdb_checkpoint_object_create(rocks->db, &error);
+    if (checkpoint != NULL) {
+        rocksdb_checkpoint_create(checkpoint, path, 0, &error);
+        rocksdb_checkpoint_object_destroy(checkpoint);
+    }
+    const int code = report_write_error(rocks, error);
+    return code == ASSENT_OK && chmod(path, 0700) != 0 ? ASSENT_IO : code;
+}
+
+/* ---- background work ---- */
+
+static uint64_t read_property(const struct rocks *rocks, const char *name)
+{
+    char *text = rocksdb_property_value(rocks->db, name);
+    if (text == NULL)
+        store_fail("this version of RocksDB lacks a property", name);
+    const uint64_t value = strtoull(text, NULL, 10);
+    rocksdb_free(text);
+    return value;
+}
+
+bool rocks_is_behind(struct rocks *rocks)
+{
+    /* After a failed flush it would never catch up.  Only a write tells the cause. */
+    if (read_property(rocks, "rocksdb.background-errors") > 0)
+        rocks_write(rocks);
+    return read_property(rocks, "rocksdb.num-immutable-mem-table") >= UNFLUSHED_MEMTABLES_MAX ||
+           read_property(rocks, "rocksdb.num-files-at-level0") >= LEVEL0_FILES_MAX;
+}
+
+bool rocks_start_compaction(struct rocks *rocks)
+{
+    char *error = NULL;
+    if (read_property(rocks, "rocksdb.num-immutable-mem-table") > 0 ||
+        read_property(rocks, "rocksdb.num-running-compactions") > 0)
+        return false;
+    rocksdb_suggest_compact_range(rocks->db, NULL, 0, NULL, 0, &error);
+    check_error(rocks, "compact", error);
+    return true;
+}
+
+uint64_t rocks_measure_files(struct rocks *rocks)
+{
+    return read_property(rocks, "rocksdb.live-sst-files-size") +
+           read_property(rocks, "rocksdb.live-blob-file-size");
+}

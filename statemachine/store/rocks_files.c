@@ -1,0 +1,114 @@
+/* The directory of a closed RocksDB database; see rocks.h. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/directory.h"
+#include "statemachine/store/rocks.h"
+
+/* The file that makes a directory a database.  It is written last and removed first. */
+#define CURRENT    "CURRENT"
+#define COPY_BYTES 65536
+
+/* data.mdb is last, because it stands for all of them. */
+static const char *const predecessor_files[] = {"clean", "held", "lock.mdb", "data.mdb"};
+
+static const char *join_path(char path[PATH_MAX], const char *dir, const char *name)
+{
+    snprintf(path, PATH_MAX, "%s/%s", dir, name);
+    return path;
+}
+
+int rocks_remove(const char *dir)
+{
+    char path[PATH_MAX];
+    if (unlink(join_path(path, dir, ROCKS_DIRECTORY "/" CURRENT)) != 0 && errno != ENOENT)
+        return errno;
+    return directory_remove(join_path(path, dir, ROCKS_DIRECTORY));
+}
+
+/* A new database would overwrite leftover files, which may be links into a checkpoint. */
+int rocks_prepare_directory(const char *dir)
+{
+    char path[PATH_MAX];
+    if (strlen(dir) > PATH_MAX / 2)
+        return ENAMETOOLONG;
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return errno;
+    if (access(join_path(path, dir, ROCKS_DIRECTORY "/" CURRENT), F_OK) == 0)
+        return 0;
+    return errno == ENOENT ? rocks_remove(dir) : errno;
+}
+
+static int copy_file(int from_dir, int to_dir, const char *name)
+{
+    char buffer[COPY_BYTES];
+    ssize_t n = -1;
+    const int from = openat(from_dir, name, O_RDONLY | O_CLOEXEC);
+    if (from < 0)
+        return errno;
+    const int to = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (to >= 0)
+        errno = ENOSPC; /* of a short write */
+    while (to >= 0 && (n = read(from, buffer, sizeof buffer)) > 0 && write(to, buffer, (size_t)n) == n)
+        continue;
+    const int error = n == 0 && fsync(to) == 0 ? 0 : errno;
+    if (to >= 0)
+        close(to);
+    close(from);
+    return error;
+}
+
+static bool is_immutable(const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    return suffix != NULL && (strcmp(suffix, ".sst") == 0 || strcmp(suffix, ".blob") == 0);
+}
+
+static int copy_directory(DIR *from, int to)
+{
+    int error = 0;
+    for (const struct dirent *d; error == 0 && (d = readdir(from)) != NULL;) {
+        if (d->d_name[0] == '.' || strcmp(d->d_name, CURRENT) == 0)
+            continue;
+        if (!is_immutable(d->d_name) || linkat(dirfd(from), d->d_name, to, d->d_name, 0) != 0)
+            error = copy_file(dirfd(from), to, d->d_name);
+    }
+    if (error == 0 && fsync(to) != 0)
+        error = errno;
+    return error != 0 ? error : copy_file(dirfd(from), to, CURRENT);
+}
+
+int rocks_adopt_checkpoint(const char *dir, const char *checkpoint)
+{
+    char path[PATH_MAX];
+    if (mkdir(join_path(path, dir, ROCKS_DIRECTORY), 0700) != 0)
+        return errno;
+    DIR *from = opendir(checkpoint);
+    if (from == NULL)
+        return errno;
+    const int to = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int error = to >= 0 ? copy_directory(from, to) : errno;
+    if (to >= 0)
+        close(to);
+    closedir(from);
+    return error;
+}
+
+bool rocks_has_predecessor(const char *dir)
+{
+    char path[PATH_MAX];
+    return access(join_path(path, dir, "data.mdb"), F_OK) == 0;
+}
+
+void rocks_remove_predecessor(const char *dir)
+{
+    char path[PATH_MAX];
+    for (size_t i = 0; i < sizeof predecessor_files / sizeof predecessor_files[0]; i++)
+        (void)unlink(join_path(path, dir, predecessor_files[i]));
+}

@@ -1,0 +1,168 @@
+/* What history costs: lookups in RocksDB, steps over deleted keys, and disk space. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "assent/error.h"
+#include "sm_harness.h"
+#include "statemachine/sm.h"
+#include "statemachine/store/history.h"
+#include "store_case.h"
+
+#define POLLS_MAX 6000
+
+static struct {
+    unsigned gets, seeks, writes[KEYSPACE_NR];
+    struct store_key sought;
+} calls;
+
+/* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(rocks_get) __real_rocks_get, __wrap_rocks_get;
+__typeof__(rocks_seek) __real_rocks_seek, __wrap_rocks_seek;
+__typeof__(rocks_stage) __real_rocks_stage, __wrap_rocks_stage;
+
+struct value *__wrap_rocks_get(struct rocks *rocks, const struct rocks_snapshot *snapshot,
+                               struct assent_bytes key, const struct values *values)
+{
+    calls.gets++;
+    return __real_rocks_get(rocks, snapshot, key, values);
+}
+
+bool __wrap_rocks_seek(struct rocks_iterator *iterator, struct assent_bytes from, bool forward)
+{
+    calls.seeks++;
+    key_init(&calls.sought);
+    key_tail(&calls.sought, (struct assent_bytes){from.base + 1, from.size - 1});
+    return __real_rocks_seek(iterator, from, forward);
+}
+
+void __wrap_rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value)
+{
+    calls.writes[key.base[0]]++;
+    __real_rocks_stage(rocks, key, value);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
+static struct assent_bytes make_key(struct store_key *k, uint64_t number)
+{
+    key_init(k);
+    key_u64(k, number);
+    return key_bytes(k);
+}
+
+static void run_transactions(struct sm_harness *h, int from, int to)
+{
+    char args[200];
+    for (int i = from; i < to; i++) {
+        snprintf(args, sizeof args, "{'xid':'t%d','businessKey':'k%d'}", i, i);
+        assert_int_equal(sm_run(h, COMMAND_TXN_BEGIN, args), ASSENT_OK);
+        snprintf(args, sizeof args, "{'xid':'t%d'}", i);
+        assert_int_equal(sm_run(h, i % 2 == 0 ? COMMAND_TXN_COMMIT : COMMAND_TXN_ROLLBACK, args), ASSENT_OK);
+    }
+    store_settle(sm_store(h->sm));
+}
+
+/* This also holds partition.c against the keys that the state machine really writes. */
+static void a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state(void **state)
+{
+    enum { N = 200 };
+    char args[100];
+    struct sm_harness *h = *state;
+    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", LEVEL_NEWEST);
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, args), ASSENT_OK);
+    run_transactions(h, 0, 2);
+    memset(&calls, 0, sizeof calls);
+    run_transactions(h, 2, 2 + N);
+    assert_in_range(calls.gets, N / 2, N + 5);
+    assert_in_range(calls.seeks, 0, 5);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXNS], N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TIMERS], N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXN_INDEX], 2 * N);
+    for (int t = 0; t < STORE_TABLE_NR; t++)
+        assert_in_range(calls.writes[KEYSPACE_LIVE + t], 0, 5);
+}
+
+static void the_front_of_a_queue_is_found_without_passing_its_deleted_rows(void **state)
+{
+    (void)state;
+    enum { ROWS = 3000 };
+    struct store_key k;
+    struct store_cursor c;
+    struct assent_bytes key, value;
+    struct store_txn *txn = store_begin(store);
+    for (uint64_t i = 0; i < ROWS; i++)
+        store_put(txn, STORE_AUDIT, make_key(&k, i), bytes_of("v"));
+    store_commit(txn);
+    memory_bytes = 1 << 20;
+    store_close(store, true);
+    store = open_at("a", &(bool){false});
+    for (uint64_t i = 0; i < ROWS / 2; i++) {
+        txn = store_begin(store);
+        calls.seeks = 0;
+        assert_true(store_first(txn, STORE_AUDIT, &key, &value));
+        assert_true(bytes_equal(key, make_key(&k, i)));
+        if (i > 0 && calls.seeks > 0)
+            assert_true(bytes_compare(key_bytes(&calls.sought), make_key(&k, i - 1)) >= 0);
+        assert_true(store_del(txn, STORE_AUDIT, key));
+        store_cursor_open(&c, txn, STORE_AUDIT);
+        for (uint64_t other = 0; other < 20 && i % 100 == 50; other++) /* these must not displace it */
+            assert_true(store_cursor_seek(&c, make_key(&k, ROWS - 1 - i / 2 - other), &key, NULL));
+        store_cursor_close(&c);
+        store_commit(txn);
+    }
+}
+
+static void change_rows(uint64_t rows, bool deletes)
+{
+    struct store_key k;
+    uint64_t noise[128], x = 1;
+    for (uint64_t i = 0; i < rows; i++) {
+        for (size_t n = 0; n < sizeof noise / sizeof noise[0]; n++)
+            noise[n] = x = store_hash((struct assent_bytes){(const uint8_t *)&x, sizeof x}, 0);
+        struct store_txn *txn = store_begin(store);
+        if (deletes)
+            assert_true(store_del(txn, STORE_AUDIT, make_key(&k, noise[0])));
+        else
+            store_put(txn, STORE_AUDIT, make_key(&k, noise[0]),
+                      (struct assent_bytes){(const uint8_t *)noise, sizeof noise});
+        store_commit(txn);
+        for (int polls = 0; polls < POLLS_MAX && store_is_behind(store); polls++)
+            usleep(10000);
+    }
+}
+
+static void deleted_rows_give_their_disk_space_back_without_further_writes(void **state)
+{
+    (void)state;
+    enum { ROWS = 12000 };
+    memory_bytes = 4 << 20;
+    store_close(store, false);
+    store = open_at("a", &(bool){false});
+    change_rows(ROWS, false);
+    assert_true(store_is_large(store));
+    const uint64_t full = store_bytes(store);
+    assert_true(full > ROWS * UINT64_C(900));
+    change_rows(ROWS, true);
+    assert_false(store_is_large(store));
+    for (int polls = 0; polls < POLLS_MAX && store_bytes(store) > full / 10; polls++) {
+        store_maintain(store);
+        usleep(10000);
+    }
+    assert_in_range(store_bytes(store), 0, full / 10);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state, sm_harness_setup,
+            sm_harness_teardown),
+        STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
+        STORE_CASE(deleted_rows_give_their_disk_space_back_without_further_writes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
