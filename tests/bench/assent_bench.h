@@ -45,8 +45,6 @@ struct bench_options {
     uint32_t open, types;  /* of growth: transactions that wait for their decision; business types */
     const char *parts;     /* of steady: a list with commas; NULL: all */
     uint32_t rate, payload_bytes, retention_seconds; /* of steady */
-    /* If set, a local cluster has only its first node, whose directory this fills before the start. */
-    void (*restore)(const struct bench_options *o, const struct bench_cluster *c, const char *assentd);
     double seconds, warmup_seconds;
     double share; /* of databases and peers: of a processor, for each server; 0: no limit */
     bool json;

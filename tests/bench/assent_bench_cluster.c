@@ -283,8 +283,6 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
     static bool registered;
     static char assentd[600];
     static const char *flags[24] = {"--log-level", "warning"};
-    const int start_ms = o->restore != NULL ? REQUEST_MS_MAX : START_MS_MAX;
-    const int nodes = o->restore != NULL ? 1 : BENCH_NODES;
     uint32_t n = 2 + bench_tls_flags(flags + 2);
     if (o->ca_file != NULL)
         flags[n++] = "--tls-ca-file", flags[n++] = o->ca_file;
@@ -292,7 +290,7 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
     running_options = o;
     find_assentd(assentd, sizeof assentd);
     struct bench_cluster *c = calloc(1, sizeof *c);
-    cluster_init(&c->cluster, (uint32_t)nodes, flags);
+    cluster_init(&c->cluster, BENCH_NODES, flags);
     c->cluster.program = assentd;
     c->cluster.closed = true; /* the flags say whether it is */
     running = c;
@@ -300,20 +298,18 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
         atexit(stop_running);
         registered = true;
     }
-    for (int i = 0; i < nodes; i++) {
+    for (int i = 0; i < BENCH_NODES; i++) {
         set_address(&c->nodes[i].raft, c->cluster.nodes[i].raft);
         set_address(&c->nodes[i].http, c->cluster.nodes[i].http);
         set_address(&c->nodes[i].native, c->cluster.nodes[i].rpc);
     }
     cluster_list(&c->cluster, false, c->http_list, sizeof c->http_list);
     cluster_list(&c->cluster, true, c->native_list, sizeof c->native_list);
-    if (o->restore != NULL)
-        o->restore(o, c, assentd);
     cluster_start_all(&c->cluster);
-    for (int i = 0; i < nodes; i++) {
-        if (!cluster_wait_ready(c, i, (uint32_t)start_ms)) {
+    for (int i = 0; i < BENCH_NODES; i++) {
+        if (!cluster_wait_ready(c, i, START_MS_MAX)) {
             running_options = &keep_options;
-            bench_die("node %d ended or was not ready within %d s; its log is %s", i + 1, start_ms / 1000,
+            bench_die("node %d ended or was not ready within %d s; its log is %s", i + 1, START_MS_MAX / 1000,
                       c->cluster.nodes[i].log);
         }
     }

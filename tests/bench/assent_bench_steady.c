@@ -17,7 +17,7 @@
 #define ROWS_MAX      64
 #define NO_TARGET     NAN
 
-enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_SNAPSHOTS, PART_STATE, PART_NR };
+enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_STATE, PART_HISTORY, PART_EVENTS, PART_NR };
 
 /* ---- the table ---- */
 
@@ -244,16 +244,29 @@ static void measure_lookups(struct bench_cluster *c, uint64_t sagas, uint64_t wa
     add_row("lookups that failed", (double)(by_xid.errors + by_key.errors), "", 0);
 }
 
-/* ---- snapshots ---- */
+/* ---- history, events ---- */
 
-static void measure_snapshot(const struct bench_options *o, uint32_t stored)
+static void add_rate_rows(const char *what, struct steady_rate rate)
 {
-    struct steady_snapshot snapshot;
-    char what[48];
-    steady_measure_snapshot(o, stored, &snapshot);
-    snprintf(what, sizeof what, "snapshot per log byte, %.0f stored", snapshot.stored);
-    add_row(what, snapshot.bytes / snapshot.log_bytes, "bytes", 2);
-    add_row("  size of that snapshot", snapshot.bytes / 1e6, "MB", NO_TARGET);
+    add_row(what, rate.per_second, "/s", NO_TARGET);
+    add_row("  p99", rate.p99_ms, "ms", NO_TARGET);
+    add_row("  memory without mapped files, peak", rate.memory_bytes / 1e6, "MB", 400);
+}
+
+static void measure_history(const struct bench_options *o)
+{
+    struct steady_history h;
+    steady_measure_history(o, &h);
+    add_rate_rows("closed loop on an empty state", h.empty);
+    add_rate_rows("closed loop while it fills", h.filling);
+    add_row("sagas stored", h.stored, "", NO_TARGET);
+    add_row("  each: files of the state", h.file_bytes / h.stored, "bytes", NO_TARGET);
+    add_row("  each: written by a node, with the log", h.written_bytes / h.stored, "bytes", NO_TARGET);
+    add_row("SIGKILL of all nodes to the next write", h.restart_s, "s", 2);
+    add_rate_rows("closed loop then, with a cold page cache", h.cold);
+    add_rate_rows("closed loop on an empty state again", h.empty_again);
+    add_row("rate lost against both empty states",
+            100 * (1 - 2 * h.cold.per_second / (h.empty.per_second + h.empty_again.per_second)), "%", 10);
 }
 
 /* ---- state ---- */
@@ -270,6 +283,9 @@ static void measure_state(const struct bench_options *o)
     add_latency_rows(&run);
     add_row("per saga and node: written, with the log", (last->written_bytes - first->written_bytes) / sagas,
             "bytes", NO_TARGET);
+    add_row("  the log's entries alone", (last->log_bytes - first->log_bytes) / sagas, "bytes", NO_TARGET);
+    add_row("per saga: leader CPU", (last->leader_us - first->leader_us) / sagas, "us", NO_TARGET);
+    add_row("  follower CPU", (last->follower_us - first->follower_us) / sagas, "us", NO_TARGET);
     add_row("per stored saga: files of the state", last->state_file_bytes / last->stored, "bytes", NO_TARGET);
     add_row("memory without mapped files, peak", FIND_PEAK(&run, anonymous_bytes, 0, INFINITY) / 1e6, "MB",
             400);
@@ -280,16 +296,17 @@ static void measure_state(const struct bench_options *o)
 
 static void parse_parts(const char *list, bool parts[PART_NR])
 {
-    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "snapshots", "state"};
+    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "state", "history", "events"};
     for (int i = 0; i < PART_NR; i++)
-        parts[i] = list == NULL && i != PART_STATE;
+        parts[i] = list == NULL && i < PART_STATE;
     while (list != NULL) {
         const size_t size = strcspn(list, ",");
         int i = 0;
         while (i < PART_NR && (strlen(names[i]) != size || strncmp(names[i], list, size) != 0))
             i++;
         if (i == PART_NR)
-            bench_die("--part takes load, cpu, lookups, snapshots and state, not '%.*s'", (int)size, list);
+            bench_die("--part takes load, cpu, lookups, state, history and events, not '%.*s'", (int)size,
+                      list);
         parts[i] = true;
         list = list[size] == ',' ? list + size + 1 : NULL;
     }
@@ -308,10 +325,10 @@ static void check_disk_space(const struct bench_options *o, const bool parts[PAR
     const double with_archive = archived_bytes + MIN(archived_bytes, 4.3e9) /* WAL */ + nodes_bytes;
     /* Stored responses outlast the retention. */
     const double state_bytes =
-        o->rate * (MIN(o->seconds, o->retention_seconds) * saga_bytes + o->seconds * 1000);
+        o->rate * (MIN(o->seconds, o->retention_seconds) * 2 * (500.0 + o->payload_bytes) + o->seconds * 500);
     const double without_archive = parts[PART_STATE] ? BENCH_NODES * (1.5 * state_bytes + 1e8) : 0;
-    const double needed =
-        MAX(MAX(with_archive, without_archive), parts[PART_SNAPSHOTS] ? o->transactions * 3000.0 : 0);
+    const double history_bytes = parts[PART_HISTORY] ? o->transactions * (1000 + 1.5 * o->payload_bytes) : 0;
+    const double needed = MAX(MAX(with_archive, without_archive), BENCH_NODES * history_bytes);
     struct statvfs disk;
     if (statvfs(dir, &disk) != 0)
         bench_die("%s: no such directory", dir);
@@ -381,9 +398,9 @@ bool bench_steady(const struct bench_options *options)
         measure_with_archive(o, parts, archive_s);
     if (parts[PART_STATE])
         measure_state(o);
-    if (parts[PART_SNAPSHOTS]) {
-        measure_snapshot(o, o->transactions / 10);
-        measure_snapshot(o, o->transactions);
-    }
+    if (parts[PART_HISTORY])
+        measure_history(o);
+    if (parts[PART_EVENTS])
+        add_rate_rows("timestamp events with keys", steady_measure_events(o));
     return !table.missed;
 }

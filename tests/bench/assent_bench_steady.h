@@ -22,10 +22,11 @@ struct steady_names steady_name_saga(uint64_t number);
 struct steady_load_options {
     const char *address;
     const char *participant; /* NULL: the steps make no calls */
-    uint64_t count;
-    uint32_t rate;          /* per second, regardless of responses; 0: as fast as the cluster responds */
-    uint32_t payload_bytes; /* of each step; a payload has at least an account and an amount */
-    bool keys;              /* each saga has a random Idempotency-Key */
+    uint64_t first, count;   /* the numbers of its sagas */
+    uint32_t rate;           /* per second, regardless of responses; 0: as fast as the cluster responds */
+    uint32_t payload_bytes;  /* of each step; a payload has at least an account and an amount */
+    bool keys;               /* each saga has a random Idempotency-Key */
+    bool events;             /* timestamp events with one payload take the place of sagas */
 };
 
 /* A saga is submitted until the response says COMMITTED.  Its latency counts from its scheduled time. */
@@ -89,16 +90,23 @@ void steady_run_free(struct steady_run *run);
 /* Print a line of progress to standard error. */
 void steady_report_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* ---- snapshots ---- */
+/* What the average node has written, as the kernel counts it; NAN: it does not. */
+double steady_read_written_bytes(const struct bench_cluster *c);
 
-/* Take a snapshot of all that the leader has applied; its size. */
-double steady_take_snapshot(struct bench_cluster *c);
+/* ---- closed loops ---- */
 
-/* An automatic snapshot, and the log between the previous one and it. */
-struct steady_snapshot {
-    double stored, bytes, log_bytes;
+struct steady_rate {
+    double per_second, p99_ms;
+    double memory_bytes; /* the most of any node, without mapped files */
 };
-/* Measure one on a single node without an archive, which starts with `stored` sagas. */
-void steady_measure_snapshot(const struct bench_options *o, uint32_t stored, struct steady_snapshot *out);
+struct steady_rate steady_measure_events(const struct bench_options *o);
+
+/* One cluster from empty to o->transactions stored sagas, then killed, then with an empty page cache.  A
+ * second empty cluster shows how much the machine's speed has drifted meanwhile. */
+struct steady_history {
+    struct steady_rate empty, filling, cold, empty_again;
+    double stored, file_bytes, written_bytes, restart_s;
+};
+void steady_measure_history(const struct bench_options *o, struct steady_history *out);
 
 #endif /* TESTS_ASSENT_BENCH_STEADY_H */

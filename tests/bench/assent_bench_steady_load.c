@@ -16,7 +16,7 @@
 #define CLIENTS_OPEN_LOOP   900 /* within the usual limit of 1,024 files */
 #define CLIENTS_CLOSED_LOOP 256
 #define EVENTS_MAX          256
-#define RESPONSE_BYTES_MAX  2048
+#define RESPONSE_BYTES_MAX  (BENCH_PAYLOAD_MAX + 2048) /* an event comes back with its data */
 #define BODY_BYTES_MAX      (2 * BENCH_PAYLOAD_MAX + 1024)
 #define ITEM_BYTES_MAX      128
 #define RETRY_NS            100000000u
@@ -87,6 +87,11 @@ static void write_saga(char *out, const struct steady_load_options *o, uint64_t 
     const uint64_t seed = strtoull(names.business_key + strlen("order-"), NULL, 16);
     unsigned short random[3] = {(unsigned short)seed, (unsigned short)(seed >> 16),
                                 (unsigned short)(seed >> 32)};
+    if (o->events) {
+        out = stpcpy(out, "{\"node\":\"bench\",\"type\":\"order\",\"data\":");
+        (void)stpcpy(write_payload(out, o->payload_bytes, random), "}");
+        return;
+    }
     out += sprintf(out, "{\"xid\":\"%s\",\"businessType\":\"order\",\"businessKey\":\"%s\",\"steps\":[",
                    names.xid, names.business_key);
     for (int i = 0; i < 2; i++) {
@@ -135,13 +140,15 @@ static void submit_saga(struct generator *g, struct client *c)
 {
     static char body[BODY_BYTES_MAX], request[BODY_BYTES_MAX + 1024];
     char key[64] = "";
+    const uint64_t number = g->options.first + c->saga;
     if (g->options.keys) /* random, and unrelated to the xid */
-        snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~c->saga).xid);
-    write_saga(body, &g->options, c->saga);
+        snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~number).xid);
+    write_saga(body, &g->options, number);
     const int size = snprintf(request, sizeof request,
-                              "POST /api/v1/transaction/saga?waitMs=60000 HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+                              "POST /api/v1/%s HTTP/1.1\r\nHost: 127.0.0.1\r\n"
                               "%sContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
-                              key, strlen(body), body);
+                              g->options.events ? "timestamp/event" : "transaction/saga?waitMs=60000", key,
+                              strlen(body), body);
     c->have = 0;
     c->retry_ns = 0;
     if (c->fd < 0) {
@@ -167,7 +174,8 @@ static void read_response(struct generator *g, struct client *c)
         return;
     if (strncmp(c->response, "HTTP/1.1 4", 10) == 0 && strncmp(c->response, "HTTP/1.1 429", 12) != 0)
         bench_die("a saga was refused: %s", strstr(c->response, "\r\n\r\n") + 4);
-    if (strncmp(c->response, "HTTP/1.1 200", 12) != 0 || strstr(c->response, "\"COMMITTED\"") == NULL) {
+    if (strncmp(c->response, "HTTP/1.1 200", 12) != 0 ||
+        (!g->options.events && strstr(c->response, "\"COMMITTED\"") == NULL)) {
         disconnect_client(g, c);
         return;
     }
@@ -185,7 +193,7 @@ static void retry_sagas(struct generator *g, uint64_t now)
     for (struct client *c = g->clients; c < g->clients + CLIENTS_OPEN_LOOP; c++) {
         if (c->busy && now > c->scheduled_ns + PATIENCE_S * 1000000000ull)
             bench_die("saga %s has not committed %d s after its scheduled time",
-                      steady_name_saga(c->saga).xid, PATIENCE_S);
+                      steady_name_saga(g->options.first + c->saga).xid, PATIENCE_S);
         if (c->busy && c->retry_ns != 0 && now >= c->retry_ns)
             submit_saga(g, c);
     }

@@ -39,6 +39,14 @@ static double read_written_bytes(pid_t pid)
     return bytes;
 }
 
+double steady_read_written_bytes(const struct bench_cluster *c)
+{
+    double bytes = 0;
+    for (int i = 0; i < BENCH_NODES; i++)
+        bytes += read_written_bytes(c->cluster.nodes[i].pid) / BENCH_NODES;
+    return bytes;
+}
+
 static struct steady_sample take_sample(struct bench_cluster *c, int leader, const struct steady_run *run)
 {
     const char *page = bench_fetch_metrics(c->nodes[leader].http.text);
@@ -47,7 +55,8 @@ static struct steady_sample take_sample(struct bench_cluster *c, int leader, con
                               .log_bytes = bench_find_metric(page, "assent_log_bytes_appended_total"),
                               .state_bytes = bench_find_metric(page, "assent_state_used_bytes"),
                               .state_file_bytes = bench_find_metric(page, "assent_state_bytes"),
-                              .term = bench_find_metric(page, "assent_raft_term")};
+                              .term = bench_find_metric(page, "assent_raft_term"),
+                              .written_bytes = steady_read_written_bytes(c)};
     for (int i = 0; i < BENCH_NODES; i++) {
         uint64_t anonymous;
         const uint64_t resident = cluster_resident(c, i, &anonymous);
@@ -55,7 +64,6 @@ static struct steady_sample take_sample(struct bench_cluster *c, int leader, con
             bench_die("node %d has ended; --keep keeps its log", i + 1);
         s.anonymous_bytes = MAX(s.anonymous_bytes, (double)anonymous);
         s.mapped_bytes = MAX(s.mapped_bytes, (double)(resident - anonymous));
-        s.written_bytes += read_written_bytes(c->cluster.nodes[i].pid) / BENCH_NODES;
         if (i == leader)
             s.leader_us = bench_used_us(c->cluster.nodes[i].pid);
         else
@@ -152,6 +160,15 @@ static void wait_until_shrunk(struct bench_cluster *c, uint64_t last_saga)
     }
 }
 
+/* Take an image of all that the leader has applied; its size. */
+static double take_snapshot(struct bench_cluster *c, int leader)
+{
+    char body[64];
+    snprintf(body, sizeof body, "{\"atLeast\":%.0f}",
+             bench_find_metric(bench_fetch_metrics(c->nodes[leader].http.text), "assent_raft_applied_index"));
+    return (double)bench_json_number(cluster_request(c, "POST", "/api/v1/cluster/snapshot", body), "size");
+}
+
 struct bench_cluster *steady_run_execute(const struct bench_options *o, struct steady_run *run)
 {
     char settings[128];
@@ -188,7 +205,7 @@ struct bench_cluster *steady_run_execute(const struct bench_options *o, struct s
     bench_sleep_ms(1100); /* the metric of the state's size is updated once a second */
     const struct steady_sample end = take_sample(c, leader, run);
     run->state_bytes = end.state_bytes / MAX(end.stored, 1);
-    run->snapshot_bytes = steady_take_snapshot(c) / MAX(end.stored, 1);
+    run->snapshot_bytes = run->keys ? NAN : take_snapshot(c, leader) / MAX(end.stored, 1);
     return c;
 }
 
