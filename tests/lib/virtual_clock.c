@@ -33,8 +33,8 @@
 #define OTHERS_PAUSE_US 20000
 /* A main loop that never waits gets a millisecond for so many iterations. */
 #define BUSY_POLLS 32
-/* The monotonic clock is far ahead of the kernel's.  Otherwise a wait until an absolute time, such as
- * pthread_cond_timedwait(), could return at once and spin.  Now it ends only by its signal. */
+/* The monotonic clock is far ahead of the kernel's.  Otherwise a wait until an absolute time could return at
+ * once and spin.  Now it ends only by its signal. */
 #define AHEAD_US    (86400 * INT64_C(1000000))
 #define WAKE_SIGNAL SIGRTMIN
 #define WAITERS_MAX 64
@@ -102,6 +102,17 @@ time_t time(time_t *timer)
     if (timer != NULL)
         *timer = now;
     return now;
+}
+
+/* The wall clock falls behind the kernel's while a test computes, so RocksDB's timer would spin.  A deadline
+ * on that clock is moved to the kernel's monotonic clock. */
+int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *mutex, const struct timespec *abstime)
+{
+    int64_t us = (int64_t)abstime->tv_sec * 1000000 + abstime->tv_nsec / 1000;
+    if (us >= wall_start_us / 2) /* too large for the monotonic clock */
+        us += read_kernel_us(CLOCK_MONOTONIC) - read_us(true);
+    const struct timespec deadline = {.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000};
+    return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, &deadline);
 }
 
 void virtual_clock_advance_us(uint64_t us)
