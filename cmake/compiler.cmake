@@ -10,7 +10,11 @@ endif()
 # No build type defines NDEBUG: invariants are assertions that stay on.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
-set(CMAKE_C_FLAGS_DEBUG "-O1 -g")
+set(CMAKE_C_FLAGS_DEBUG "-O1")
+# Line numbers are enough for the sanitizers, and compile a fifth faster.  CFLAGS=-g adds variables for a debugger.
+if(NOT CMAKE_C_FLAGS MATCHES "(^| )-g")
+    string(APPEND CMAKE_C_FLAGS_DEBUG " -g1")
+endif()
 if(CMAKE_C_FLAGS MATCHES "NDEBUG")
     message(FATAL_ERROR "assent keeps its assertions: remove NDEBUG from CMAKE_C_FLAGS")
 endif()

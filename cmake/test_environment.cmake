@@ -6,3 +6,8 @@ if(NOT DEFINED ENV{ASSENT_MYSQLD} AND EXISTS ${tools}/mysqld)
     set(ENV{ASSENT_MYSQLD} ${tools}/mysqld)
 endif()
 set(ENV{TSAN_OPTIONS} "suppressions=${CMAKE_CURRENT_LIST_DIR}/../tests/lib/tsan.supp $ENV{TSAN_OPTIONS}")
+# Fresh pages and long stack traces take a fifth of the time under AddressSanitizer.  A variable that is already set
+# overrides these options: ASAN_OPTIONS=malloc_context_size=30 shows the whole trace of an allocation.
+set(asan quarantine_size_mb=64:malloc_context_size=8:allocator_release_to_os_interval_ms=-1)
+# Some tests load a library before the sanitizer's.
+set(ENV{ASAN_OPTIONS} "${asan}:verify_asan_link_order=0:$ENV{ASAN_OPTIONS}")

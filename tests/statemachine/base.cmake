@@ -2,6 +2,9 @@
 add_library(sm_harness STATIC ${CMAKE_SOURCE_DIR}/tests/lib/sm_harness.c)
 target_include_directories(sm_harness PUBLIC ${CMAKE_SOURCE_DIR}/tests/lib)
 target_link_libraries(sm_harness PUBLIC assent_statemachine PRIVATE PkgConfig::JANSSON)
+# The same on the simulator's trees, for tests that open hundreds of states: each open of RocksDB takes 15 ms.
+add_library(sm_harness_in_memory OBJECT ${CMAKE_SOURCE_DIR}/tests/sim/sim_store.c)
+target_link_libraries(sm_harness_in_memory PUBLIC sm_harness)
 
 assent_test(test_wall test_wall.c LIBS sm_harness)
 assent_test(test_statemachine test_statemachine.c LIBS sm_harness)
