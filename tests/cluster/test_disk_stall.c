@@ -3,11 +3,16 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "cluster_case.h"
+#include "noise.h"
+
+#define ROW_BYTES 20000
+#define ROWS_MAX  1000 /* many times the memory of the store */
 
 static char preload[600], env[3][400];
 
@@ -99,11 +104,76 @@ static void leadership_is_transferred_away_from_a_stalled_leader(void **state)
     passed = true;
 }
 
+/* The text is in place before the node sees the file. */
+static void stall_store(const struct cluster_node *node)
+{
+    char path[400], draft[400];
+    snprintf(draft, sizeof draft, "%s/draft", c.dir);
+    snprintf(path, sizeof path, "%s/stall-%u", c.dir, node->id);
+    FILE *file = fopen(draft, "we");
+    assert_non_null(file);
+    assert_true(fputs("/rocksdb", file) >= 0);
+    assert_int_equal(fclose(file), 0);
+    assert_int_equal(rename(draft, path), 0);
+}
+
+static json_t *make_row(int number)
+{
+    static char text[ROW_BYTES + 1];
+    uint64_t seed = (uint64_t)number;
+    noise_fill(text, ROW_BYTES, &seed);
+    return json_pack("{s:o, s:i, s:s}", "xid", json_sprintf("row-%d", number), "timeoutMs", 0, "customData",
+                     text);
+}
+
+/* Returns the number of the first row that was refused.  One that was admitted just before apply paused gets
+ * no response in time, and is applied later. */
+static int begin_rows_until_refused(const struct cluster_node *node)
+{
+    for (int i = 0; i < ROWS_MAX; i++) {
+        struct http_answer a;
+        json_t *body = make_row(i);
+        cluster_ask(node, "POST", "/transaction/begin", NULL, body, PATIENCE_MS, &a);
+        json_decref(body);
+        const char *message = json_string_value(json_object_get(json_object_get(a.body, "error"), "message"));
+        const bool refused = a.status == 503 && message != NULL && strstr(message, "store is behind") != NULL;
+        if (!refused && a.status != 200 && a.status != 504)
+            fail_msg("row %d: status %d: %s", i, a.status, message != NULL ? message : a.error);
+        http_answer_clear(&a);
+        if (refused)
+            return i;
+    }
+    fail_msg("all rows were accepted");
+    return 0;
+}
+
+static void a_store_that_cannot_flush_refuses_new_transactions_and_loses_none(void **state)
+{
+    static const char *const flags[] = {"--state-memory-mb", "1", NULL};
+    (void)state;
+    start(1, flags);
+    struct cluster_node *node = cluster_leader(&c);
+    stall_store(node);
+    const int accepted = begin_rows_until_refused(node);
+    assert_true(accepted > 0);
+    await_status(node, "/livez", 200); /* the event loop does not wait for the flush */
+    set_stalled(node, false);
+    json_decref(cluster_must(&c, "POST", "/transaction/begin", make_row(ROWS_MAX)));
+    for (int i = 0; i <= accepted; i++) {
+        char path[48];
+        snprintf(path, sizeof path, "/api/v1/transaction/row-%d", i);
+        await_status(node, path, i < accepted ? 200 : 404);
+    }
+    passed = true;
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(writes_continue_without_a_stalled_leader_and_it_returns, cluster_down),
         cmocka_unit_test_teardown(leadership_is_transferred_away_from_a_stalled_leader, cluster_down),
+        cmocka_unit_test_teardown(a_store_that_cannot_flush_refuses_new_transactions_and_loses_none,
+                                  cluster_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
