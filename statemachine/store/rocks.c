@@ -39,6 +39,8 @@ static const char fixed_options[] =
     /* No write stalls. */
     "max_write_buffer_number=64;level0_slowdown_writes_trigger=1000000;level0_stop_writes_trigger=1000000;"
     "soft_pending_compaction_bytes_limit=0;hard_pending_compaction_bytes_limit=0;"
+    /* Timers and most indexes grow at their end, where the last key with the same two bytes went. */
+    "memtable_insert_with_hint_prefix_extractor=capped:2;"
     /* Most lookups are for the id of a new transaction or request. */
     "memtable_prefix_bloom_size_ratio=0.02;memtable_whole_key_filtering=true;"
     "level_compaction_dynamic_level_bytes=true;level0_file_num_compaction_trigger=6;"
@@ -338,6 +340,7 @@ void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct valu
 void rocks_write(struct rocks *rocks)
 {
     char *error = NULL;
+    rocksdb_set_perf_level(rocksdb_disable); /* of this thread, which otherwise counts each comparison */
     rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
     check_error(rocks, "write rows", error);
     rocksdb_writebatch_destroy(rocks->batch); /* clearing would keep the memory of the largest */
