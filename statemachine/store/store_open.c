@@ -98,12 +98,17 @@ int store_sync(struct store *s)
 
 /* ---- space ---- */
 
+static uint64_t measure_rows(const struct store *s)
+{
+    return s->history.totals.bytes + live_measure_rows(s->live);
+}
+
 /* Ordinary compactions follow writes, and deletions write little.  The amount deleted pays for this one. */
 static bool wastes_space(const struct store *s)
 {
-    const struct history_totals *t = &s->history.totals;
-    const uint64_t used = t->bytes + live_measure_rows(s->live), least = s->memory_bytes / WASTE_SHARE;
-    return t->deleted_bytes >= MAX(least, used / 2) && rocks_measure_files(s->rocks) >= 2 * used + least;
+    const uint64_t used = measure_rows(s), least = s->memory_bytes / WASTE_SHARE;
+    return s->history.totals.deleted_bytes >= MAX(least, used / 2) &&
+           rocks_measure_files(s->rocks) >= 2 * used + least;
 }
 
 void store_maintain(struct store *s)
@@ -124,8 +129,7 @@ void store_maintain(struct store *s)
 
 struct store_space store_space(struct store_txn *txn)
 {
-    const struct store *s = txn->store;
-    return (struct store_space){s->history.totals.bytes + live_measure_rows(s->live), s->limit_bytes};
+    return (struct store_space){measure_rows(txn->store), txn->store->limit_bytes};
 }
 
 uint64_t store_bytes(const struct store *s)
@@ -135,7 +139,7 @@ uint64_t store_bytes(const struct store *s)
 
 bool store_is_large(const struct store *s)
 {
-    return s->history.totals.bytes + live_measure_rows(s->live) > s->memory_bytes / LARGE_SHARE;
+    return measure_rows(s) > s->memory_bytes / LARGE_SHARE;
 }
 
 /* ---- open and close ---- */

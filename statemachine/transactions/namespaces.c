@@ -5,6 +5,7 @@
  * a bounded number of rows for them and says whether it saw all. */
 #include <stdlib.h>
 
+#include "common/codec/bytes.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define LIST_LIMIT_DEFAULT 100u
@@ -24,16 +25,9 @@ struct summary {
 };
 
 /* The order of keys in the store. */
-static int compare_names(struct assent_bytes a, struct assent_bytes b)
-{
-    const size_t size = a.size < b.size ? a.size : b.size;
-    const int order = size > 0 ? memcmp(a.base, b.base, size) : 0;
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 static int compare_with_summary(const void *ns, const void *summary)
 {
-    return compare_names(*(const struct assent_bytes *)ns, ((const struct summary *)summary)->ns);
+    return bytes_compare(*(const struct assent_bytes *)ns, ((const struct summary *)summary)->ns);
 }
 
 /* The first namespace after `after`, or the very first if that is NULL.  False: there is none. */
@@ -60,7 +54,7 @@ static bool find_next_namespace(struct store_txn *store, const struct assent_byt
         store_cursor_open(&cursor, store, sources[i].table);
         if (store_cursor_seek(&cursor, key_bytes(&from), &key, &value) &&
             (sources[i].kind == 0 || key_take_u8(&key, &kind)) && kind == sources[i].kind &&
-            key_take_text(&key, &ns) && (!found || compare_names(ns, key_bytes(next)) < 0)) {
+            key_take_text(&key, &ns) && (!found || bytes_compare(ns, key_bytes(next)) < 0)) {
             key_init(next);
             key_tail(next, ns);
             found = true;

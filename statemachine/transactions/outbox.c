@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/codec/bytes.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_index.h"
@@ -115,7 +116,7 @@ bool outbox_uses_resource(struct store_txn *store, struct assent_bytes resource,
     const struct assent_bytes prefix = make_key(&k, resource, bytes_of(""));
     store_cursor_open(&cursor, store, STORE_TXN_INDEX);
     const bool found = store_cursor_seek(&cursor, prefix, &key, NULL) && key.size > prefix.size &&
-                       memcmp(key.base, prefix.base, prefix.size) == 0;
+                       bytes_have_prefix(key, prefix);
     if (found) {
         (void)row_take(&key, prefix.size);
         const struct assent_bytes name = scoped_name(key, NULL);
