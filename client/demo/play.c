@@ -5,7 +5,6 @@
  *   -> whoever was down comes back -> the transaction ends
  *   -> check: every effect happened once, accounts changed as they must, money and pieces are
  *      conserved */
-#include <ftw.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -13,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/demo/plays.h"
+#include "common/directory.h"
 #include "common/secret_file.h"
 
 #define HOLDINGS_MAX 32
@@ -234,12 +234,6 @@ static bool run(struct stage *s)
 
 /* ---- start ---- */
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-    (void)st, (void)type, (void)walk;
-    return remove(path);
-}
-
 static struct stage playing;
 
 /* Its participants, and what they have written. */
@@ -248,7 +242,7 @@ static void leave_nothing(void)
     for (size_t i = 0; i < STAGE_PEERS_MAX; i++)
         peer_stop(&playing.peers[i]);
     if (playing.dir[0] != 0)
-        nftw(playing.dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+        (void)directory_remove(playing.dir);
 }
 
 static bool options_parse(struct stage_options *o, int argc, char **argv)

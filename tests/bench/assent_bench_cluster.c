@@ -3,7 +3,6 @@
 #include "assent_bench.h"
 
 #include <arpa/inet.h>
-#include <ftw.h>
 #include <jansson.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -15,6 +14,8 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "common/directory.h"
 
 #define START_MS_MAX   30000
 #define REQUEST_MS_MAX 300000 /* a snapshot of a large state takes long */
@@ -188,15 +189,9 @@ static void find_assentd(char *path, size_t size)
     bench_die("no assentd beside this program; name it with --assentd");
 }
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
-{
-    (void)st, (void)kind, (void)where;
-    return remove(path);
-}
-
 void bench_remove(const char *dir)
 {
-    nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(dir);
 }
 
 static void stop_running(void)

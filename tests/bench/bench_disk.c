@@ -8,7 +8,6 @@
  * queued when one is acknowledged; window 1 shows the latency of a lone commit, larger windows
  * what group commit makes of it.  Rows with `keep` record a snapshot and compact the log to
  * that many entries whenever it has twice as many: pages are recycled. */
-#include <ftw.h>
 #include <inttypes.h>
 #include <raft.h>
 #include <stdio.h>
@@ -16,6 +15,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/directory.h"
 #include "raftlog/storage/disk.h"
 
 #define ENTRY_BYTES 200
@@ -160,14 +160,6 @@ static int run(const char *dir, uint32_t batch, uint32_t window, uint32_t keep, 
     return b.failed ? 1 : 0;
 }
 
-static int remove_one(const char *path, const struct stat *info, int flag, struct FTW *ftw)
-{
-    (void)info;
-    (void)flag;
-    (void)ftw;
-    return remove(path);
-}
-
 int main(int argc, char **argv)
 {
     static const uint32_t rows[][3] = {{1, 1, 0},    {100, 1, 0},     {1000, 1, 0},     {1, 64, 0},
@@ -188,6 +180,6 @@ int main(int argc, char **argv)
             return 1;
     }
     if (argc <= 1)
-        nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+        (void)directory_remove(dir);
     return 0;
 }

@@ -2,10 +2,11 @@
 #ifndef BENCH_FOLDER_H
 #define BENCH_FOLDER_H
 
-#include <ftw.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <time.h>
+
+#include "common/directory.h"
 
 /* CLOCK_PROCESS_CPUTIME_ID counts this program alone, however busy the machine is. */
 static inline double bench_seconds(clockid_t clock)
@@ -15,16 +16,10 @@ static inline double bench_seconds(clockid_t clock)
     return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
 }
 
-static inline int bench_remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
-{
-    (void)st, (void)kind, (void)where;
-    return remove(path);
-}
-
 /* Remove a folder with all that is in it. */
 static inline void bench_remove(const char *dir)
 {
-    nftw(dir, bench_remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(dir);
 }
 
 #endif /* BENCH_FOLDER_H */

@@ -1,6 +1,5 @@
 /* The guard of the demonstration bank: repeated, late, stale and lonely calls
  * change nothing. */
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,6 +10,7 @@
 
 #include "assent/guard.h"
 #include "client/demo/ledger.h"
+#include "common/directory.h"
 
 struct world {
     char dir[300];
@@ -43,17 +43,11 @@ static int setup(void **state)
     return 0;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-    (void)st, (void)type, (void)walk;
-    return remove(path);
-}
-
 static int teardown(void **state)
 {
     struct world *w = *state;
     ledger_close(w->l);
-    return nftw(w->dir, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+    return directory_remove(w->dir);
 }
 
 static enum ledger_outcome reserve(struct world *w, const char *branch, int64_t amount)

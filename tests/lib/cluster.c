@@ -6,7 +6,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -21,6 +20,7 @@
 
 #include <cmocka.h>
 
+#include "common/directory.h"
 #include "free_port.h"
 
 #define ARGS_MAX 64
@@ -44,17 +44,6 @@ void cluster_program(char *path, size_t size, const char *program)
         fprintf(stderr, "%s: %s (it must be built first)\n", path, strerror(errno));
         abort();
     }
-}
-
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-    (void)st, (void)type, (void)walk;
-    return remove(path);
-}
-
-static void remove_tree(const char *path)
-{
-    nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
 /* ---- what is left behind when the test is killed ---- */
@@ -100,7 +89,7 @@ static void guard_run(int pipe_end, const char *dir)
             calm = 0;
         sleep_ms(50);
     }
-    remove_tree(dir);
+    (void)directory_remove(dir);
     _exit(0);
 }
 
@@ -253,7 +242,7 @@ void cluster_close(struct cluster *c, bool failed)
         cluster_kill(&c->nodes[i]);
     }
     if (!c->keep || write(c->guard, "k", 1) != 1)
-        remove_tree(c->dir);
+        (void)directory_remove(c->dir);
     close(c->guard);
 }
 
@@ -361,7 +350,7 @@ int cluster_wait_exit(struct cluster_node *node)
 void cluster_wipe(struct cluster_node *node)
 {
     assert(node->pid == 0);
-    remove_tree(node->dir);
+    (void)directory_remove(node->dir);
 }
 
 /* ---- what they say ---- */

@@ -2,13 +2,14 @@
 #include "sm_harness.h"
 
 #include <assert.h>
-#include <ftw.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
+
+#include "common/directory.h"
 
 #define BASE_US INT64_C(1700000000000000)
 
@@ -44,15 +45,9 @@ void temp_dir_make(char *path, size_t size)
         die("cannot make a directory", path);
 }
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
-{
-    (void)st, (void)kind, (void)where;
-    return remove(path);
-}
-
 void temp_dir_remove(const char *path)
 {
-    nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(path);
 }
 
 /* ---- JSON arguments into the bytes of a command ---- */

@@ -5,7 +5,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,6 +17,7 @@
 
 #include <cmocka.h>
 
+#include "common/directory.h"
 #include "node/api/http/http.h"
 #include "node/api/rpc/rpc.h"
 
@@ -119,14 +119,6 @@ void harness_start(struct harness *h, int n, const char *const *options)
     harness_settle(h);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    (void)st;
-    (void)type;
-    (void)ftw;
-    return remove(path);
-}
-
 void harness_stop(struct harness *h)
 {
     for (int i = 0; i < h->n; i++)
@@ -135,7 +127,7 @@ void harness_stop(struct harness *h)
     for (int i = 0; i < h->n; i++) {
         node_close(&h->node[i]);
         config_close(&h->config[i]);
-        nftw(h->dir[i], remove_one, 8, FTW_DEPTH | FTW_PHYS);
+        (void)directory_remove(h->dir[i]);
     }
     int status = uv_loop_close(&h->loop);
     assert(status == 0);

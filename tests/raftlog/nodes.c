@@ -2,7 +2,6 @@
 #include "nodes.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "common/directory.h"
 #include "free_port.h"
 #include "virtual_clock.h"
 
@@ -323,17 +323,9 @@ bool all_applied(uint64_t count)
     return true;
 }
 
-static int remove_one(const char *path, const struct stat *st, int flag, struct FTW *ftw)
-{
-    (void)st;
-    (void)flag;
-    (void)ftw;
-    return remove(path);
-}
-
 void wipe(const char *path)
 {
-    nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(path);
 }
 
 int nodes_set_up(void **state)

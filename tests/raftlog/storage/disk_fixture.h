@@ -14,11 +14,11 @@
 
 #include <cmocka.h>
 
-#include <ftw.h>
 #include <lmdb.h>
 #include <raft.h>
 
 #include "assent/error.h"
+#include "common/directory.h"
 #include "raftlog/storage/disk.h"
 
 struct fixture {
@@ -29,17 +29,9 @@ struct fixture {
     struct assent_bytes configuration;
 };
 
-static int remove_one(const char *path, const struct stat *info, int flag, struct FTW *ftw)
-{
-    (void)info;
-    (void)flag;
-    (void)ftw;
-    return remove(path);
-}
-
 static void remove_tree(const char *path)
 {
-    nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(path);
 }
 
 static int fixture_setup(void **state)

@@ -12,7 +12,6 @@
 #include <cmocka.h>
 
 #include <fcntl.h>
-#include <ftw.h>
 #include <linux/magic.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -20,6 +19,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
+#include "common/directory.h"
 
 #define SIZE  100000
 #define CHUNK 4096
@@ -31,14 +31,6 @@ struct fixture {
     uint8_t image[SIZE];
     bool hurry;
 };
-
-static int remove_one(const char *path, const struct stat *info, int flag, struct FTW *ftw)
-{
-    (void)info;
-    (void)flag;
-    (void)ftw;
-    return remove(path);
-}
 
 static void write_file(const char *path, const uint8_t *bytes, size_t size)
 {
@@ -97,7 +89,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct fixture *f = *state;
-    nftw(f->root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)directory_remove(f->root);
     free(f);
     return 0;
 }
