@@ -111,12 +111,14 @@ check: build-dev ## run the unit and state machine tests (under two minutes once
 	$(call say,"running the unit tests")
 	@status=0; $(call run_tests,dev) -L '^unit$$' || status=1; $(call summarize,dev); exit $$status
 
-test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, then the threaded ones with TSan
+# The tests of threads run beside the others, because alone they leave a core idle.
+test: build-dev ## run the tests that need only a compiler, Python and database servers, with ASan and UBSan, and the threaded ones with TSan
 	@$(MAKE) --no-print-directory build-thread
 	$(call say,"running the tests")
-	@status=0; $(call run_tests,dev) -LE integration || status=1; \
-	  printf '\n== running the tests of threads with the thread sanitizer\n'; \
-	  $(call run_tests,thread) -L threads || status=1; \
+	@status=0; $(call run_tests,thread) -j $(JOBS) -L threads >build/thread/results.txt 2>&1 & \
+	  trap 'kill $$!' INT; $(call run_tests,dev) -LE integration || status=1; \
+	  wait $$! || status=1; \
+	  printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \
 	  $(call summarize,dev thread); exit $$status
 
 test-integration: build-dev ## run the other tests: Java, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases

@@ -18,6 +18,7 @@ function(assent_test name)
     add_executable(${name} ${arg_UNPARSED_ARGUMENTS})
     target_link_libraries(${name} PRIVATE ${arg_LIBS} server_shortcuts PkgConfig::CMOCKA)
     target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib ${CMAKE_CURRENT_SOURCE_DIR})
+    target_compile_options(${name} PRIVATE $<$<CONFIG:Debug>:-O0>) # optimizing costs more time than it saves
     add_test(NAME ${name} COMMAND ${name})
     if(NOT arg_TIMEOUT)
         set(arg_TIMEOUT 600)

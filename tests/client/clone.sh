@@ -12,8 +12,8 @@ git -C "$source" rev-parse --git-dir >/dev/null 2>&1 || { echo "SKIPPED: $source
 
 git clone -q "file://$source" "$root/elsewhere"
 cd "$root/elsewhere"
-cmake -B build -DCMAKE_C_COMPILER="$cc" -DASSENT_TESTS=OFF -DCMAKE_BUILD_TYPE=None >"$root/log" ||
-    { cat "$root/log"; exit 1; }
+cmake -B build -DCMAKE_C_COMPILER="$cc" -DASSENT_TESTS=OFF -DCMAKE_BUILD_TYPE=None \
+    -DCMAKE_RULE_MESSAGES=OFF >"$root/log" || { cat "$root/log"; exit 1; }
 cmake --build build --target product -j 2 >"$root/log" 2>&1 || { tail -n 40 "$root/log"; exit 1; }
 cmake --install build --prefix "$root/installed" >/dev/null
 "$here/use_installed.sh" "$root/installed" "$cc" "$cxx" ''

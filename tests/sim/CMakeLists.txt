@@ -44,7 +44,7 @@ foreach(program assent-sim-planted assent-museum)
 endforeach()
 
 # Quick runs for every change; `make sim` runs many.
-add_test(NAME sim_seeds COMMAND assent-sim --seeds 200)
+add_test(NAME sim_seeds COMMAND assent-sim --from 101 --seeds 100) # sim_marks runs the first 100
 # In these seeds, followers get true and false signals that the leader's process has ended.
 add_test(NAME sim_refusals COMMAND assent-sim --from 1000 --seeds 30)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
