@@ -94,7 +94,9 @@ foreach(folder statemachine common raftlog node client cluster console interface
 endforeach()
 include(jepsen/blackbox.cmake)
 include(jepsen/museum.cmake)
-assent_test_cost(50 jepsen_closed jepsen_cleanup jepsen_museum jepsen_fresh_run)
+# A test that takes two jobs must start first: ctest gives each single job that becomes free to a smaller test.
+assent_test_cost(300 jepsen_closed jepsen_cleanup jepsen_museum)
+assent_test_cost(250 jepsen_decide_kill jepsen_tso_partition_pause jepsen_tso_refuse jepsen_self_check_refuses)
 add_subdirectory(layers)
 add_subdirectory(lint)
 add_subdirectory(summary)

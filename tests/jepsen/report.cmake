@@ -11,4 +11,4 @@ set_tests_properties(jepsen_samples jepsen_least_runs jepsen_pages jepsen_cross_
 set_property(TEST jepsen_pages jepsen_cross_check APPEND PROPERTY LABELS integration) # gnuplot, z3
 # Two short runs.
 add_test(NAME jepsen_fresh_run COMMAND ${CMAKE_CURRENT_LIST_DIR}/fresh.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
-set_tests_properties(jepsen_fresh_run PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSORS 2)
+set_tests_properties(jepsen_fresh_run PROPERTIES LABELS jepsen TIMEOUT 240 COST 250 PROCESSORS 2)
