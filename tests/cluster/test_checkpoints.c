@@ -56,8 +56,12 @@ static int set_up(void **state)
             cluster_must(&c, "POST", "/transaction/begin",
                          json_pack("{s:s, s:i, s:s}", "xid", xid, "timeoutMs", 0, "customData", text)));
     }
+    /* A node's first snapshot is due early, and may precede the last row. */
+    const long long written = cluster_metric(cluster_leader(&c), "assent_raft_last_index");
+    assert_true(written >= ROWS);
     for (uint32_t i = 0; i < c.n; i++)
-        step_until(cluster_tick(&c), has_only_a_checkpoint(&c.nodes[i]));
+        step_until(cluster_tick(&c), cluster_metric(&c.nodes[i], "assent_raft_snapshot_index") >= written &&
+                                         has_only_a_checkpoint(&c.nodes[i]));
     return status;
 }
 
