@@ -71,7 +71,8 @@ struct cache_entry *cache_add_entry(struct cache *cache, struct assent_bytes key
 /* cache_search.c */
 /* Is the key known to be above all that have a value?  Ids that increase then need no lookup. */
 bool cache_is_above_all(struct cache *cache, struct assent_bytes key);
-/* The key gets a value. */
+/* The key gets a value, or loses it. */
 void seeks_note_key(struct seeks *seeks, struct assent_bytes key);
+void seeks_note_deletion(struct seeks *seeks, struct assent_bytes key);
 
 #endif /* STATEMACHINE_CACHE_PRIVATE_H */

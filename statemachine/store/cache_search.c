@@ -13,11 +13,14 @@
 #define GAPS_MAX   16
 #define UNUSED_MAX 4
 
-/* No key has a value between `from` and `edge`.  A forward gap includes `from`; none includes `edge`. */
+/* No key has a value between `from` and `edge`.  A forward gap includes `from`; none includes `edge`.
+ *
+ * A key that is put into a gap becomes its edge, and the former edge becomes `beyond`: no key has a value
+ * between these two either.  So a key that comes and goes at the front of a queue does not lose the gap. */
 struct gap {
     bool forward, reused;
     uint64_t used_at;
-    struct full_key from, edge;
+    struct full_key from, edge, beyond; /* `beyond` may be empty */
 };
 
 struct cache_scan {
@@ -164,10 +167,26 @@ static struct cache_entry *merge_sources(struct cache *cache, struct cache_scan 
 
 void seeks_note_key(struct seeks *seeks, struct assent_bytes key)
 {
-    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++)
-        if (compare_along(key, view_key(&g->edge), g->forward) < 0 &&
-            is_ahead(key, view_key(&g->from), g->forward))
+    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
+        const int order = compare_along(key, view_key(&g->edge), g->forward);
+        if (order < 0 && is_ahead(key, view_key(&g->from), g->forward)) {
+            copy_key(&g->beyond, view_key(&g->edge));
             copy_key(&g->edge, key);
+        } else if (order > 0 && g->beyond.size > 0 &&
+                   compare_along(key, view_key(&g->beyond), g->forward) < 0) {
+            copy_key(&g->beyond, key);
+        }
+    }
+}
+
+void seeks_note_deletion(struct seeks *seeks, struct assent_bytes key)
+{
+    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
+        if (g->beyond.size > 0 && bytes_equal(key, view_key(&g->edge))) {
+            copy_key(&g->edge, view_key(&g->beyond));
+            g->beyond.size = 0;
+        }
+    }
 }
 
 /* The gap that covers the start of the search and reaches farthest; NULL: none does. */
@@ -208,6 +227,7 @@ static void add_gap(struct seeks *seeks, struct assent_bytes from, struct assent
     g->used_at = ++seeks->clock;
     copy_key(&g->from, from);
     copy_key(&g->edge, edge);
+    g->beyond.size = 0;
 }
 
 /* ---- searches ---- */
@@ -251,6 +271,7 @@ static struct cache_entry *search_range(struct cache *cache, struct keyspace *ke
     copy_key(&from, view_key(&r->from));
     struct cache_entry *e = merge_sources(cache, select_scan(keyspace->seeks, search), r);
     const struct assent_bytes edge = e != NULL ? e->key : view_key(r->forward ? &r->upper : &r->lower);
+    assert(gap == NULL || gap->beyond.size == 0 || bytes_equal(edge, view_key(&gap->edge)));
     if (gap != NULL)
         copy_key(&gap->edge, edge);
     else if (search->scan == NULL || e == NULL)

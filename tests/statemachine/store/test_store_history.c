@@ -108,6 +108,12 @@ static void the_front_of_a_queue_is_found_without_passing_its_deleted_rows(void 
         if (i > 0 && calls.seeks > 0)
             assert_true(bytes_compare(key_bytes(&calls.sought), make_key(&k, i - 1)) >= 0);
         assert_true(store_del(txn, STORE_AUDIT, key));
+        if (i % 10 == 5) { /* as the archive's timer, which precedes all others */
+            store_put(txn, STORE_AUDIT, make_key(&k, 0), bytes_of("v"));
+            assert_true(store_first(txn, STORE_AUDIT, &key, &value));
+            assert_true(bytes_equal(key, make_key(&k, 0)));
+            assert_true(store_del(txn, STORE_AUDIT, key));
+        }
         store_cursor_open(&c, txn, STORE_AUDIT);
         for (uint64_t other = 0; other < 20 && i % 100 == 50; other++) /* these must not displace it */
             assert_true(store_cursor_seek(&c, make_key(&k, ROWS - 1 - i / 2 - other), &key, NULL));
