@@ -130,8 +130,6 @@ struct snapshots {
     struct own_manifest newest;       /* durable and recorded */
     struct raftlog_snapshot previous; /* the one before, if it is an image: its file is kept too */
     uint64_t log_bytes, log_entries;  /* applied since */
-    uint64_t apply_us;                /* what applying them took: a restart takes as long */
-    uint64_t dump_us;                 /* what the last dump took of a processor */
     uint64_t state_bytes;             /* as the application said last */
     bool checkpoints;                 /* the application preferred them when it said that */
     uint64_t state_bytes_peak;        /* since the newest */

@@ -150,7 +150,6 @@ struct dump {
     struct snapshot_dir dir;
     struct own_manifest manifest;
     bool repairs;     /* it writes the newest snapshot again, and `manifest` says what must result */
-    uint64_t took_us; /* of processor time */
     int status;
 };
 
@@ -174,14 +173,6 @@ static void answer_takes(struct raftlog *log, int status)
         takes[i]->cb(takes[i], status, status == 0 ? &described : NULL);
 }
 
-/* Processor time of this thread. */
-static uint64_t spent_us(void)
-{
-    struct timespec spent;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &spent);
-    return (uint64_t)spent.tv_sec * 1000000 + (uint64_t)spent.tv_nsec / 1000;
-}
-
 /* A THREAD OF ITS OWN. */
 static void *dump_all(void *data)
 {
@@ -189,7 +180,6 @@ static void *dump_all(void *data)
     struct snapshot_manifest *m = &d->manifest.m;
     struct raftlog_snapshot out = {.index = m->index, .term = m->term};
     const struct snapshot_manifest expected = *m;
-    const uint64_t start_us = spent_us();
     snapshot_path(&d->dir, m->index, m->term, "tmp", out.path, sizeof out.path);
     (void)unlink(out.path); /* left by a try that failed */
     d->status = d->dump(d->app_data, d->pin, out.path, &out);
@@ -206,7 +196,6 @@ static void *dump_all(void *data)
     }
     if (d->status != 0)
         (void)unlink(out.path);
-    d->took_us = spent_us() - start_us;
     return NULL;
 }
 
@@ -257,7 +246,6 @@ static void dump_done(uv_work_t *work, int cancelled)
         d->status = ASSENT_SHUTDOWN;
     }
     s->dump = NULL;
-    s->dump_us = d->took_us;
     s->bytes_written += d->status == 0 ? m->size : 0;
     /* guard G9: an install that began meanwhile replaces the log anyway */
     if (d->status == 0 && !d->repairs && (s->installing.present || m->index < s->newest.m.index))
@@ -380,7 +368,7 @@ static int take(struct raftlog *log)
     s->dump = d;
     if (s->takes_n > 0)
         s->takes[0]->began = true;
-    s->log_bytes = s->log_entries = s->apply_us = 0;
+    s->log_bytes = s->log_entries = 0;
     return 0;
 }
 
@@ -429,10 +417,8 @@ struct snapshot_schedule snapshots_schedule(const struct raftlog *log)
                                       .free_bytes = log->free_bytes,
                                       .state_bytes = s->state_bytes,
                                       .snapshot_bytes = s->newest.m.size,
-                                      .dump_us = s->dump_us,
                                       .log_bytes = s->log_bytes,
                                       .log_entries = s->log_entries,
-                                      .apply_us = s->apply_us,
                                       .rank = rank,
                                       .members = members};
 }
@@ -444,11 +430,11 @@ static bool take_due(const struct raftlog *log)
         return true;
     struct snapshot_schedule schedule = snapshots_schedule(log);
     if (prefers_checkpoint(log)) {
-        snapshot_schedule_assume_checkpoint(&schedule, false);
-        if (snapshot_schedule_is_due(&schedule) && has_lagging_follower(log)) {
-            schedule = snapshots_schedule(log);
-            snapshot_schedule_assume_checkpoint(&schedule, true);
-        }
+        struct snapshot_schedule checkpoint = schedule;
+        snapshot_schedule_assume_checkpoint(&checkpoint);
+        /* A lagging follower keeps the intervals of an image, which it would else need. */
+        if (snapshot_schedule_is_due(&checkpoint) && !has_lagging_follower(log))
+            schedule = checkpoint;
     }
     /* A checkpoint serves no peer, and it keeps the files of expired history on the disk. */
     const bool outdated =
@@ -496,7 +482,7 @@ static void restore_done(uv_work_t *work, int cancelled)
         s->newest = s->installing;
         s->installing = (struct own_manifest){0};
         s->install_recorded = false;
-        s->log_bytes = s->log_entries = s->apply_us = 0;
+        s->log_bytes = s->log_entries = 0;
         s->installed++;
         s->failures = 0;
         log->applied_index = s->newest.m.index;

@@ -5,7 +5,6 @@
  * between which heartbeats are answered. */
 #include <assert.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 
 #include "raftlog/raftlog_private.h"
 
@@ -74,36 +73,11 @@ bool effects_room(const struct raftlog *log)
     return q->entries_n - q->entries_head < ROOM_ENTRIES && q->entries_bytes < ROOM_BYTES;
 }
 
-struct usage {
-    uint64_t clock_us, cpu_us;
-    long sleeps;
-};
-
-static struct usage read_usage(void)
-{
-    struct rusage r;
-    (void)getrusage(RUSAGE_THREAD, &r);
-    return (struct usage){.clock_us = log_now_us(),
-                          .cpu_us = (uint64_t)((r.ru_utime.tv_sec + r.ru_stime.tv_sec) * 1000000 +
-                                               r.ru_utime.tv_usec + r.ru_stime.tv_usec),
-                          .sleeps = r.ru_nvcsw};
-}
-
-/* Waiting for the disk counts, but waiting for a CPU does not: otherwise a busy machine would take more
- * snapshots, and become busier. */
-static uint64_t measure_since_us(struct usage start)
-{
-    const struct usage now = read_usage();
-    return now.sleeps != start.sleeps ? now.clock_us - start.clock_us : now.cpu_us - start.cpu_us;
-}
-
 static void drain_apply(struct raftlog *log)
 {
     struct effects *q = &log->effects;
     const uint32_t want = q->items[q->head].entries_n;
-    const struct usage start = read_usage();
     uint32_t done = apply_some(log, q->entries + q->entries_head, want);
-    log->snapshots.apply_us += measure_since_us(start);
     for (uint32_t i = 0; i < done; i++) {
         q->entries_bytes -= q->entries[q->entries_head + i]->size;
         entry_unref(q->entries[q->entries_head + i]);

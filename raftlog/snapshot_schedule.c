@@ -7,10 +7,6 @@
 #define MAP_INTERVALS 16
 /* With less free space than two snapshots and this, the intervals are those of a small state. */
 #define SPARE_BYTES (UINT64_C(2) << 30)
-/* A rebuild of the state replays what was applied since the snapshot.  The next one is due when that
- * took this long to apply, and as long as so many dumps. */
-#define REPLAY_US       UINT64_C(2000000)
-#define REPLAY_PER_DUMP 3
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -40,11 +36,9 @@ uint64_t snapshot_schedule_interval_bytes(const struct snapshot_schedule *s)
     return limit_by_map(s, larger(s->snapshot_bytes, scale_by_state(SNAPSHOT_LOG_BYTES_MIN, s->state_bytes)));
 }
 
-void snapshot_schedule_assume_checkpoint(struct snapshot_schedule *s, bool keep_log)
+void snapshot_schedule_assume_checkpoint(struct snapshot_schedule *s)
 {
-    s->apply_us = 0; /* a start replays only what the store has not flushed */
-    if (!keep_log)
-        s->state_bytes = s->snapshot_bytes = 0;
+    s->state_bytes = s->snapshot_bytes = 0;
 }
 
 bool snapshot_schedule_is_due(const struct snapshot_schedule *s)
@@ -60,6 +54,5 @@ bool snapshot_schedule_is_due(const struct snapshot_schedule *s)
     const uint64_t bytes = limit_by_map(s, scale_by_state(SNAPSHOT_LOG_BYTES_MIN, state_bytes));
     const uint64_t entries = scale_by_state(SNAPSHOT_LOG_ENTRIES_MIN, state_bytes);
     return (s->fixed_bytes == 0 && s->log_bytes >= stagger(s, bytes)) ||
-           (s->fixed_entries == 0 && s->log_entries >= stagger(s, entries)) ||
-           (s->apply_us >= stagger(s, REPLAY_US) && s->apply_us >= REPLAY_PER_DUMP * s->dump_us);
+           (s->fixed_entries == 0 && s->log_entries >= stagger(s, entries));
 }

@@ -111,13 +111,12 @@ static struct snapshot_schedule default_schedule(uint64_t state_bytes, uint64_t 
                                       .members = 1};
 }
 
-/* MiB of log until a snapshot is due, when each has so many entries and takes so long to apply. */
-static uint64_t mib_until_due(struct snapshot_schedule s, uint64_t entries, uint64_t apply_us)
+/* MiB of log until a snapshot is due, when each has so many entries. */
+static uint64_t mib_until_due(struct snapshot_schedule s, uint64_t entries)
 {
     while (!snapshot_schedule_is_due(&s) && s.log_bytes < s.map_bytes) {
         s.log_bytes += MIB;
         s.log_entries += entries;
-        s.apply_us += apply_us;
     }
     return s.log_bytes / MIB;
 }
@@ -131,9 +130,8 @@ static void no_automatic_snapshot_comes_before_its_size_in_log(void **state)
             s.rank = rank;
             s.members = 3;
             const uint64_t size = s.snapshot_bytes / MIB, limit = snapshot_schedule_interval_bytes(&s) / MIB;
-            assert_in_range(mib_until_due(s, 10, 0), size, 2 * limit);
-            assert_in_range(mib_until_due(s, 20000, 0), size, 2 * limit);   /* tiny entries */
-            assert_in_range(mib_until_due(s, 10, 100000), size, 2 * limit); /* slow commands */
+            assert_in_range(mib_until_due(s, 10), size, 2 * limit);
+            assert_in_range(mib_until_due(s, 20000), size, 2 * limit);   /* tiny entries */
         }
     }
 }
@@ -142,31 +140,28 @@ static void the_interval_follows_state_settings_and_space(void **state)
 {
     (void)state;
     struct snapshot_schedule s = default_schedule(MIB, 1000);
-    assert_int_equal(mib_until_due(s, 10, 0), 256);
-    assert_int_equal(mib_until_due(s, 10000, 0), 50);
-    assert_int_equal(mib_until_due(s, 10, 100000), 20);
+    assert_int_equal(mib_until_due(s, 10), 256);
+    assert_int_equal(mib_until_due(s, 10000), 50);
     s = default_schedule(8 * GIB, MIB); /* compresses well, but the dump reads it all */
-    assert_int_equal(mib_until_due(s, 10, 0), 2048);
-    assert_in_range(mib_until_due(s, 10000, 0), 400, 401);
-    s.dump_us = 10000000;
-    assert_int_equal(mib_until_due(s, 10, 100000), 300);
+    assert_int_equal(mib_until_due(s, 10), 2048);
+    assert_in_range(mib_until_due(s, 10000), 400, 401);
 
     const struct snapshot_schedule large = default_schedule(8 * GIB, 4 * GIB);
-    assert_int_equal(mib_until_due(large, 10, 0), 4096);
+    assert_int_equal(mib_until_due(large, 10), 4096);
     s = large;
     s.fixed_bytes = 32 * MIB;
-    assert_int_equal(mib_until_due(s, 10, 0), 32);
+    assert_int_equal(mib_until_due(s, 10), 32);
     assert_int_equal(snapshot_schedule_interval_bytes(&s), 32 * MIB);
     s = large;
     s.fixed_entries = 100;
-    assert_int_equal(mib_until_due(s, 10, 0), 10);
+    assert_int_equal(mib_until_due(s, 10), 10);
     s = large;
     s.map_bytes = 16 * GIB;
-    assert_int_equal(mib_until_due(s, 10, 0), 1024);
+    assert_int_equal(mib_until_due(s, 10), 1024);
     assert_int_equal(snapshot_schedule_interval_bytes(&s), GIB);
     s = large;
     s.free_bytes = 9 * GIB; /* the limit stays, or the log would be over it at once */
-    assert_int_equal(mib_until_due(s, 10, 0), 256);
+    assert_int_equal(mib_until_due(s, 10), 256);
     assert_int_equal(snapshot_schedule_interval_bytes(&s), 4 * GIB);
 }
 
@@ -511,15 +506,13 @@ static void a_checkpoint_waits_for_no_more_log_than_a_small_state_unless_a_follo
                                             .free_bytes = UINT64_C(1) << 40,
                                             .state_bytes = UINT64_C(8) << 30,
                                             .log_bytes = SNAPSHOT_LOG_BYTES_MIN,
-                                            .apply_us = 60000000,
                                             .members = 1};
     struct snapshot_schedule s = large;
-    snapshot_schedule_assume_checkpoint(&s, false);
+    snapshot_schedule_assume_checkpoint(&s);
     assert_true(snapshot_schedule_is_due(&s));
     s.log_bytes--;
     assert_false(snapshot_schedule_is_due(&s));
     s = large;
-    snapshot_schedule_assume_checkpoint(&s, true);
     assert_false(snapshot_schedule_is_due(&s));
     s.log_bytes *= 8;
     assert_true(snapshot_schedule_is_due(&s));
