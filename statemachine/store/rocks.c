@@ -22,6 +22,8 @@
 #define DAMAGE_MARK "damaged"
 /* More than an open writes. */
 #define OPEN_BYTES 262144
+/* The memory of a larger batch is not used again. */
+#define KEPT_BATCH_BYTES 2097152
 /* At either number, writers should pause. */
 #define UNFLUSHED_MEMTABLES_MAX 2
 #define LEVEL0_FILES_MAX        24
@@ -340,10 +342,15 @@ void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct valu
 void rocks_write(struct rocks *rocks)
 {
     char *error = NULL;
+    size_t size;
     rocksdb_set_perf_level(rocksdb_disable); /* of this thread, which otherwise counts each comparison */
     rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
     check_error(rocks, "write rows", error);
-    rocksdb_writebatch_destroy(rocks->batch); /* clearing would keep the memory of the largest */
+    (void)rocksdb_writebatch_data(rocks->batch, &size);
+    rocksdb_writebatch_clear(rocks->batch);
+    if (size <= KEPT_BATCH_BYTES)
+        return;
+    rocksdb_writebatch_destroy(rocks->batch); /* clearing keeps its memory */
     rocks->batch = rocksdb_writebatch_create();
 }
 
