@@ -16,6 +16,7 @@
 #define LOOKUP_LOAD_S 10 /* of real sagas, if no other part has left an archive */
 #define ROWS_MAX      64
 #define NO_TARGET     NAN
+#define AVERAGE_RATE  1200 /* up to which the latency has a stricter target */
 
 enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_STATE, PART_HISTORY, PART_EVENTS, PART_NR };
 
@@ -115,13 +116,14 @@ static double find_p99_ms(const struct histogram *h)
 
 static void add_latency_rows(const struct steady_run *run)
 {
+    const bool average = table.options.rate <= AVERAGE_RATE;
     const struct steady_load *load = run->load;
     const double first = find_p99_ms(&load->tenths[0]), last = find_p99_ms(&load->tenths[STEADY_TENTHS - 1]);
     add_row("latency, p50", (double)histogram_at(&load->all, 0.5) / 1e6, "ms", NO_TARGET);
-    add_row("latency, p99", find_p99_ms(&load->all), "ms", 100);
+    add_row("latency, p99", find_p99_ms(&load->all), "ms", average && !run->archive ? 50 : 100);
     add_row("  in the first tenth", first, "ms", NO_TARGET);
     add_row("  in the last tenth", last, "ms", NO_TARGET);
-    add_row("  last tenth against first", last / first, "times", 1.2);
+    add_row("  last tenth against first", last / first, "times", average ? 1.2 : NO_TARGET);
     add_row("latency, longest", (double)load->all.max / 1e6, "ms", NO_TARGET);
     add_row("requests repeated", (double)load->retries, "", NO_TARGET);
     add_row("elections", run->samples[run->samples_n - 1].term - run->samples[0].term, "", NO_TARGET);
@@ -253,6 +255,13 @@ static void add_rate_rows(const char *what, struct steady_rate rate)
     add_row("  memory without mapped files, peak", rate.memory_bytes / 1e6, "MB", 400);
 }
 
+static void add_written_rows(struct steady_written from, struct steady_written to, double sagas)
+{
+    const double bytes = to.bytes - from.bytes, log_bytes = to.log_bytes - from.log_bytes;
+    add_row("per saga and node: written, with the log", bytes / sagas, "bytes", NO_TARGET);
+    add_row("  for the state and snapshots", (bytes - log_bytes) / sagas, "bytes", 6000);
+}
+
 static void measure_history(const struct bench_options *o)
 {
     struct steady_history h;
@@ -260,8 +269,8 @@ static void measure_history(const struct bench_options *o)
     add_rate_rows("closed loop on an empty state", h.empty);
     add_rate_rows("closed loop while it fills", h.filling);
     add_row("sagas stored", h.stored, "", NO_TARGET);
-    add_row("  each: files of the state", h.file_bytes / h.stored, "bytes", NO_TARGET);
-    add_row("  each: written by a node, with the log", h.written_bytes / h.stored, "bytes", NO_TARGET);
+    add_row("  each: files of the state", h.file_bytes / h.stored, "bytes", 1600);
+    add_written_rows((struct steady_written){0, 0}, h.written, h.stored);
     add_row("SIGKILL of all nodes to the next write", h.restart_s, "s", 2);
     add_rate_rows("closed loop then, with a cold page cache", h.cold);
     add_rate_rows("closed loop on an empty state again", h.empty_again);
@@ -281,12 +290,11 @@ static void measure_state(const struct bench_options *o)
     add_row("no archive: sagas acknowledged", (double)run.load->acknowledged, "", NO_TARGET);
     add_row("rate achieved", sagas / (last->at_s - first->at_s), "/s", NO_TARGET);
     add_latency_rows(&run);
-    add_row("per saga and node: written, with the log", (last->written_bytes - first->written_bytes) / sagas,
-            "bytes", NO_TARGET);
+    add_written_rows(first->written, last->written, sagas);
     add_row("  the log's entries alone", (last->log_bytes - first->log_bytes) / sagas, "bytes", NO_TARGET);
     add_row("per saga: leader CPU", (last->leader_us - first->leader_us) / sagas, "us", NO_TARGET);
     add_row("  follower CPU", (last->follower_us - first->follower_us) / sagas, "us", NO_TARGET);
-    add_row("per stored saga: files of the state", last->state_file_bytes / last->stored, "bytes", NO_TARGET);
+    add_row("per stored saga: files of the state", last->state_file_bytes / last->stored, "bytes", 1600);
     add_row("memory without mapped files, peak", FIND_PEAK(&run, anonymous_bytes, 0, INFINITY) / 1e6, "MB",
             400);
     steady_run_free(&run);

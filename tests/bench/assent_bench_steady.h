@@ -63,13 +63,19 @@ void steady_archive_look_up(struct bench_cluster *c, uint64_t total, bool by_key
 
 /* ---- a run at a constant rate ---- */
 
+/* What the average node has written, as the kernel counts it; NAN: it does not. */
+struct steady_written {
+    double bytes, log_bytes; /* all; of it by the threads of the Raft log */
+};
+struct steady_written steady_read_written(const struct bench_cluster *c);
+
 struct steady_sample {
     double at_s, acknowledged, stored, lag_s;
     double log_bytes, state_bytes, state_file_bytes; /* of the first leader */
     double anonymous_bytes, mapped_bytes;            /* the most of any node */
     double leader_us, follower_us, postgresql_us;
     double term;
-    double written_bytes; /* by the average node, as the kernel counts them; NAN: it does not */
+    struct steady_written written;
 };
 
 struct steady_run {
@@ -90,9 +96,6 @@ void steady_run_free(struct steady_run *run);
 /* Print a line of progress to standard error. */
 void steady_report_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* What the average node has written, as the kernel counts it; NAN: it does not. */
-double steady_read_written_bytes(const struct bench_cluster *c);
-
 /* ---- closed loops ---- */
 
 struct steady_rate {
@@ -105,7 +108,8 @@ struct steady_rate steady_measure_events(const struct bench_options *o);
  * second empty cluster shows how much the machine's speed has drifted meanwhile. */
 struct steady_history {
     struct steady_rate empty, filling, cold, empty_again;
-    double stored, file_bytes, written_bytes, restart_s;
+    struct steady_written written;
+    double stored, file_bytes, restart_s;
 };
 void steady_measure_history(const struct bench_options *o, struct steady_history *out);
 

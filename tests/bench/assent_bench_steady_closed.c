@@ -117,7 +117,7 @@ void steady_measure_history(const struct bench_options *o, struct steady_history
     out->filling = run_closed_loop(c, &load, INFINITY);
     out->stored = (double)load.first;
     out->file_bytes = bench_find_metric(bench_fetch_metrics(find_leader_address(c)), "assent_state_bytes");
-    out->written_bytes = steady_read_written_bytes(c);
+    out->written = steady_read_written(c);
     out->restart_s = restart_all_nodes(c);
     (void)nftw(c->cluster.dir, evict_file, 8, FTW_PHYS);
     load.count = COUNT_MAX;

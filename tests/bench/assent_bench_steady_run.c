@@ -1,6 +1,7 @@
 /* One run of `assent-bench steady`: a cluster under a constant load, sampled every second. */
 #include "assent_bench_steady.h"
 
+#include <glob.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdarg.h>
@@ -23,28 +24,55 @@ void steady_report_progress(const char *format, ...)
     va_end(args);
 }
 
-static double read_written_bytes(pid_t pid)
+/* The rest of the line of DIR/FILE that begins with `start`; NULL: there is none.  Valid until the next call. */
+static const char *read_line(const char *dir, const char *file, const char *start)
 {
-    static const char name[] = "write_bytes:";
-    char path[64], line[128];
-    double bytes = NAN;
-    snprintf(path, sizeof path, "/proc/%d/io", (int)pid);
+    static char line[128];
+    char path[96];
+    const char *rest = NULL;
+    snprintf(path, sizeof path, "%s/%s", dir, file);
     FILE *f = fopen(path, "re");
     if (f == NULL)
-        return NAN;
-    while (fgets(line, sizeof line, f) != NULL)
-        if (strncmp(line, name, sizeof name - 1) == 0)
-            bytes = strtod(line + sizeof name - 1, NULL);
+        return NULL;
+    while (rest == NULL && fgets(line, sizeof line, f) != NULL)
+        if (strncmp(line, start, strlen(start)) == 0)
+            rest = line + strlen(start);
     fclose(f);
+    return rest;
+}
+
+/* `dir` is that of a process or a thread in /proc. */
+static double read_written_bytes(const char *dir)
+{
+    const char *number = read_line(dir, "io", "write_bytes:");
+    return number != NULL ? strtod(number, NULL) : NAN;
+}
+
+static double read_log_written_bytes(pid_t pid)
+{
+    char pattern[40];
+    glob_t threads;
+    double bytes = 0;
+    snprintf(pattern, sizeof pattern, "/proc/%d/task/*", (int)pid);
+    if (glob(pattern, 0, NULL, &threads) != 0)
+        return NAN;
+    for (char **dir = threads.gl_pathv; *dir != NULL; dir++)
+        if (read_line(*dir, "comm", "log-writer") != NULL || read_line(*dir, "comm", "log-mover") != NULL)
+            bytes += read_written_bytes(*dir);
+    globfree(&threads);
     return bytes;
 }
 
-double steady_read_written_bytes(const struct bench_cluster *c)
+struct steady_written steady_read_written(const struct bench_cluster *c)
 {
-    double bytes = 0;
-    for (int i = 0; i < BENCH_NODES; i++)
-        bytes += read_written_bytes(c->cluster.nodes[i].pid) / BENCH_NODES;
-    return bytes;
+    struct steady_written written = {0, 0};
+    for (int i = 0; i < BENCH_NODES; i++) {
+        char dir[24];
+        snprintf(dir, sizeof dir, "/proc/%d", (int)c->cluster.nodes[i].pid);
+        written.log_bytes += read_log_written_bytes(c->cluster.nodes[i].pid) / BENCH_NODES;
+        written.bytes += read_written_bytes(dir) / BENCH_NODES;
+    }
+    return written;
 }
 
 static struct steady_sample take_sample(struct bench_cluster *c, int leader, const struct steady_run *run)
@@ -56,7 +84,7 @@ static struct steady_sample take_sample(struct bench_cluster *c, int leader, con
                               .state_bytes = bench_find_metric(page, "assent_state_used_bytes"),
                               .state_file_bytes = bench_find_metric(page, "assent_state_bytes"),
                               .term = bench_find_metric(page, "assent_raft_term"),
-                              .written_bytes = steady_read_written_bytes(c)};
+                              .written = steady_read_written(c)};
     for (int i = 0; i < BENCH_NODES; i++) {
         uint64_t anonymous;
         const uint64_t resident = cluster_resident(c, i, &anonymous);
