@@ -194,6 +194,7 @@ static void kill_at(const char *point, const char *xid)
         fail_msg("%s: %s was never called", xid, point);
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
+    actor_abandon_held();
     cluster_kill(leader);
     actor_release();
 }

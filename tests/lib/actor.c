@@ -110,14 +110,20 @@ static const struct actor_rule *rule_of(struct actor_call *c)
     return NULL;
 }
 
+static void abandon_held(void)
+{
+    if (!a.held || a.open || a.abandoned)
+        return;
+    a.abandoned = true;
+    a.calls[a.held_call].at_a_time--;
+}
+
 /* A caller that was replaced has hung up, or died: its call is not under way any more. */
 static void look_after_held(void)
 {
     struct pollfd p = {a.held_fd, POLLRDHUP, 0};
-    if (!a.held || a.open || a.abandoned || poll(&p, 1, 0) <= 0)
-        return;
-    a.abandoned = true;
-    a.calls[a.held_call].at_a_time--;
+    if (a.held && poll(&p, 1, 0) > 0)
+        abandon_held();
 }
 
 /* With the lock.  True: the call is still under way. */
@@ -260,6 +266,13 @@ bool actor_wait_held(long patience_ms)
     bool held = a.held;
     pthread_mutex_unlock(&a.lock);
     return held;
+}
+
+void actor_abandon_held(void)
+{
+    pthread_mutex_lock(&a.lock);
+    abandon_held();
+    pthread_mutex_unlock(&a.lock);
 }
 
 void actor_release(void)

@@ -51,6 +51,9 @@ void actor_scene(const char *xid, const char *hold, const struct actor_rule *rul
                  void (*react)(const char *call, const char *xid));
 /* Wait until the held call has come; false after `patience_ms`. */
 bool actor_wait_held(long patience_ms);
+/* The caller of the held call is about to be killed.  Its peers may notice that before this connection is
+ * closed, and repeat the call at once. */
+void actor_abandon_held(void);
 void actor_release(void);
 /* Wait until so many calls of the scene came; false after `patience_ms`. */
 bool actor_wait_calls(const char *call, uint32_t n, long patience_ms);
