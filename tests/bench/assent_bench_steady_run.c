@@ -24,7 +24,7 @@ void steady_report_progress(const char *format, ...)
     va_end(args);
 }
 
-/* The rest of the line of DIR/FILE that begins with `start`; NULL: there is none.  Valid until the next call. */
+/* The rest of the line of DIR/FILE that begins with `start`, or NULL.  Valid until the next call. */
 static const char *read_line(const char *dir, const char *file, const char *start)
 {
     static char line[128];

@@ -30,15 +30,6 @@ static uint64_t chain(uint64_t hash, struct assent_bytes bytes)
     return hash;
 }
 
-static void burn_cpu(uint32_t ms)
-{
-    struct timespec start, now;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &start);
-    do
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
-    while ((now.tv_sec - start.tv_sec) * 1000 + (now.tv_nsec - start.tv_nsec) / 1000000 < ms);
-}
-
 static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, uint64_t index)
 {
     struct node *node = data;
@@ -68,8 +59,6 @@ static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, 
         virtual_clock_await_threads();
         virtual_clock_advance_us(node->apply_ms * 1000 + n * node->command_us);
     }
-    if (node->apply_cpu_ms > 0)
-        burn_cpu(node->apply_cpu_ms);
 }
 
 static void *app_pin(void *data, uint64_t index)

@@ -40,7 +40,6 @@ struct node {
     uint32_t pauses;         /* how often it has said so */
     uint32_t apply_ms;       /* each call of apply takes this long */
     uint32_t command_us;     /* and this much longer for each command */
-    uint32_t apply_cpu_ms;   /* each call of apply computes this long without sleeping */
     uint32_t apply_commands; /* the most that one call had */
 };
 

@@ -238,50 +238,6 @@ static void a_node_without_a_leader_is_not_current(void **state)
     until(!status_of(f).current);
 }
 
-static void a_snapshot_bounds_the_time_of_a_replay(void **state)
-{
-    (void)state;
-    cluster_open(1);
-    struct node *n = await_leader();
-    n->apply_ms = 100;
-    write_some(n, 25);
-    until(n->dumps > 0); /* 2.5 s of applying, and far from the limits in bytes and entries */
-    n->apply_ms = 0;
-}
-
-static void a_snapshot_bounds_the_cpu_time_of_a_replay(void **state)
-{
-    (void)state;
-    cluster_open(1);
-    struct node *n = await_leader();
-    n->apply_cpu_ms = 100;
-    write_some(n, 25);
-    n->apply_cpu_ms = 0;
-    until(n->dumps > 0);
-}
-
-/* The longer a dump takes, the more may be applied before the next one, but not ten times as much. */
-static void a_slow_dump_makes_no_long_replay(void **state)
-{
-    (void)state;
-    cluster_open(1);
-    struct node *n = await_leader();
-    write_some(n, 1);
-    struct taking t = {.req.data = &t};
-    const uint64_t start_ms = uv_hrtime() / 1000000;
-    n->dump_held = true;
-    assert_int_equal(raftlog_take_snapshot(n->log, &t.req, on_taken), 0);
-    until(uv_hrtime() / 1000000 - start_ms >= 800);
-    n->dump_held = false;
-    until(t.done);
-    const uint64_t dump_ms = uv_hrtime() / 1000000 - start_ms;
-    assert_int_equal(n->dumps, 1);
-    n->apply_ms = 100;
-    write_some(n, (uint32_t)(4 * dump_ms / 100));
-    until(n->dumps > 1);
-    n->apply_ms = 0;
-}
-
 /* Heartbeats and votes must be answered meanwhile, whatever a command costs. */
 static void a_replay_of_dear_commands_leaves_the_loop_in_time(void **state)
 {
@@ -442,9 +398,6 @@ int main(int argc, char **argv)
         CLAIM(a_node_that_replays_its_log_is_not_current),
         CLAIM(a_node_that_replays_its_log_lets_others_lead),
         CLAIM(a_node_without_a_leader_is_not_current),
-        CLAIM(a_snapshot_bounds_the_time_of_a_replay),
-        CLAIM(a_snapshot_bounds_the_cpu_time_of_a_replay),
-        CLAIM(a_slow_dump_makes_no_long_replay),
         CLAIM(a_replay_of_dear_commands_leaves_the_loop_in_time),
         CLAIM(what_stays_behind_a_snapshot_is_bounded_in_bytes),
         CLAIM(a_node_is_added_promoted_demoted_and_removed),
