@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "patience.h"
 #include "statemachine/store/store_private.h"
 #include "store_case.h"
 
@@ -66,6 +67,18 @@ static void a_clean_stop_keeps_everything_and_a_crash_what_was_flushed(void **st
     reopen(false, STORE_FOUND_WHOLE);
     assert_int_equal(applied_index(), 5);
     assert_true(image_of(store) == expected);
+}
+
+/* Such changes fill no memtable, so only their number bounds what a start after a crash replays. */
+static void many_changes_to_the_same_rows_are_flushed(void **state)
+{
+    (void)state;
+    const uint64_t flushed_bytes = rocks_measure_files(store->rocks);
+    for (uint64_t index = 1; index <= 6000; index++)
+        fill(store, index, 100, 8);
+    wait_until(rocks_measure_files(store->rocks) > flushed_bytes);
+    reopen(false, STORE_FOUND_WHOLE);
+    assert_in_range(applied_index(), 4000, 6000);
 }
 
 static void a_flipped_bit_costs_the_kept_state(void **state)
@@ -242,6 +255,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         STORE_CASE(a_clean_stop_keeps_everything_and_a_crash_what_was_flushed),
+        STORE_CASE(many_changes_to_the_same_rows_are_flushed),
         STORE_CASE(a_flipped_bit_costs_the_kept_state),
         STORE_CASE(damage_that_a_read_finds_ends_the_process_and_the_next_start_has_none),
         STORE_CASE(a_live_row_that_changed_by_itself_is_never_read),
