@@ -132,6 +132,7 @@ static rocksdb_options_t *create_options(uint64_t memory_bytes, char **error)
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_cache_t *cache = rocksdb_cache_create_lru(memory_bytes / 2);
     rocksdb_block_based_options_set_block_cache(table, cache);
+    rocksdb_block_based_options_set_block_size(table, 8192);
     rocksdb_block_based_options_set_format_version(table, 5); /* the newest that RocksDB 7.8 reads */
     rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(10));
     rocksdb_block_based_options_set_index_type(table,

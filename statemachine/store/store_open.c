@@ -20,7 +20,11 @@
 /* Shares of the memory option, as divisors.  RocksDB takes the rest. */
 #define CLEAN_SHARE 128  /* unchanged entries of the cache */
 #define BATCH_SHARE 1024 /* changed ones, until they are written: the event loop does that in one piece */
+#define BUSY_SHARE  64   /* the same if they come from fewer than BATCH_COMMITS_MIN commits */
 #define HELD_SHARE  16   /* the same while a checkpoint is taken */
+/* A transaction changes its rows in a few successive commits, however large load makes these.  A batch that
+ * spans many more writes most rows once. */
+#define BATCH_COMMITS_MIN 32
 /* A state above this share is large: its snapshots are checkpoints. */
 #define LARGE_SHARE 4
 /* Less wasted disk space than this share is not worth a compaction. */
@@ -53,6 +57,7 @@ void store_write_batch(struct store *s)
     live_commit(s->live);
     s->unsettled = false;
     s->changes_settled = s->changes;
+    s->commits_unsettled = 0;
     if (s->changes - s->changes_flushed >= FLUSH_CHANGES_MAX) {
         s->changes_flushed = s->changes;
         rocks_start_flush(s->rocks);
@@ -60,14 +65,14 @@ void store_write_batch(struct store *s)
     s->behind = rocks_is_behind(s->rocks);
 }
 
-static bool is_batch_full(const struct store *s)
+static bool exceeds_share(const struct store *s, unsigned share)
 {
-    return cache_measure_changes(s->history.cache) >= s->memory_bytes / BATCH_SHARE;
+    return cache_measure_changes(s->history.cache) >= s->memory_bytes / share;
 }
 
 void store_write_partial_batch(struct store *s)
 {
-    if (!is_batch_full(s))
+    if (!exceeds_share(s, BATCH_SHARE))
         return;
     cache_write_back(s->history.cache);
     live_commit(s->live);
@@ -80,7 +85,8 @@ void store_commit(struct store_txn *txn)
     struct store *s = txn->store;
     assert(txn->write && s->writing);
     s->writing = false;
-    if (!s->held && (is_batch_full(s) || s->changes - s->changes_settled >= BATCH_CHANGES_MAX))
+    const unsigned share = ++s->commits_unsettled < BATCH_COMMITS_MIN ? BUSY_SHARE : BATCH_SHARE;
+    if (!s->held && (exceeds_share(s, share) || s->changes - s->changes_settled >= BATCH_CHANGES_MAX))
         store_settle(s);
 }
 
@@ -88,7 +94,7 @@ bool store_is_behind(struct store *s)
 {
     if (s->behind)
         s->behind = rocks_is_behind(s->rocks);
-    return s->behind || (s->held && cache_measure_changes(s->history.cache) >= s->memory_bytes / HELD_SHARE);
+    return s->behind || (s->held && exceeds_share(s, HELD_SHARE));
 }
 
 int store_sync(struct store *s)

@@ -41,6 +41,7 @@ struct store {
     bool writing;          /* between store_begin() and store_commit() */
     bool unsettled;        /* a transaction has begun since the last batch */
     uint64_t changes, changes_settled, changes_flushed;
+    uint64_t commits_unsettled;
     bool behind;          /* as RocksDB said last */
     atomic_bool held;     /* a checkpoint is being taken, so no batch may be written */
     uint32_t compactions; /* still to be started, to free the space of deleted rows */

@@ -81,6 +81,18 @@ static void many_changes_to_the_same_rows_are_flushed(void **state)
     assert_in_range(applied_index(), 4000, 6000);
 }
 
+/* With the default memory, a batch is due at 256 KiB and may grow to 4 MiB. */
+static void a_batch_spans_many_commits_unless_they_are_very_large(void **state)
+{
+    (void)state;
+    for (uint64_t index = 1; index <= 32; index++) {
+        fill(store, index, 1000, 1000);
+        assert_int_equal(store->unsettled, index < 32);
+    }
+    fill(store, 33, 5000, 1000);
+    assert_false(store->unsettled);
+}
+
 static void a_flipped_bit_costs_the_kept_state(void **state)
 {
     (void)state;
@@ -256,6 +268,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         STORE_CASE(a_clean_stop_keeps_everything_and_a_crash_what_was_flushed),
         STORE_CASE(many_changes_to_the_same_rows_are_flushed),
+        STORE_CASE(a_batch_spans_many_commits_unless_they_are_very_large),
         STORE_CASE(a_flipped_bit_costs_the_kept_state),
         STORE_CASE(damage_that_a_read_finds_ends_the_process_and_the_next_start_has_none),
         STORE_CASE(a_live_row_that_changed_by_itself_is_never_read),
