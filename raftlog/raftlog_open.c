@@ -217,6 +217,18 @@ static int identify(struct raftlog *log, char *err, size_t err_size)
     return 0;
 }
 
+/* Without its log, a sole member would start a new, empty cluster.  Any other one asks its peers first. */
+static int check_log_presence(struct raftlog *log, char *err, size_t err_size)
+{
+    const struct raftlog_config *c = &log->config;
+    const bool alone = !c->join && c->servers_n == 1;
+    if (!disk_state(log->disk)->pristine ||
+        (c->applied == 0 && !(alone && snapshot_dir_has_snapshot(&log->snapshots.dir))))
+        return 0;
+    return complain(err, err_size, ASSENT_CORRUPT, "%s has a %s, but its log is missing. " DISK_REMEDY,
+                    log->dir, c->applied > 0 ? "state" : "snapshot");
+}
+
 /* An empty directory may stand for a lost one; this is on record before it gets a log.  A directory of an
  * older release, or of a restored cluster, is trusted. */
 static int prepare_volume(struct raftlog *log, char *err, size_t err_size)
@@ -259,17 +271,14 @@ static int restore_newest(struct raftlog *log, char *err, size_t err_size)
     /* The application verifies a checkpoint. */
     int rv = snapshot.size > 0 ? snapshot_checksum(snapshot.path, true, &crc, &size) : 0;
     if (rv != 0 || crc != s->newest.m.crc || size != s->newest.m.size) {
-        return complain(err, err_size, ASSENT_CORRUPT,
-                        "snapshot %s is %s; wipe this node and add it to the cluster as a new one",
-                        snapshot.path,
+        return complain(err, err_size, ASSENT_CORRUPT, "snapshot %s is %s. " DISK_REMEDY, snapshot.path,
                         rv != 0 ? "missing or unreadable" : "damaged (its checksum does not match)");
     }
     rv = log->app.restore(log->app.data, &snapshot);
     if (rv != 0) {
-        return complain(
-            err, err_size, ASSENT_CORRUPT,
-            "snapshot %s could not be restored (%s); wipe this node and add it to the cluster as a new one",
-            snapshot.path, assent_error_name(rv));
+        return complain(err, err_size, ASSENT_CORRUPT, "snapshot %s could not be restored (%s). %s",
+                        snapshot.path, assent_error_name(rv),
+                        rv == ASSENT_UNSUPPORTED ? "Use the version of assent that wrote it" : DISK_REMEDY);
     }
     log->applied_index = s->newest.m.index;
     return 0;
@@ -344,7 +353,7 @@ static int start_core(struct raftlog *log, char *err, size_t err_size)
     if (rv == 0 && log->applied_index > (last > base ? last : base)) {
         rv = complain(err, err_size, ASSENT_CORRUPT,
                       "the application has applied entry %" PRIu64 ", but the log ends at %" PRIu64
-                      ": remove the application's state (it is rebuilt from snapshot and log)",
+                      ": the log has lost entries. " DISK_REMEDY,
                       log->applied_index, last);
     }
     if (rv == 0) {
@@ -410,7 +419,11 @@ static int open_disk(struct raftlog *log, char *err, size_t err_size)
         log_event(log, 2, "journal_record_discarded", "last_index=%llu reason=\"%s\"",
                   (unsigned long long)disk_state(log->disk)->last_index,
                   "the last record of the journal is invalid: a torn write, or corruption");
-    rv = prepare_volume(log, err, err_size);
+    rv = snapshot_dir_open(&log->snapshots.dir, log->dir, err, err_size);
+    if (rv == 0)
+        rv = check_log_presence(log, err, err_size);
+    if (rv == 0)
+        rv = prepare_volume(log, err, err_size);
     if (rv == 0)
         rv = identify(log, err, err_size);
     log->config.servers = NULL; /* the caller's; from here on the log knows */
@@ -418,7 +431,6 @@ static int open_disk(struct raftlog *log, char *err, size_t err_size)
         log->cluster_id = disk_state(log->disk)->cluster_id;
         log->incarnation = disk_state(log->disk)->incarnation;
         log_cluster_known(log);
-        rv = snapshot_dir_open(&log->snapshots.dir, log->dir, err, err_size);
     }
     return rv;
 }

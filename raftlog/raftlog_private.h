@@ -354,6 +354,8 @@ void snapshot_describe(const struct raftlog *log, const struct snapshot_manifest
 /* raftlog_transfer.c */
 /* The file of the newest snapshot is corrupt or missing, so another snapshot is due. */
 bool snapshots_need_replacement(const struct raftlog *log);
+/* Have the newest snapshot replaced if its file is gone. */
+void snapshots_check_presence(struct raftlog *log);
 void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_manifest *m);
 void snapshots_serve(struct raftlog *log, const struct message *m);
 void snapshots_chunk(struct raftlog *log, const struct message *m);

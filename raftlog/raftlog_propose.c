@@ -515,7 +515,7 @@ uint32_t apply_some(struct raftlog *log, struct entry *const *entries, uint32_t 
         if (e->type == ENTRY_COMMAND && !batch_decode(e, &b)) {
             log_break(log,
                       "entry %llu is committed but is not a batch of commands; this node's log is damaged or "
-                      "of a newer version: wipe the node and add it as a new one",
+                      "of a newer version. " DISK_REMEDY,
                       (unsigned long long)e->index);
             break;
         }

@@ -472,10 +472,8 @@ static void restore_done(uv_work_t *work, int cancelled)
     free(r);
     s->restoring = false;
     if (!log->stopped && status != 0) {
-        log_break(
-            log,
-            "the snapshot at index %llu could not be restored (%s): wipe this node and add it as a new one",
-            (unsigned long long)s->installing.m.index, assent_error_name(status));
+        log_break(log, "the snapshot at index %llu could not be restored (%s). " DISK_REMEDY,
+                  (unsigned long long)s->installing.m.index, assent_error_name(status));
     } else if (!log->stopped) {
         remember_previous(log);
         own_manifest_clear(&s->newest);
@@ -573,6 +571,7 @@ void snapshots_housekeeping(struct raftlog *log, uint64_t now_ms)
         clean_begin(log);
     }
     snapshots_measure_state(log);
+    snapshots_check_presence(log);
     snapshots_retry_pull(log, now_ms);
 }
 

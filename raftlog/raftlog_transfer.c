@@ -3,7 +3,9 @@
  *   pulling     offer (core_io.stage) -> PULL / CHUNK until complete -> verify, publish
  *               (worker) -> core_staged() */
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "raftlog/raftlog_private.h"
 
@@ -226,6 +228,16 @@ static void verify_newest(struct raftlog *log)
     assert(rv == 0);
     log->jobs++;
     s->verifying = true;
+}
+
+void snapshots_check_presence(struct raftlog *log)
+{
+    struct raftlog_snapshot newest;
+    if (!log->snapshots.newest.present)
+        return;
+    snapshot_describe(log, &log->snapshots.newest.m, &newest);
+    if (access(newest.path, F_OK) != 0 && errno == ENOENT)
+        verify_newest(log);
 }
 
 /* ---- serving ---- */

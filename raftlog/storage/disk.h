@@ -26,6 +26,11 @@ struct disk;
 #define DISK_FORMAT            2 /* feature level 2 */
 #define DISK_FORMAT_CHECKPOINT 3 /* a snapshot record may name a checkpoint */
 
+/* The end of every error about lost or damaged data.  A sole member must not be told to remove anything. */
+#define DISK_REMEDY                                                                                          \
+    "If other members have the data, empty this node's directory and start it with join. Otherwise keep "    \
+    "the directory, and run 'assentd restore' on a backup or on one of its snapshots"
+
 struct disk_config {
     const char *dir;    /* data directory; the environment is `dir`/log */
     uint64_t map_bytes; /* size of LMDB's map; it costs address space, not disk; 0: 1 TiB */
@@ -67,7 +72,7 @@ int disk_open(struct disk **disk, const struct disk_config *config, char *err, s
 const struct disk_state *disk_state(const struct disk *disk);
 
 /* Read every entry in order, verify its checksum and contiguity; gives a new reference per
- * entry to `cb`.  CORRUPT names the index and says: wipe this node and re-admit it; then the
+ * entry to `cb`.  CORRUPT names the index and ends with DISK_REMEDY; then the
  * handle can only be closed.  Nothing is truncated.  A non-zero return of `cb` ends the load
  * and is returned; NULL only verifies. */
 int disk_load(struct disk *disk, int (*cb)(void *data, struct entry *entry), void *data, char *err,

@@ -354,6 +354,14 @@ static void remove_part(const struct snapshot_dir *dir, const struct file *file)
     close(fd);
 }
 
+bool snapshot_dir_has_snapshot(const struct snapshot_dir *dir)
+{
+    size_t images, checkpoints;
+    free(list_files(dir, "snap", &images));
+    free(list_files(dir, "checkpoint", &checkpoints));
+    return images + checkpoints > 0;
+}
+
 void snapshot_remove_older(const struct snapshot_dir *dir, const char *suffix, uint64_t index,
                            uint64_t pinned_index, const bool *hurry)
 {

@@ -21,6 +21,7 @@ struct snapshot_dir {
 
 /* Make the folder, remove `.tmp` files. */
 int snapshot_dir_open(struct snapshot_dir *dir, const char *data_dir, char *err, size_t err_size);
+bool snapshot_dir_has_snapshot(const struct snapshot_dir *dir);
 /* Name of a snapshot's file; `suffix` is "snap", "part" or "tmp" (a leading dot is allowed).
  * `out` must hold it: sizeof dir->path + 64 bytes do. */
 void snapshot_path(const struct snapshot_dir *dir, uint64_t index, uint64_t term, const char *suffix,

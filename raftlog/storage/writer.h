@@ -155,9 +155,7 @@ int writer_wait(struct disk *disk, struct op *op);
 /* Read the records about data directories into the state.  On failure `*name` is the record. */
 int disk_read_volume(struct disk *disk, struct MDB_txn *txn, const char **name);
 /* The words that end every sentence about damage. */
-#define DISK_READMIT                                                                                         \
-    "Nothing was changed. Do not restart this node with this data: remove it from the cluster, wipe its "    \
-    "directory and add it as a new non-voter with a new id; it then fetches everything from the others"
+#define DISK_READMIT "Nothing was changed. " DISK_REMEDY
 
 /* Write a sentence into `err`; returns `error`. */
 __attribute__((format(printf, 4, 5))) int disk_refuse(int error, char *err, size_t err_size,

@@ -34,6 +34,13 @@ static size_t find_files(const struct cluster_node *node, const char *pattern, c
     return n;
 }
 
+static void remove_files(const struct cluster_node *node, const char *pattern)
+{
+    char path[PATH_BYTES];
+    assert_int_equal(find_files(node, pattern, path), 1);
+    assert_int_equal(directory_remove(path), 0);
+}
+
 static bool has_only_a_checkpoint(const struct cluster_node *node)
 {
     char path[PATH_BYTES];
@@ -101,11 +108,9 @@ static void lead_from(const struct cluster_node *node)
 
 static void a_lost_state_is_rebuilt_from_the_checkpoint(void **state)
 {
-    char path[PATH_BYTES];
     (void)state;
     struct cluster_node *node = stop_follower();
-    assert_int_equal(find_files(node, "state", path), 1);
-    assert_int_equal(directory_remove(path), 0);
+    remove_files(node, "state");
     cluster_start(&c, node);
     assert_true(cluster_log_gets(node, "snapshot_restored"));
     lead_from(node);
@@ -150,19 +155,68 @@ static void a_damaged_checkpoint_is_refused_and_a_peer_replaces_it(void **state)
     passed = true;
 }
 
-static void expect_restorable(const char *file)
+/* Until then the state would be the only copy. */
+static void a_deleted_checkpoint_is_replaced_at_once(void **state)
+{
+    char path[PATH_BYTES];
+    (void)state;
+    struct cluster_node *node = stop_follower();
+    while (find_files(node, "snapshots/*", path) > 0)
+        assert_int_equal(directory_remove(path), 0);
+    cluster_start(&c, node);
+    assert_true(cluster_log_gets(node, "snapshot_damaged"));
+    wait_until(cluster_metric(node, "assent_raft_snapshots_taken_total") > 0);
+    assert_int_equal(cluster_stop(node), 0);
+    remove_files(node, "state");
+    cluster_start(&c, node);
+    lead_from(node);
+    assert_false(cluster_log_has(node, "snapshot_installed"));
+    expect_rows(&c);
+    passed = true;
+}
+
+static void start_restored(struct cluster *other, const char *file)
 {
     char said[CLUSTER_SAID_BYTES], members[40];
-    struct cluster other;
-    cluster_init(&other, 1, NULL);
-    snprintf(members, sizeof members, "1=127.0.0.1:%u", other.nodes[0].raft);
-    if (cluster_hear(&c, said, "node/assentd", "restore", file, "--id", "1", "--data", other.nodes[0].dir,
+    cluster_init(other, 1, NULL);
+    snprintf(members, sizeof members, "1=127.0.0.1:%u", other->nodes[0].raft);
+    if (cluster_hear(&c, said, "node/assentd", "restore", file, "--id", "1", "--data", other->nodes[0].dir,
                      "--cluster", members, NULL) != 0)
         fail_msg("%s", said);
-    cluster_start_all(&other);
-    assert_non_null(cluster_leader(&other));
+    cluster_start_all(other);
+    assert_non_null(cluster_leader(other));
+}
+
+static void expect_restorable(const char *file)
+{
+    struct cluster other;
+    start_restored(&other, file);
     expect_rows(&other);
     cluster_close(&other, false);
+}
+
+static void a_sole_member_that_lost_its_log_does_not_start_empty(void **state)
+{
+    static const char *const losses[][2] = {{"log", "has a state, but its log is missing"},
+                                            {"state", "has a snapshot, but its log is missing"}};
+    char path[PATH_BYTES];
+    struct cluster sole;
+    (void)state;
+    assert_true(find_files(stop_follower(), "snapshots/*.checkpoint", path) > 0);
+    start_restored(&sole, path);
+    struct cluster_node *node = &sole.nodes[0];
+    assert_int_equal(cluster_stop(node), 0);
+    for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
+        remove_files(node, losses[i][0]);
+        cluster_start(&sole, node);
+        assert_int_equal(cluster_wait_exit(node), EXIT_BROKEN);
+        assert_true(cluster_log_has(node, losses[i][1]));
+    }
+    assert_true(cluster_log_has(node, "run 'assentd restore'"));
+    assert_int_equal(find_files(node, "snapshots/*.snap", path), 1);
+    expect_restorable(path);
+    cluster_close(&sole, false);
+    passed = true;
 }
 
 static void a_backup_and_the_checkpoint_of_a_lost_node_are_restored(void **state)
@@ -187,6 +241,8 @@ int main(void)
         CASE(a_lost_state_is_rebuilt_from_the_checkpoint),
         CASE(a_follower_that_is_far_behind_gets_an_image),
         CASE(a_damaged_checkpoint_is_refused_and_a_peer_replaces_it),
+        CASE(a_deleted_checkpoint_is_replaced_at_once),
+        CASE(a_sole_member_that_lost_its_log_does_not_start_empty),
         CASE(a_backup_and_the_checkpoint_of_a_lost_node_are_restored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -138,8 +138,7 @@ static void load_is_refused(struct fixture *f, const char *names)
     struct disk *disk = fixture_open(f);
     int n = 0;
     assert_int_equal(disk_load(disk, count_entries, &n, f->err, sizeof f->err), ASSENT_CORRUPT);
-    if (strstr(f->err, names) == NULL || strstr(f->err, "wipe") == NULL ||
-        strstr(f->err, "non-voter") == NULL)
+    if (strstr(f->err, names) == NULL || strstr(f->err, DISK_REMEDY) == NULL)
         fail_msg("not helpful: %s", f->err);
     disk_close(disk, NULL, NULL);
 }
@@ -419,7 +418,7 @@ static void every_meta_record_is_checked(void **state)
             fill(f);
             alter_record(f, records[i], changes[k]);
             open_is_refused(f, ASSENT_CORRUPT, records[i]);
-            assert_non_null(strstr(f->err, "wipe"));
+            assert_non_null(strstr(f->err, DISK_REMEDY));
         }
     }
 }
@@ -504,7 +503,7 @@ static void a_truncated_file_is_refused(void **state)
     assert_int_equal(ftruncate(fd, 3 * 4096), 0);
     close(fd);
     open_is_refused(f, ASSENT_CORRUPT, "data.mdb");
-    assert_non_null(strstr(f->err, "wipe"));
+    assert_non_null(strstr(f->err, DISK_REMEDY));
 }
 
 static void a_file_that_is_not_lmdb_is_refused(void **state)
