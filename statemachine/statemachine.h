@@ -37,7 +37,7 @@ int sm_open(struct sm **sm, const struct sm_config *config, char *err, size_t er
 /* Why sm_open() began with an empty store although there was one, as a sentence; NULL: it
  * was kept, or there was none.  `*damaged`: the disk changed it. */
 const char *sm_rebuild_reason(const struct sm *sm, bool *damaged);
-/* The state is restored, so the files in which an earlier release kept it may go. */
+/* The state is restored, so the files that sm_open() could not use may go. */
 void sm_remove_predecessor(struct sm *sm);
 /* Call every few seconds from the top of the loop: it frees the disk space of expired history. */
 void sm_maintain(struct sm *sm);

@@ -115,6 +115,22 @@ static void check_error(const struct rocks *rocks, const char *what, const char 
     store_give_up(sentence);
 }
 
+static uint64_t read_property(const struct rocks *rocks, const char *name)
+{
+    char *text = rocksdb_property_value(rocks->db, name);
+    if (text == NULL)
+        store_fail("this version of RocksDB lacks a property", name);
+    const uint64_t value = strtoull(text, NULL, 10);
+    rocksdb_free(text);
+    return value;
+}
+
+static bool lacks_space(const char *path, uint64_t bytes)
+{
+    struct statvfs disk;
+    return statvfs(path, &disk) == 0 && disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < bytes;
+}
+
 /* ---- open and close ---- */
 
 /* Half of the memory is the block cache, and each memtable takes an eighth.  Indexes and filters are in
@@ -154,6 +170,15 @@ void rocks_start_threads(void)
     rocksdb_env_destroy(env);
 }
 
+/* RocksDB checks the sizes of its tables when it opens, but not those of its blob files.  A compaction that
+ * ends meanwhile changes the expected size. */
+static bool lacks_blobs(const struct rocks *rocks, const char *dir)
+{
+    const uint64_t expected = read_property(rocks, "rocksdb.live-blob-file-size");
+    return rocks_measure_blob_files(dir) < expected &&
+           read_property(rocks, "rocksdb.live-blob-file-size") == expected;
+}
+
 static int open_database(struct rocks *rocks, const char *dir, uint64_t memory_bytes, char *err,
                          size_t err_size)
 {
@@ -163,8 +188,7 @@ static int open_database(struct rocks *rocks, const char *dir, uint64_t memory_b
         snprintf(err, err_size, "%s: an earlier process found it damaged", rocks->path);
         return ASSENT_CORRUPT;
     }
-    struct statvfs disk;
-    if (statvfs(dir, &disk) == 0 && disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < OPEN_BYTES) {
+    if (lacks_space(dir, OPEN_BYTES)) {
         snprintf(err, err_size, "%s: the disk is full: free some space, then start this node again", dir);
         return ASSENT_NO_SPACE;
     }
@@ -174,6 +198,11 @@ static int open_database(struct rocks *rocks, const char *dir, uint64_t memory_b
     if (configured)
         rocks->db = rocksdb_open(options, rocks->path, &error);
     rocksdb_options_destroy(options);
+    if (rocks->db != NULL && lacks_blobs(rocks, dir)) {
+        rocksdb_close(rocks->db);
+        snprintf(err, err_size, "%s: a blob file is missing or truncated", rocks->path);
+        return ASSENT_CORRUPT;
+    }
     const int code = report_error(error, err, err_size);
     return configured ? code : ASSENT_UNSUPPORTED;
 }
@@ -355,6 +384,12 @@ void rocks_write(struct rocks *rocks)
     rocks->batch = rocksdb_writebatch_create();
 }
 
+/* After a failed flush RocksDB refuses all writes, which ends the process. */
+static bool can_flush(const struct rocks *rocks)
+{
+    return !lacks_space(rocks->path, OPEN_BYTES + read_property(rocks, "rocksdb.cur-size-all-mem-tables"));
+}
+
 static char *flush_memtable(struct rocks *rocks, bool wait)
 {
     char *error = NULL;
@@ -367,7 +402,8 @@ static char *flush_memtable(struct rocks *rocks, bool wait)
 
 void rocks_start_flush(struct rocks *rocks)
 {
-    check_error(rocks, "flush", flush_memtable(rocks, false));
+    if (can_flush(rocks))
+        check_error(rocks, "flush", flush_memtable(rocks, false));
 }
 
 /* Only corruption ends the process. */
@@ -381,12 +417,14 @@ static int report_write_error(const struct rocks *rocks, char *error)
 
 int rocks_flush(struct rocks *rocks)
 {
-    return report_write_error(rocks, flush_memtable(rocks, true));
+    return can_flush(rocks) ? report_write_error(rocks, flush_memtable(rocks, true)) : ASSENT_NO_SPACE;
 }
 
 int rocks_write_checkpoint(struct rocks *rocks, const char *path)
 {
     char *error = NULL;
+    if (!can_flush(rocks))
+        return ASSENT_NO_SPACE;
     rocksdb_checkpoint_t *checkpoint = rocksdb_checkpoint_object_create(rocks->db, &error);
     if (checkpoint != NULL) {
         rocksdb_checkpoint_create(checkpoint, path, 0, &error);
@@ -397,16 +435,6 @@ int rocks_write_checkpoint(struct rocks *rocks, const char *path)
 }
 
 /* ---- background work ---- */
-
-static uint64_t read_property(const struct rocks *rocks, const char *name)
-{
-    char *text = rocksdb_property_value(rocks->db, name);
-    if (text == NULL)
-        store_fail("this version of RocksDB lacks a property", name);
-    const uint64_t value = strtoull(text, NULL, 10);
-    rocksdb_free(text);
-    return value;
-}
 
 bool rocks_is_behind(struct rocks *rocks)
 {

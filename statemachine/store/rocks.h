@@ -46,7 +46,7 @@ struct assent_bytes rocks_read_value(const struct rocks_iterator *iterator);
 void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value);
 void rocks_write(struct rocks *rocks);
 
-/* Begin to make what was written durable. */
+/* Begin to make what was written durable, if the disk has the space. */
 void rocks_start_flush(struct rocks *rocks);
 /* ANY THREAD: the same, and wait for it.  NO_SPACE, IO. */
 int rocks_flush(struct rocks *rocks);
@@ -64,11 +64,16 @@ uint64_t rocks_measure_files(struct rocks *rocks);
 /* Create `dir`, and remove a database whose creation was interrupted. */
 int rocks_prepare_directory(const char *dir);
 int rocks_remove(const char *dir);
+/* Keep an unusable database until rocks_remove_predecessor(), because nothing may be left to rebuild it. */
+void rocks_set_aside(const char *dir);
 /* Make a checkpoint the database, which must have been removed.  The checkpoint stays as it is. */
 int rocks_adopt_checkpoint(const char *dir, const char *checkpoint);
 /* Does `dir` hold the state of a release that kept all of it in LMDB? */
 bool rocks_has_predecessor(const char *dir);
+/* Remove that state, and a database that was set aside. */
 void rocks_remove_predecessor(const char *dir);
+/* The bytes of all blob files in the directory; UINT64_MAX: it cannot be read. */
+uint64_t rocks_measure_blob_files(const char *dir);
 
 #define ROCKS_DIRECTORY "rocksdb"
 

@@ -13,6 +13,7 @@
 
 /* The file that makes a directory a database.  It is written last and removed first. */
 #define CURRENT    "CURRENT"
+#define DISCARDED  ROCKS_DIRECTORY ".discarded"
 #define COPY_BYTES 65536
 
 /* data.mdb is last, because it stands for all of them. */
@@ -30,6 +31,13 @@ int rocks_remove(const char *dir)
     if (unlink(join_path(path, dir, ROCKS_DIRECTORY "/" CURRENT)) != 0 && errno != ENOENT)
         return errno;
     return directory_remove(join_path(path, dir, ROCKS_DIRECTORY));
+}
+
+/* One that is there already is from a start that failed, so it has more than its successor. */
+void rocks_set_aside(const char *dir)
+{
+    char from[PATH_MAX], to[PATH_MAX];
+    (void)rename(join_path(from, dir, ROCKS_DIRECTORY), join_path(to, dir, DISCARDED));
 }
 
 /* A new database would overwrite leftover files, which may be links into a checkpoint. */
@@ -64,10 +72,15 @@ static int copy_file(int from_dir, int to_dir, const char *name)
     return error;
 }
 
+static bool has_suffix(const char *name, const char *suffix)
+{
+    const char *dot = strrchr(name, '.');
+    return dot != NULL && strcmp(dot, suffix) == 0;
+}
+
 static bool is_immutable(const char *name)
 {
-    const char *suffix = strrchr(name, '.');
-    return suffix != NULL && (strcmp(suffix, ".sst") == 0 || strcmp(suffix, ".blob") == 0);
+    return has_suffix(name, ".sst") || has_suffix(name, ".blob");
 }
 
 static int copy_directory(DIR *from, int to)
@@ -100,6 +113,21 @@ int rocks_adopt_checkpoint(const char *dir, const char *checkpoint)
     return error;
 }
 
+uint64_t rocks_measure_blob_files(const char *dir)
+{
+    char path[PATH_MAX];
+    struct stat info;
+    uint64_t bytes = 0;
+    DIR *files = opendir(join_path(path, dir, ROCKS_DIRECTORY));
+    if (files == NULL)
+        return UINT64_MAX;
+    for (const struct dirent *d; (d = readdir(files)) != NULL;)
+        if (has_suffix(d->d_name, ".blob") && fstatat(dirfd(files), d->d_name, &info, 0) == 0)
+            bytes += (uint64_t)info.st_size;
+    closedir(files);
+    return bytes;
+}
+
 bool rocks_has_predecessor(const char *dir)
 {
     char path[PATH_MAX];
@@ -111,4 +139,5 @@ void rocks_remove_predecessor(const char *dir)
     char path[PATH_MAX];
     for (size_t i = 0; i < sizeof predecessor_files / sizeof predecessor_files[0]; i++)
         (void)unlink(join_path(path, dir, predecessor_files[i]));
+    (void)directory_remove(join_path(path, dir, DISCARDED));
 }

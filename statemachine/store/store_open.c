@@ -257,8 +257,11 @@ int store_open(struct store **store, const struct store_config *config, char *er
         s->found = STORE_FOUND_OLDER;
     else if (code == ASSENT_OK)
         code = open_parts(s, false, &s->found, err, err_size);
-    if (code == ASSENT_OK && s->found != STORE_FOUND_WHOLE && s->found != STORE_FOUND_NOTHING)
+    if (code == ASSENT_OK && s->found != STORE_FOUND_WHOLE && s->found != STORE_FOUND_NOTHING) {
+        close_parts(s);
+        rocks_set_aside(s->dir);
         code = open_empty(s, err, err_size);
+    }
     if (code != ASSENT_OK)
         store_close(s, false);
     *store = code == ASSENT_OK ? s : NULL;
@@ -272,8 +275,7 @@ enum store_found store_found(const struct store *store)
 
 void store_remove_predecessor(struct store *s)
 {
-    if (s->found == STORE_FOUND_OLDER)
-        rocks_remove_predecessor(s->dir);
+    rocks_remove_predecessor(s->dir);
 }
 
 void store_close(struct store *s, bool clean)

@@ -14,6 +14,7 @@ endforeach()
 add_dependencies(test_demo assentctl assent-demo)
 add_dependencies(test_nodes assentctl)
 add_dependencies(test_checkpoints assentctl)
+add_dependencies(test_disk_trouble assentctl)
 add_dependencies(test_example assent-demo assent-example-transfer assent-example-saga)
 target_link_libraries(test_exactly_once PRIVATE assent PkgConfig::LIBMICROHTTPD)
 

@@ -20,6 +20,7 @@
 #include <cmocka.h>
 
 #include "cluster_case.h"
+#include "noise.h"
 #include "skip.h"
 
 #define EXIT_BROKEN 70 /* docs/reference/configuration.md */
@@ -99,7 +100,8 @@ static void start_load(void)
 static void write_much(void)
 {
     static char text[32 * 1024];
-    memset(text, 'x', sizeof(text) - 1);
+    static uint64_t seed = 1;
+    noise_fill(text, sizeof(text) - 1, &seed);
     json_decref(cluster_must(&c, "POST", "/transaction/begin",
                              json_pack("{s:i, s:s}", "timeoutMs", 0, "customData", text)));
 }
@@ -204,6 +206,45 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
     passed = true;
 }
 
+static int save_snapshot(const struct cluster_node *node)
+{
+    char said[CLUSTER_SAID_BYTES], endpoint[40], path[600];
+    snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", node->http);
+    snprintf(path, sizeof path, "%s/backup", c.dir);
+    return cluster_hear(&c, said, "client/ctl/assentctl", "--endpoints", endpoint, "snapshot", "save", path,
+                        NULL);
+}
+
+/* A snapshot begins with a flush of the state, and RocksDB takes no write after a flush has failed. */
+static void a_snapshot_on_a_full_disk_fails_without_ending_the_node(void **state)
+{
+    (void)state;
+    if (!mounts)
+        skip_because("needs root, to mount a small file system");
+    start_on_small_disks(with_reserve);
+    const long long value = cluster_tick(&c);
+    for (int i = 0; i < 40; i++)
+        write_much();
+    for (uint32_t i = 0; i < c.n; i++)
+        fill(&c.nodes[i], 3 * 1024 * 1024);
+    for (uint32_t i = 0; i < c.n; i++)
+        assert_true(cluster_log_gets(&c.nodes[i], "disk_full"));
+    struct cluster_node *leader = cluster_leader(&c);
+    assert_non_null(leader);
+    fill(leader, 512 * 1024); /* less than a flush needs */
+    assert_int_not_equal(save_snapshot(leader), 0);
+    assert_true(cluster_log_has(leader, "snapshot_failed"));
+    for (uint32_t i = 0; i < c.n; i++)
+        make_room(&c.nodes[i]);
+    for (uint32_t i = 0; i < c.n; i++)
+        assert_true(cluster_log_gets(&c.nodes[i], "disk_free"));
+    assert_int_equal(save_snapshot(leader), 0);
+    assert_int_equal(cluster_tick(&c), value + 1);
+    assert_true(cluster_agrees(&c));
+    assert_false(cluster_log_has(leader, "\"broken\""));
+    passed = true;
+}
+
 /* Flip a bit in each place where a file of the node holds the text; how many there were. */
 static int damage(const struct cluster_node *node, const char *file, const char *text)
 {
@@ -259,9 +300,9 @@ static void a_damaged_entry_is_refused_and_the_node_replaced(void **state)
     cluster_start(&c, bad);
     assert_int_equal(cluster_wait_exit(bad), EXIT_BROKEN);
     assert_true(cluster_log_has(bad, "entry "));
-    assert_true(cluster_log_has(bad, "add it as a new non-voter with a new id"));
+    assert_true(cluster_log_has(bad, "empty this node's directory and start it with join"));
     assert_int_equal(cluster_tick(&c), 3); /* the others do without it */
-    /* What the sentence says: out, wiped, back under a new id. */
+    /* The node may also come back under a new id. */
     snprintf(path, sizeof(path), "/cluster/members/%u/remove", bad->id);
     expect_member_call(path, json_object());
     cluster_wipe(bad);
@@ -362,6 +403,7 @@ int main(void)
         T(a_leader_with_a_full_disk_gives_way),
         T(a_leader_short_of_space_hands_over),
         T(a_cluster_short_of_space_refuses_commands_by_name),
+        T(a_snapshot_on_a_full_disk_fails_without_ending_the_node),
         T(a_damaged_entry_is_refused_and_the_node_replaced),
         T(a_damaged_state_is_built_anew),
         T(a_damaged_state_of_a_killed_node_is_built_anew),

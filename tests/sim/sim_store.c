@@ -514,6 +514,11 @@ int rocks_adopt_checkpoint(const char *dir, const char *checkpoint)
     return *kept_slot(checkpoint) != NULL ? 0 : ENOENT;
 }
 
+void rocks_set_aside(const char *dir)
+{
+    (void)dir;
+}
+
 bool rocks_has_predecessor(const char *dir)
 {
     (void)dir;

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "noise.h"
 #include "patience.h"
 #include "statemachine/store/store_private.h"
 #include "store_case.h"
@@ -107,6 +108,43 @@ static void a_flipped_bit_costs_the_kept_state(void **state)
         assert_int_equal(applied_index(), 0);
         assert_int_equal(store_count(store_newest(store), STORE_EVENTS), 0);
     }
+}
+
+/* Open reads only the live rows of such a state. */
+static void a_missing_or_truncated_blob_file_of_a_large_state_is_found_at_the_start(void **state)
+{
+    static char text[100001];
+    uint64_t seed = 1;
+    (void)state;
+    for (int missing = 0; missing <= 1; missing++) {
+        for (uint8_t i = 1; i <= 120; i++) {
+            struct store_txn *txn = store_begin(store);
+            noise_fill(text, sizeof text - 1, &seed);
+            store_put(txn, STORE_EVENTS, (struct assent_bytes){&i, 1}, bytes_of(text));
+            store_commit(txn);
+        }
+        reopen(true, STORE_FOUND_WHOLE);
+        assert_true(rocks_measure_files(store->rocks) > 8 << 20);
+        glob_t blobs;
+        assert_int_equal(glob(in_dir("a/rocksdb/*.blob"), 0, NULL, &blobs), 0);
+        assert_int_equal(missing ? unlink(blobs.gl_pathv[0]) : truncate(blobs.gl_pathv[0], 1000), 0);
+        globfree(&blobs);
+        reopen(false, STORE_FOUND_DAMAGED);
+    }
+}
+
+/* The rebuild may find that its snapshot is gone, any number of times. */
+static void an_unusable_state_stays_until_it_is_given_up(void **state)
+{
+    (void)state;
+    fill(store, 5, 10, 10);
+    close(creat(in_dir("a/data.mdb"), 0600));
+    reopen(true, STORE_FOUND_OLDER);
+    reopen(true, STORE_FOUND_OLDER);
+    assert_int_equal(store_restore_checkpoint(store, in_dir("a/rocksdb.discarded"), err, sizeof err), 0);
+    assert_int_equal(applied_index(), 5);
+    store_remove_predecessor(store);
+    assert_int_equal(access(in_dir("a/rocksdb.discarded"), F_OK), -1);
 }
 
 static void read_all_events(const void *data)
@@ -270,6 +308,8 @@ int main(void)
         STORE_CASE(many_changes_to_the_same_rows_are_flushed),
         STORE_CASE(a_batch_spans_many_commits_unless_they_are_very_large),
         STORE_CASE(a_flipped_bit_costs_the_kept_state),
+        STORE_CASE(a_missing_or_truncated_blob_file_of_a_large_state_is_found_at_the_start),
+        STORE_CASE(an_unusable_state_stays_until_it_is_given_up),
         STORE_CASE(damage_that_a_read_finds_ends_the_process_and_the_next_start_has_none),
         STORE_CASE(a_live_row_that_changed_by_itself_is_never_read),
         STORE_CASE(a_state_in_an_unknown_form_is_built_anew),
