@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/directory.h"
 #include "http.h"
 #include "nemesis.h"
 
@@ -25,7 +26,7 @@ static const char *const flip_shapes[] = {"log", "snapshot", "state", NULL};
 
 static bool copy_file(const char *from, const char *to)
 {
-    return sut_command(-1, "cp --sparse=always %s %s", from, to) == 0;
+    return sut_command(-1, "cp -aT --sparse=always %s %s", from, to) == 0;
 }
 
 static char *read_file(const char *path, size_t *size)
@@ -192,7 +193,7 @@ static void forget_state(const struct run *r, uint32_t i)
 /* Damage node `i`, see it refuse, put back what it had.  The node is down afterwards. */
 static bool flip_once(struct run *r, uint32_t i, uint32_t shape, char *text, size_t size)
 {
-    char needle[64], path[700], copy[400];
+    char needle[64], path[700], saved[700], copy[400];
     snprintf(path, sizeof path, "%s/" LOG_FILE, r->sut.nodes[i].dir);
     snprintf(copy, sizeof copy, "%s.before-flip", r->sut.nodes[i].dir);
     if (!plant_and_kill(r, i, needle, sizeof needle))
@@ -201,7 +202,11 @@ static bool flip_once(struct run *r, uint32_t i, uint32_t shape, char *text, siz
         return false;
     if (shape == FLIP_LOG && !has_text(path, needle)) /* the newest entries are in the journal only */
         snprintf(path, sizeof path, "%s/" JOURNAL_FILE, r->sut.nodes[i].dir);
-    if (!copy_file(path, copy))
+    /* The refused start moves the journal into LMDB, so all files of the log are put back together. */
+    snprintf(saved, sizeof saved, "%s/log", r->sut.nodes[i].dir);
+    if (shape == FLIP_SNAPSHOT)
+        snprintf(saved, sizeof saved, "%s", path);
+    if (!copy_file(saved, copy))
         return false;
     bool damaged = shape == FLIP_SNAPSHOT ? flip_anywhere(r, path) : flip_text(path, needle) > 0;
     if (shape == FLIP_SNAPSHOT)
@@ -209,9 +214,9 @@ static bool flip_once(struct run *r, uint32_t i, uint32_t shape, char *text, siz
     const char *suffix = strstr(path, ".checkpoint/") != NULL ? ".checkpoint" : ".snap";
     if (damaged)
         must_refuse(r, i, shape == FLIP_SNAPSHOT ? suffix : "entry ");
-    if (!copy_file(copy, path))
-        run_violation(r, "harness error: %s could not be put back", path);
-    unlink(copy);
+    if (directory_remove(saved) != 0 || !copy_file(copy, saved))
+        run_violation(r, "harness error: %s could not be put back", saved);
+    (void)directory_remove(copy);
     snprintf(text, size, "node-%u finds a flipped bit in its %s", i + 1, flip_shapes[shape]);
     return damaged;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/mariadb_detach.h"
 #include "database_private.h"
 
 enum database_kind database_kind(const struct database *d)
@@ -171,6 +172,21 @@ static enum database_answer bar(const struct database *d, void *c, const char *x
     return in_place ? DATABASE_DONE : DATABASE_UNKNOWN;
 }
 
+/* False: sessions kept closing, or the server does not tell. */
+static bool wait_for_closing_sessions(const struct database *d, void *c)
+{
+    int quiet = d->kind->closing == NULL ? MARIADB_DETACH_QUIET_POLLS : 0;
+    for (int i = 0; i < MARIADB_DETACH_POLLS_MAX && quiet < MARIADB_DETACH_QUIET_POLLS; i++) {
+        json_t *rows = json_array();
+        const bool none = d->kind->run(c, d->kind->pause, NULL) == 0 &&
+                          d->kind->run(c, d->kind->closing, rows) == 0 &&
+                          strcmp(json_string_value(json_array_get(rows, 0)), "0") == 0;
+        quiet = none ? quiet + 1 : 0;
+        json_decref(rows);
+    }
+    return quiet == MARIADB_DETACH_QUIET_POLLS;
+}
+
 /* A transaction that the database does not know was finished before, or never came: the marker
  * tells.  After a rollback a row is written, which also makes the rollback durable: MariaDB
  * does not flush an XA ROLLBACK, and if it is killed at once the transaction is
@@ -180,11 +196,13 @@ enum database_answer database_finish(struct database *d, const char *xid, bool c
     void *c = database_acquire(d);
     if (c == NULL)
         return DATABASE_UNKNOWN;
-    int e = database_xa(d, c, commit ? DATABASE_XA_COMMIT : DATABASE_XA_ROLLBACK, xid);
+    int e = wait_for_closing_sessions(d, c)
+                ? database_xa(d, c, commit ? DATABASE_XA_COMMIT : DATABASE_XA_ROLLBACK, xid)
+                : DATABASE_EOTHER;
     enum database_answer answer = DATABASE_UNKNOWN;
     if (commit)
         answer =
-            e == 0 || (e == DATABASE_ENOTHERE && marker(d, c, xid) == 1) ? DATABASE_DONE : DATABASE_UNKNOWN;
+            (e == 0 || e == DATABASE_ENOTHERE) && marker(d, c, xid) == 1 ? DATABASE_DONE : DATABASE_UNKNOWN;
     else if (e == 0 || e == DATABASE_ENOTHERE)
         answer = bar(d, c, xid);
     database_release(d, c, answer == DATABASE_DONE);

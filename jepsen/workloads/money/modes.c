@@ -41,15 +41,22 @@ json_t *money_find_name(struct money *m, const char *namespace, const char *xid)
     return name;
 }
 
+void money_note_status(struct money *m, const char *name, const char *status)
+{
+    pthread_mutex_lock(&m->banks.run->lock);
+    json_t *told = json_object_get(m->told, name);
+    if (told != NULL && strncmp(json_string_value(json_array_get(told, 1)), "COMMIT", 6) != 0)
+        json_array_set_new(told, 1, json_string(status));
+    pthread_mutex_unlock(&m->banks.run->lock);
+}
+
 void transfer_set_status(struct transfer *t, const char *status)
 {
     t->done->type = OP_OK;
     t->done->error[0] = 0;
     json_decref(t->done->value);
     t->done->value = json_string(status);
-    pthread_mutex_lock(&t->money->banks.run->lock);
-    json_array_set_new(json_object_get(t->money->told, t->name), 1, json_string(status));
-    pthread_mutex_unlock(&t->money->banks.run->lock);
+    money_note_status(t->money, t->name, status);
 }
 
 static bool is_way(const struct transfer *t, const char *way)

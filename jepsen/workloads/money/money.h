@@ -63,7 +63,7 @@ struct money {
 
     /* Under the run's lock: */
     json_t *names; /* xid with its namespace -> name of its latest transfer */
-    json_t *told;  /* name -> [mode, the last status that its client was told] */
+    json_t *told;  /* name -> [mode, the last status that was reported, or the first of a commit] */
     uint32_t transfers, xids, xids_reused;
     uint32_t xids_at[128]; /* `xids` at each of the last seconds */
     uint64_t second, event_ns, list_ns, settle_ns;
@@ -82,6 +82,8 @@ void money_transfer(struct money *m, const struct sut_node *node, const struct o
 /* The client learns the xid or a status of its transfer. */
 void transfer_set_xid(struct transfer *t, const char *xid);
 void transfer_set_status(struct transfer *t, const char *status);
+/* A client or a listing has reported this status, which the operator remembers after a restore. */
+void money_note_status(struct money *m, const char *name, const char *status);
 /* The name of the latest transfer with this xid; a new reference, or NULL. */
 json_t *money_find_name(struct money *m, const char *namespace, const char *xid);
 

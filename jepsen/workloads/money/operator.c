@@ -102,8 +102,10 @@ void operator_list(struct money *m, const struct sut_node *node, struct op *done
     done->value = json_object();
     json_object_foreach(listing, name, row)
     {
-        if (!json_equal(row, json_object_get(m->listed, name)))
-            json_object_set(done->value, name, row);
+        if (json_equal(row, json_object_get(m->listed, name)))
+            continue;
+        json_object_set(done->value, name, row);
+        money_note_status(m, name, json_string_value(json_array_get(row, 0)));
     }
     json_decref(m->listed);
     m->listed = listing;
