@@ -54,6 +54,15 @@ static bool serve(int fd, const struct seata_wire *in)
     return seata_wire_send(fd, &out);
 }
 
+/* A connection that has registered a branch may be asked to end one. */
+static enum http_outcome ask_and_serve(int fd, struct seata_wire *f)
+{
+    enum http_outcome outcome = seata_wire_ask(fd, f);
+    while (outcome == HTTP_DONE && !seata_wire_is_answer(f))
+        outcome = serve(fd, f) && seata_wire_receive(fd, f) ? HTTP_DONE : HTTP_UNKNOWN;
+    return outcome;
+}
+
 /* Until the connection ends, or says nothing for so long that a new one is better. */
 static void manage(int fd, const atomic_bool *stop)
 {
@@ -136,7 +145,7 @@ static bool enter(int fd, const char *xid, json_int_t row, struct op *done)
         seata_wire_text(&f, RESOURCE, 2);
         seata_wire_text(&f, keys, 4);
         seata_wire_text(&f, "", 4);
-        if (seata_wire_ask(fd, &f) != HTTP_DONE) {
+        if (ask_and_serve(fd, &f) != HTTP_DONE) {
             snprintf(done->error, sizeof done->error, "no answer");
             return false;
         }
@@ -173,7 +182,7 @@ static void change(struct run *r, struct rows *s, int fd, const struct op *invok
     seata_wire_put(&f, LIFE_MS, 4);
     seata_wire_text(&f, "judge", 2);
     done->type = OP_FAIL; /* the time limit ends what was begun */
-    if (seata_wire_ask(fd, &f) != HTTP_DONE) {
+    if (ask_and_serve(fd, &f) != HTTP_DONE) {
         snprintf(done->error, sizeof done->error, "no answer");
         return;
     }
@@ -187,7 +196,7 @@ static void change(struct run *r, struct rows *s, int fd, const struct op *invok
     seata_wire_begin(&f, commits ? WIRE_COMMIT : WIRE_ROLLBACK);
     seata_wire_text(&f, xid, 2);
     seata_wire_text(&f, "", 2);
-    const enum http_outcome outcome = seata_wire_ask(fd, &f);
+    const enum http_outcome outcome = ask_and_serve(fd, &f);
     if (!entered)
         return;
     done->type = OP_OK;
