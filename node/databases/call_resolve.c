@@ -137,6 +137,27 @@ static void on_row_read(struct databases_request *r, const struct conn_answer *a
     }
 }
 
+static void look_at_row(struct databases_request *r);
+
+static void on_lost_note_undone(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE)
+        look_at_row(r);
+    else
+        task_fail(r, a);
+}
+
+/* The database has just rolled the branch back, so a row that says CONFIRMED is the note of a lost cluster. */
+static bool undo_lost_note(struct databases_request *r, const struct conn_answer *a)
+{
+    if (!r->call.acknowledged || r->call.guarded ||
+        strtol(rows_text(a->rows, 0, 0), NULL, 10) != ASSENT_GUARD_CONFIRMED)
+        return false;
+    r->call.acknowledged = false;
+    task_sql(r, DIALECT_NOTE_UNDO, on_lost_note_undone);
+    return true;
+}
+
 /* A tombstone bars a late try.  Where nobody keeps guard rows it is not missed. */
 static void on_barred(struct databases_request *r, const struct conn_answer *a)
 {
@@ -144,7 +165,7 @@ static void on_barred(struct databases_request *r, const struct conn_answer *a)
         task_end(r, SM_OUTCOME_SUCCESS);
     else if (a->class != CONN_DONE || a->rolled_back)
         task_fail(r, a);
-    else if (!end_if_unfinished(r, a))
+    else if (!end_if_unfinished(r, a) && !undo_lost_note(r, a))
         ended(r, row_committed(a));
 }
 
@@ -260,8 +281,10 @@ static void on_finished(struct databases_request *r, const struct conn_answer *a
         stays_prepared(r);
     } else if (wants_commit(r))
         verify_commit(r);
-    else
+    else {
+        r->call.acknowledged = true;
         look_at_row(r);
+    }
 }
 
 /* The same on the connection of the try, which has been reset afterwards. */

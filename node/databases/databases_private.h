@@ -133,7 +133,7 @@ struct task_call {
     bool retried;            /* the table of guard rows was made meanwhile */
     bool noted;              /* the coordinator has written a guard row itself */
     bool inspects;           /* it only reads what a confirm would find */
-    bool acknowledged;       /* MariaDB has answered OK to a commit outside the session of the branch */
+    bool acknowledged;       /* the database has answered OK to the commit or rollback */
     bool detaches;           /* the server detaches branches when it prepares them */
     uint32_t polls;          /* for closing sessions */
     uint32_t quiet_polls;    /* of these, the last ones that found none */

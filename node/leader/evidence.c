@@ -31,6 +31,7 @@ struct finding {
     char detail[DATABASES_ERROR_BYTES_MAX];
     enum databases_evidence evidence;
     bool registered;
+    bool commit_began; /* it is prepared, and has the guard row that a leader writes before it commits */
 };
 
 struct evidence {
@@ -193,6 +194,18 @@ static void on_scanned(void *data, const struct databases_answer *answer)
     proceed(call);
 }
 
+static void note_begun_commit(struct evidence *e, struct assent_bytes branch)
+{
+    for (struct finding *f = e->findings; f < e->findings + e->n; f++) {
+        if (!bytes_equal(branch, bytes_of(f->branch)) || strcmp(f->resource, e->resource) != 0 ||
+            (f->evidence != DATABASES_PREPARED && f->evidence != DATABASES_UNFINISHABLE))
+            continue;
+        f->commit_began = true;
+        if (f->detail[0] == 0)
+            snprintf(f->detail, sizeof f->detail, "its guard row shows that a leader had begun to commit it");
+    }
+}
+
 /* Rows of (branch, state).  An XA branch writes TRIED inside itself, so it is visible after the commit; an AT
  * branch is TRIED while it waits.  A missing table is an error too, and no finding. */
 static void on_rows(void *data, const struct databases_answer *answer)
@@ -205,6 +218,8 @@ static void on_rows(void *data, const struct databases_answer *answer)
     for (size_t i = 0; answer->outcome == SM_OUTCOME_SUCCESS && i < answer->rows; i++) {
         const struct assent_bytes *row = &answer->cells[i * answer->columns];
         const int state = row[1].size == 1 ? row[1].base[0] - '0' : 0;
+        if (state == ASSENT_GUARD_CONFIRMED && !at)
+            note_begun_commit(e, row[0]);
         if (state == ASSENT_GUARD_TRIED && at)
             add_found(e, row[0], DATABASES_PREPARED, "");
         else if (state == ASSENT_GUARD_TRIED || state == ASSENT_GUARD_CONFIRMED)
@@ -299,7 +314,8 @@ static const char *suggest(const struct evidence *e)
 {
     bool committed = false, rolled_back = false;
     for (uint32_t i = 0; i < e->n; i++) {
-        committed = committed || e->findings[i].evidence == DATABASES_COMMITTED;
+        committed =
+            committed || e->findings[i].evidence == DATABASES_COMMITTED || e->findings[i].commit_began;
         rolled_back = rolled_back || e->findings[i].evidence == DATABASES_ROLLED_BACK;
     }
     return committed ? (rolled_back ? "MIXED" : "COMMIT") : rolled_back ? "ROLLBACK" : "";

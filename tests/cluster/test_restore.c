@@ -12,9 +12,12 @@
 #include <cmocka.h>
 
 #include "assent/client.h"
+#include "assent/guard.h"
 #include "assent/tx.h"
 #include "assent/xopen/tx.h"
 #include "client/xa/coordinator.h"
+#include "common/codec/bytes.h"
+#include "common/codec/incarnation.h"
 #include "money.h"
 
 #define LONG_XID "an-xid-that-is-too-long-to-stand-in-a-prepared-id"
@@ -90,8 +93,7 @@ static void prepare_credit(const char *id, const char *account)
     mysql_close(my);
 }
 
-/* Prepare both branches and commit.  Takes `begun`. */
-static void commit_transfer(json_t *begun, const char *account)
+static void prepare_transfer(const json_t *begun, const char *account)
 {
     const json_t *ids = json_object_get(begun, "preparedIds");
     char sql[400];
@@ -100,6 +102,12 @@ static void commit_transfer(json_t *begun, const char *account)
              account, text_of(ids, "debit"));
     (void)money_pq(&m, sql);
     prepare_credit(text_of(ids, "credit"), account);
+}
+
+/* Takes `begun`. */
+static void commit_transfer(json_t *begun, const char *account)
+{
+    prepare_transfer(begun, account);
     json_decref(cluster_must(&m.cluster, "POST", "/transaction/commit",
                              json_pack("{s:s, s:b}", "xid", text_of(begun, "xid"), "prepared", true)));
     json_decref(begun);
@@ -165,6 +173,35 @@ static void half_committed_transfers_wait_for_the_operator(void **state)
     money_settles(&m, "alice", 90, "alice", 110);
     money_settles(&m, "bob", 90, "bob", 110);
     money_settles(&m, "carol", 90, "carol", 110);
+}
+
+/* The lost leader had written its guard row, which precedes COMMIT PREPARED. */
+static void a_commit_that_had_only_begun_is_evidence_until_it_is_rolled_back(void **state)
+{
+    char sql[INCARNATION_KEY_BYTES + 200], key[INCARNATION_KEY_BYTES];
+    json_t *begun = begin_transfer("begun");
+    (void)state;
+    incarnation_write_key(key, bytes_of("begun"), text_of(begun, "incarnation"));
+    ctl("snapshot", "save", backup);
+    prepare_transfer(begun, "dave");
+    snprintf(sql, sizeof sql,
+             "insert into " ASSENT_GUARD_BRANCH_TABLE " (xid, branch, state, token) "
+             "values ('%s', 'debit', 2, 0)",
+             key);
+    (void)money_pq(&m, sql);
+    json_decref(begun);
+    restore();
+    json_decref(await_doubts(1));
+    json_t *found = cluster_must(&m.cluster, "GET", "/transaction/begun/evidence", NULL);
+    const json_t *debit = json_array_get(json_object_get(found, "branches"), 0);
+    assert_string_equal(text_of(debit, "evidence"), "PREPARED");
+    assert_string_equal(text_of(found, "suggestion"), "COMMIT");
+    json_decref(found);
+
+    ctl("txn", "settle", "begun", "--decision", "rollback", "--by", "ann", "--reason", "a test");
+    money_settles(&m, "dave", 100, "dave", 100);
+    snprintf(sql, sizeof sql, "select max(state) from " ASSENT_GUARD_BRANCH_TABLE " where xid = '%s'", key);
+    wait_until(money_pq(&m, sql) == ASSENT_GUARD_TOMBSTONE);
 }
 
 /* ---- branches that libassent-tx finishes ---- */
@@ -242,6 +279,7 @@ int main(void)
     money_start(&m);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(half_committed_transfers_wait_for_the_operator),
+        cmocka_unit_test(a_commit_that_had_only_begun_is_evidence_until_it_is_rolled_back),
         cmocka_unit_test(tx_rolls_nothing_back_that_the_restore_may_have_lost),
         cmocka_unit_test(the_leader_marks_a_large_state_in_batches),
     };
