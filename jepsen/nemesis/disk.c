@@ -144,7 +144,8 @@ static void full_end(struct run *r)
     for (uint32_t i = 0; i < r->sut.n; i++) {
         char path[400];
         path_in(r, i, "balloon", path, sizeof path);
-        unlink(path);
+        if (unlink(path) == 0) /* a power cut must not bring it back */
+            (void)sut_command(-1, "sync %s", r->sut.nodes[i].dir);
     }
     watch_deaths(r, true, " a failing disk");
     nemesis_start_all(r);
