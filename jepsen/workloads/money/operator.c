@@ -139,6 +139,19 @@ static const char *choose_decision(struct money *m, const char *name, const char
     return "rollback";
 }
 
+/* A database that did not respond may hold the only proof of a decision. */
+static bool lacks_database(const json_t *evidence)
+{
+    size_t i;
+    const json_t *branch;
+    json_array_foreach(json_object_get(evidence, "branches"), i, branch)
+    {
+        if (get_text(branch, "resource")[0] != 0 && strcmp(get_text(branch, "evidence"), "UNKNOWN") == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Adds {name: [suggestion, decision, error]} to `settled`. */
 static void settle_transaction(struct money *m, const struct sut_node *node, const json_t *row,
                                json_t *settled)
@@ -151,8 +164,9 @@ static void settle_transaction(struct money *m, const struct sut_node *node, con
     const char *name = found != NULL ? json_string_value(found) : "";
     snprintf(path, sizeof path, "/api/v1/transaction/%s/evidence", xid);
     http_ask_in(namespace, node->base, "GET", path, NULL, NULL, ASK_MS, true, &evidence);
+    const bool complete = evidence.outcome == HTTP_DONE && !lacks_database(evidence.data);
     const char *suggestion = get_text(evidence.data, "suggestion"),
-               *decision = evidence.outcome == HTTP_DONE ? choose_decision(m, name, suggestion) : NULL;
+               *decision = complete ? choose_decision(m, name, suggestion) : NULL;
     if (decision != NULL) {
         json_t *body = json_pack("{s:s,s:s,s:s}", "decision", decision, "by", "jepsen", "reason", "restored");
         snprintf(path, sizeof path, "/api/v1/transaction/%s/settle", xid);
