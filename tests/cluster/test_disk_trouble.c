@@ -169,7 +169,7 @@ static void a_leader_short_of_space_hands_over(void **state)
 static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
 {
     struct http_answer a = {0};
-    long long acknowledged = 0;
+    long long acknowledged = 0, unknown = 0, value = 0;
     (void)state;
     if (!mounts)
         skip_because("needs root, to mount a small file system");
@@ -185,6 +185,7 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
         cluster_ask(leader, "POST", "/lamport/tick", NULL, body, PATIENCE_MS, &a);
         json_decref(body);
         acknowledged += a.status == 200;
+        unknown += a.status != 200 && a.status != 507; /* as when a leader hands over */
     } while (a.status != 507 && monotonic_ms() < until);
     assert_int_equal(a.status, 507);
     const json_t *code = json_object_get(json_object_get(a.body, "error"), "code");
@@ -192,16 +193,19 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
     http_answer_clear(&a);
     for (uint32_t i = 0; i < c.n; i++)
         assert_true(cluster_log_gets(&c.nodes[i], "disk_full"));
+    print_message("%lld ticks acknowledged, %lld unknown\n", acknowledged, unknown);
     if (acknowledged > 0) {
         json_t *data = cluster_must(&c, "GET", "/lamport/current?clock=default", NULL);
-        assert_int_equal(json_integer_value(json_object_get(data, "value")), acknowledged);
+        value = json_integer_value(json_object_get(data, "value"));
+        assert_in_range(value, acknowledged, acknowledged + unknown);
         json_decref(data);
     }
     for (uint32_t i = 0; i < c.n; i++)
         make_room(&c.nodes[i]);
     for (uint32_t i = 0; i < c.n; i++)
         assert_true(cluster_log_gets(&c.nodes[i], "disk_free"));
-    assert_int_equal(cluster_tick(&c), acknowledged + 1);
+    const long long next = cluster_tick(&c);
+    assert_in_range(next, value + 1, acknowledged + unknown + 1);
     assert_true(cluster_agrees(&c));
     passed = true;
 }
