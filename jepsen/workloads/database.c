@@ -175,11 +175,11 @@ static enum database_answer bar(const struct database *d, void *c, const char *x
 /* False: sessions kept closing, or the server does not tell. */
 static bool wait_for_closing_sessions(const struct database *d, void *c)
 {
-    int quiet = d->kind->closing == NULL ? MARIADB_DETACH_QUIET_POLLS : 0;
+    int quiet = d->mariadb ? 0 : MARIADB_DETACH_QUIET_POLLS;
     for (int i = 0; i < MARIADB_DETACH_POLLS_MAX && quiet < MARIADB_DETACH_QUIET_POLLS; i++) {
         json_t *rows = json_array();
-        const bool none = d->kind->run(c, d->kind->pause, NULL) == 0 &&
-                          d->kind->run(c, d->kind->closing, rows) == 0 &&
+        const bool none = d->kind->run(c, MARIADB_DETACH_PAUSE, NULL) == 0 &&
+                          d->kind->run(c, MARIADB_DETACH_POLL, rows) == 0 &&
                           strcmp(json_string_value(json_array_get(rows, 0)), "0") == 0;
         quiet = none ? quiet + 1 : 0;
         json_decref(rows);

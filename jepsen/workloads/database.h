@@ -93,7 +93,6 @@ struct database_kind_of {
     const char *settings;                            /* of each connection */
     const char *begin, *prepare, *commit, *rollback; /* with %s for the quoted name */
     const char *prepared;                            /* lists what is prepared */
-    const char *pause, *closing;                     /* of common/mariadb_detach.h; NULL: not needed */
     const char *plain;                               /* begins a transaction at repeatable read */
     const char *undo;                                /* counts what mode AT has not finished */
 };

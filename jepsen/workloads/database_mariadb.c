@@ -2,7 +2,6 @@
 #include <mysql.h>
 #include <stdlib.h>
 
-#include "common/mariadb_detach.h"
 #include "database.h"
 
 static void *maria_connect(const char *socket, const char *user, const char *database)
@@ -77,8 +76,6 @@ const struct database_kind_of database_mariadb = {
     .commit = "xa commit %s",
     .rollback = "xa rollback %s",
     .prepared = "xa recover",
-    .pause = MARIADB_DETACH_PAUSE,
-    .closing = MARIADB_DETACH_POLL,
     .plain = "start transaction",
     .undo = "select (select count(*) from assent_at_undo) + (select count(*) from assent_at_lock where tbl > "
             "0) + "
