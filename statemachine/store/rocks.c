@@ -162,6 +162,20 @@ static rocksdb_options_t *create_options(uint64_t memory_bytes, char **error)
     return options;
 }
 
+/* All reads take their options from here.  A snapshot is read once from end to end, which must not evict what
+ * the event loop needs. */
+static rocksdb_readoptions_t *create_read_options(const rocksdb_snapshot_t *snapshot)
+{
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_snapshot(options, snapshot);
+    rocksdb_readoptions_set_fill_cache(options, snapshot == NULL);
+    /* An iterator of RocksDB 7.8 that tracks range deletions drops the error of a file's first block, and
+     * skips the rest of that level (facebook/rocksdb#11782).  Its compactions track them in another way.
+     * This setting is valid only while the store uses no range deletions. */
+    rocksdb_readoptions_set_ignore_range_deletions(options, true);
+    return options;
+}
+
 void rocks_start_threads(void)
 {
     rocksdb_env_t *env = rocksdb_create_default_env();
@@ -217,7 +231,7 @@ int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char 
         free(rocks);
         return code;
     }
-    rocks->read_options = rocksdb_readoptions_create();
+    rocks->read_options = create_read_options(NULL);
     rocks->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(rocks->write_options, true);
     rocks->batch = rocksdb_writebatch_create();
@@ -237,15 +251,6 @@ void rocks_close(struct rocks *rocks)
 }
 
 /* ---- reads ---- */
-
-/* A snapshot is read once from end to end, which must not evict what the event loop needs. */
-static rocksdb_readoptions_t *create_read_options(const rocksdb_snapshot_t *snapshot)
-{
-    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_snapshot(options, snapshot);
-    rocksdb_readoptions_set_fill_cache(options, snapshot == NULL);
-    return options;
-}
 
 const struct rocks_snapshot *rocks_take_snapshot(struct rocks *rocks)
 {
