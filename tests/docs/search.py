@@ -12,7 +12,7 @@ PAGES = {
     "authentication": "how-to/authentication.md",
     "mutual TLS": "how-to/tls.md",
     "key rotation": "how-to/encryption-at-rest.md",
-    "circuit breaker": "reference/participant-protocol.md",
+    "circuit breaker": "how-to/participant-calls.md",
     "rate limit": "how-to/listeners.md",
     "audit log": "how-to/audit-log.md",
     "backup": "how-to/backup-restore.md",
