@@ -346,7 +346,8 @@ static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct
     struct store_key at;
     key_init(&at);
     key_tail(&at, t->parent);
-    if (!txn_load(a->txn, key_bytes(&at), &parent) || parent.shrunk || parent.outcome >= t->outcome)
+    if (!txn_load(a->txn, key_bytes(&at), &parent) || (parent.shrunk && a->level < LEVEL_LATE_OUTCOMES) ||
+        parent.outcome >= t->outcome)
         return;
     parent.outcome = t->outcome;
     txn_save(a, key_bytes(&at), &parent);

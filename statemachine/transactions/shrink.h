@@ -8,7 +8,8 @@
  *   - the branch names of a committed transaction, unless they are "01", "02" and so on;
  *   - from that level on, the steps of a rolled-back saga that has asynchronous ones;
  *   - the rows that name its children.
- * It leaves the listings, and stays in the counts. */
+ * It leaves the listings, and stays in the counts.  An outcome that is reported afterwards is stored in the
+ * row, and listed, until it is reviewed; the archive does not get it. */
 #ifndef STATEMACHINE_SHRINK_H
 #define STATEMACHINE_SHRINK_H
 

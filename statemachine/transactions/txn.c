@@ -425,11 +425,59 @@ void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reaso
         t->reason = mask_credentials(t->reason, t->why);
 }
 
+static int take_reported_outcome(struct apply *a, enum txn_outcome *outcome)
+{
+    const struct assent_bytes name = arg_bytes(a->command, TXN_ROLLBACK_OUTCOME);
+    *outcome = TXN_OUTCOME_NONE;
+    if (!arg_present(a->command, TXN_ROLLBACK_OUTCOME))
+        return ASSENT_OK;
+    if (bytes_equal(name, bytes_of("HEURISTIC")))
+        *outcome = TXN_OUTCOME_HEURISTIC;
+    else if (bytes_equal(name, bytes_of("UNVERIFIED")))
+        *outcome = TXN_OUTCOME_UNVERIFIED;
+    else
+        return refuse(a, ASSENT_INVALID, "outcome: HEURISTIC or UNVERIFIED");
+    if (!arg_present(a->command, TXN_ROLLBACK_REASON))
+        return refuse(a, ASSENT_INVALID, "reason: an outcome needs one, for the operator who reviews it");
+    return ASSENT_OK;
+}
+
+/* The application reports work that the rollback cannot undo.  `error` is space for the transaction's new
+ * error.  False: the outcome is known already.  Does not save. */
+static bool record_reported_outcome(struct apply *a, struct assent_bytes xid, struct txn *t,
+                                    enum txn_outcome outcome, uint8_t error[static TXN_ERROR_BYTES_MAX])
+{
+    if (outcome == TXN_OUTCOME_NONE)
+        return false;
+    const struct assent_bytes reason =
+        mask_credentials(txn_cut_error(a, arg_bytes(a->command, TXN_ROLLBACK_REASON)), error);
+    if (outcome <= t->outcome && bytes_equal(reason, t->error))
+        return false;
+    t->outcome = outcome > t->outcome ? outcome : t->outcome;
+    t->error = reason;
+    struct sm_event event = {
+        .kind = SM_EVENT_CALL, /* a successful call with a detail is a heuristic outcome */
+        .xid = xid,
+        .business_type = t->business_type,
+        .mode = txn_mode_name(t->mode),
+        .op = "cancel",
+        .outcome = SM_OUTCOME_SUCCESS,
+        .detail = reason,
+    };
+    apply_event(a, &event);
+    return true;
+}
+
 /* Roll back, for a reason that is kept.  Idempotent as commit is. */
 int txn_rollback(struct apply *a)
 {
     struct assent_bytes xid = arg_bytes(a->command, TXN_ROLLBACK_XID);
     struct txn t;
+    enum txn_outcome outcome;
+    uint8_t error[TXN_ERROR_BYTES_MAX];
+    const int rv = take_reported_outcome(a, &outcome);
+    if (rv != ASSENT_OK)
+        return rv;
     if (!txn_load(a->txn, xid, &t))
         return txn_not_found(a, xid);
     if (t.outcome == TXN_OUTCOME_IN_DOUBT)
@@ -452,6 +500,8 @@ int txn_rollback(struct apply *a)
         return txn_decided(a, &t);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
         return refuse(a, ASSENT_INVALID, "a workflow is ended by who runs it");
+    if (record_reported_outcome(a, xid, &t, outcome, error))
+        txn_save(a, xid, &t);
     if (PLANTED(ANSWER_BEFORE_SAVE) && stands == TXN_ACTIVE)
         t.status = TXN_ROLLING_BACK;
     else if (stands == TXN_ACTIVE || stands == TXN_RUNNING || stands == TXN_PREPARING) {

@@ -144,6 +144,10 @@ static void encode_shrunk(struct row_writer *w, const struct txn *t)
         put_short_number(w, texts[i].size);
         row_put(w, texts[i].base, texts[i].size);
     }
+    if (t->outcome != TXN_OUTCOME_NONE) { /* reported after it had shrunk */
+        row_put_u8(w, (uint8_t)t->outcome);
+        row_put_bytes(w, t->error);
+    }
 }
 
 static void decode_shrunk(struct assent_bytes r, struct txn *t)
@@ -177,6 +181,10 @@ static void decode_shrunk(struct assent_bytes r, struct txn *t)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const size_t size = take_short_number(&r);
         *texts[i] = row_take(&r, size);
+    }
+    if (r.size > 0) {
+        t->outcome = t->stored_outcome = (enum txn_outcome)row_take_u8(&r);
+        t->error = row_take_bytes(&r);
     }
     assert(r.size == 0 && txn_ended(t->status));
 }

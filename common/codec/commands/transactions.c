@@ -364,6 +364,7 @@ static const struct field txn_rollback_fields[] = {
     [TXN_ROLLBACK_REASON] = TEXT("reason", 0, TEXT_BYTES_MAX),
     [TXN_ROLLBACK_KEEP] = BOOL("keep", FIELD_INTERNAL),
     [TXN_ROLLBACK_OVER] = BOOL("over", FIELD_INTERNAL | SINCE(5)),
+    [TXN_ROLLBACK_OUTCOME] = WORD("outcome", SINCE(15), "HEURISTIC UNVERIFIED"),
     END,
 };
 static const struct field branch_report_fields[] = {

@@ -286,8 +286,9 @@ enum {
 enum {
     TXN_ROLLBACK_XID,
     TXN_ROLLBACK_REASON,
-    TXN_ROLLBACK_KEEP, /* as TXN_COMMIT_KEEP; and a saga is never rolled back this way */
-    TXN_ROLLBACK_OVER  /* as TXN_COMMIT_OVER */
+    TXN_ROLLBACK_KEEP,   /* as TXN_COMMIT_KEEP; and a saga is never rolled back this way */
+    TXN_ROLLBACK_OVER,   /* as TXN_COMMIT_OVER */
+    TXN_ROLLBACK_OUTCOME /* work outside the transaction may have been committed */
 };
 enum {
     BRANCH_REPORT_XID,

@@ -126,6 +126,7 @@ static const struct {
     {"/transaction/{xid}/correct", "!url !payload"},
     {"/transaction/finished", "outcome !branch"},
     {"/transaction/finished", "error !outcome"},
+    {"/transaction/rollback", "outcome !reason"},
     {"/transaction/resolve", "!preparedId !xid"},
     {"/transaction/resolve", "preparedId xid"},
     {"/transaction/resolve", "preparedId branch"},

@@ -312,6 +312,80 @@ static void what_needs_an_operator_stays_whole(void **state)
     assert_string_equal(find_form(h, "stopped"), "gone");
 }
 
+static void count_alerts(void *data, const struct sm_event *e)
+{
+    *(int *)data += e->kind == SM_EVENT_CALL && e->outcome == SM_OUTCOME_SUCCESS && e->detail.size > 0;
+}
+
+static uint32_t count_heuristic(struct sm_harness *h)
+{
+    assert_int_equal(sm_ask(h, QUERY_TXN_LIST, "{'outcome':'HEURISTIC'}"), ASSENT_OK);
+    return sm_count(h, "transactions");
+}
+
+#define REPORT "{'xid':'%s','outcome':'HEURISTIC','reason':'http://u:secret@stock/ has committed'}"
+
+static void a_rollback_reports_an_outcome_at_every_stage(void **state)
+{
+    enum { ACTIVE, ROLLING_BACK, ROLLED_BACK, SHRUNK, STAGES };
+    struct sm_harness *h = *state;
+    char outer[16], inner[16], query[64];
+    int alerts = 0;
+    enable_archive(h, 0);
+    sm_on_event(h->sm, count_alerts, &alerts);
+    for (int stage = ACTIVE; stage < STAGES; stage++) {
+        snprintf(outer, sizeof outer, "outer%d", stage);
+        snprintf(inner, sizeof inner, "inner%d", stage);
+        snprintf(query, sizeof query, "{'xid':'%s'}", inner);
+        run_command(h, COMMAND_TXN_BEGIN, "{'xid':'%s','timeoutMs':1000}", outer);
+        run_command(h, COMMAND_TXN_BEGIN, "{'xid':'%s','parent':'%s','branches':[" BRANCH("b") "]}", inner,
+                    outer);
+        for (int reached = ACTIVE + 1; reached <= STAGES; reached++) {
+            if (reached == stage + 1) {
+                assert_string_equal(find_form(h, outer), stage == SHRUNK ? "shrunk" : "whole");
+                run_command(h, COMMAND_TXN_ROLLBACK, REPORT, inner);
+                run_command(h, COMMAND_TXN_ROLLBACK, REPORT, inner);
+                assert_string_equal(sm_text(h, "outcome"), "HEURISTIC");
+            }
+            if (reached == ROLLING_BACK) {
+                sm_advance(h, 2000);
+                fire_timers(h);
+            } else if (reached == ROLLED_BACK) {
+                finish_calls(h);
+            } else {
+                drain_queue(h);
+            }
+        }
+        sm_advance(h, 8 * DAY_MS);
+        fire_timers(h);
+        assert_int_equal(alerts, stage + 1);
+        assert_int_equal(count_heuristic(h), 2);
+        assert_int_equal(sm_ask(h, QUERY_TXN, query), ASSENT_OK);
+        assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
+        assert_string_equal(sm_text(h, "lastError"), "http://u:***@stock/ has committed");
+        run_command(h, COMMAND_TXN_ACT_MANY,
+                    "{'act':'settle','decision':'reviewed','outcome':'HEURISTIC','by':'a','reason':'r'}");
+        assert_int_equal(count_heuristic(h), 0);
+        drain_queue(h);
+        sm_advance(h, 8 * DAY_MS);
+        fire_timers(h);
+        assert_string_equal(find_form(h, inner), "gone");
+    }
+}
+
+static void a_refused_rollback_reports_nothing(void **state)
+{
+    struct sm_harness *h = *state;
+    run_command(h, COMMAND_TXN_BEGIN, "{'xid':'t'}");
+    assert_int_equal(try_command(h, COMMAND_TXN_ROLLBACK, "{'xid':'t','outcome':'HEURISTIC'}"),
+                     ASSENT_INVALID);
+    assert_int_equal(try_command(h, COMMAND_TXN_ROLLBACK, "{'xid':'t','outcome':'IN_DOUBT','reason':'r'}"),
+                     ASSENT_INVALID);
+    run_command(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    assert_int_equal(try_command(h, COMMAND_TXN_ROLLBACK, REPORT, "t"), ASSENT_TXN_DECIDED);
+    assert_int_equal(count_heuristic(h), 0);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_archive, sm_harness_teardown)
@@ -325,6 +399,8 @@ int main(void)
         CASE(every_branch_precedes_its_transaction),
         CASE(a_nested_saga_can_still_turn_back),
         CASE(what_needs_an_operator_stays_whole),
+        CASE(a_rollback_reports_an_outcome_at_every_stage),
+        CASE(a_refused_rollback_reports_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
