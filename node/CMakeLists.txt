@@ -232,6 +232,7 @@ add_library(assent_node STATIC
     leader/resource_call.c
     leader/tso_service.c
     replica/backup.c
+    replica/cluster.c
     replica/context.c
     replica/counters.c
     replica/event_watch.c

@@ -3,12 +3,16 @@
 
 #include "common/codec/commands/admin.h"
 #include "statemachine/apply.h"
+#include "statemachine/lineage.h"
+#include "statemachine/sm.h"
+#include "statemachine/sm_private.h"
 #include "statemachine/store/row.h"
 
 #define NAMES_FORMAT 1
 
 static const char names_key[] = "names";
 static const char lost_key[] = "lost";
+static const char lineage_key[] = "lineage";
 
 struct names names_load(struct store_txn *txn)
 {
@@ -51,6 +55,32 @@ bool names_renewed(const struct names *n, const struct command *c)
             n->incarnation != arg_uint(c, FEATURE_LEVEL_INCARNATION, 0));
 }
 
+static uint64_t load_identity(struct store_txn *txn, const struct names *n)
+{
+    struct assent_bytes row;
+    return store_get(txn, STORE_META, bytes_of(lineage_key), &row) ? row_take_u64(&row) : n->draw;
+}
+
+static void keep_identity(struct apply *a)
+{
+    uint8_t buffer[8];
+    struct row_writer w = {buffer, 0, sizeof(buffer)};
+    row_put_u64(&w, load_identity(a->txn, &a->names));
+    store_put(a->txn, STORE_META, bytes_of(lineage_key), row_written(&w));
+}
+
+struct sm_lineage sm_load_lineage(const struct sm *sm, uint64_t cluster_id, uint64_t incarnation)
+{
+    const struct names *n = &sm->names;
+    if (n->draw == 0)
+        return (struct sm_lineage){.status = sm->place.time_us == 0 ? SM_LINEAGE_PENDING : SM_LINEAGE_NONE};
+    if (n->cluster != (cluster_id & INT64_MAX) || n->incarnation != incarnation)
+        return (struct sm_lineage){.status = SM_LINEAGE_PENDING};
+    if (sm->level < LEVEL_CLUSTER_IDENTITY)
+        return (struct sm_lineage){.status = SM_LINEAGE_NONE};
+    return (struct sm_lineage){SM_LINEAGE_KNOWN, load_identity(sm_read(sm), n), n->draw};
+}
+
 void names_take(struct apply *a)
 {
     const struct command *c = a->command;
@@ -66,6 +96,8 @@ void names_take(struct apply *a)
         n->ahead_us = floor - (uint64_t)a->now_us;
     if (n->draw != 0 && a->level >= 3) /* a cluster with names gets others */
         names_set_lost(a->txn, true);
+    if (n->draw != 0 && a->level >= LEVEL_CLUSTER_IDENTITY)
+        keep_identity(a);
     n->draw = draw;
     n->cluster = cluster;
     n->incarnation = incarnation;

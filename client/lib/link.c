@@ -77,7 +77,7 @@ static void write_hello(struct assent_async *c)
     struct codec_writer *w = transport_writer(c->link.transport);
     size_t mark = frame_open(w, FRAME_HELLO, client_next_id(c, ID_SLOT_PLAIN), 3);
     codec_cstr(w, "assent");
-    codec_uint(w, FRAME_VERSION);
+    codec_uint(w, FRAME_VERSION_OLDEST);
     codec_cstr(w, c->name);
     frame_close(w, mark);
     if (c->options.token == NULL)

@@ -12,7 +12,7 @@
 static const char *const shapes[] = {
     [FRAME_HELLO] = "tut", [FRAME_WELCOME] = "uuuTb", [FRAME_COMMAND] = "B",  [FRAME_QUERY] = "Bb",
     [FRAME_TSO] = "ub",    [FRAME_RESULT] = "uul",    [FRAME_FAILED] = "uTT", [FRAME_TSO_OK] = "uuu",
-    [FRAME_PING] = "",     [FRAME_PONG] = "Tb",       [FRAME_LOGIN] = "t",
+    [FRAME_PING] = "",     [FRAME_PONG] = "Tb",       [FRAME_LOGIN] = "t",    [FRAME_CLUSTER] = "tt",
 };
 #define SHAPES (sizeof shapes / sizeof shapes[0])
 
@@ -89,4 +89,28 @@ bool frame_decode(struct codec_arena *a, struct assent_bytes body, enum frame_ki
     *id = codec_as_uint(codec_at(root, 1));
     *list = root;
     return true;
+}
+
+void frame_write_cluster(struct codec_writer *w, uint64_t id, const struct cluster_identity *cluster)
+{
+    const size_t mark = frame_open(w, FRAME_CLUSTER, id, 2);
+    codec_cstr(w, cluster->identity);
+    codec_cstr(w, cluster->generation);
+    frame_close(w, mark);
+}
+
+static bool copy_digits(struct assent_bytes text, char out[CLUSTER_DIGITS + 1])
+{
+    if (text.size > CLUSTER_DIGITS)
+        return false;
+    if (text.size > 0)
+        memcpy(out, text.base, text.size);
+    out[text.size] = '\0';
+    return strspn(out, "0123456789abcdefghijklmnopqrstuvwxyz") == text.size;
+}
+
+bool frame_read_cluster(const struct codec_node *list, struct cluster_identity *out)
+{
+    return copy_digits(codec_as_bytes(codec_at(list, 2)), out->identity) &&
+           copy_digits(codec_as_bytes(codec_at(list, 3)), out->generation);
 }

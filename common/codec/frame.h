@@ -16,6 +16,9 @@
  *   TSO     = [5, id, count, strict: bool]           strict: confirm leadership after the request arrived
  *   PING    = [9, id]
  *   LOGIN   = [11, id, token]    who asks from now on; answered by PONG, or by FAILED: nobody is known by it
+ *   CLUSTER = [12, id, identity, generation]         from version 2 on; see common/cluster_identity.h.  The
+ *                                client says which cluster all its later frames are for (empty: any), and
+ *                                the node responds with its own.  It refuses frames for another (FOREIGN)
  *   RESULT  = [6, id, index, term, result]           result as in command.h: [code, data, detail]
  *   FAILED  = [7, id, code, detail or nil, leader's native address or nil]   an error of assent/error.h
  *   TSO_OK  = [8, id, first, count, term]
@@ -25,11 +28,13 @@
 #ifndef STATEMACHINE_FRAME_H
 #define STATEMACHINE_FRAME_H
 
+#include "common/cluster_identity.h"
 #include "common/codec/codec.h"
 
 /* The versions this program speaks. */
 #define FRAME_VERSION_OLDEST 1
-#define FRAME_VERSION        1
+#define FRAME_VERSION_CLUSTER 2
+#define FRAME_VERSION         2
 #define FRAME_LENGTH_BYTES   4
 
 /* Numbers on the wire; never reused. */
@@ -45,6 +50,7 @@ enum frame_kind {
     FRAME_PING = 9,
     FRAME_PONG = 10,
     FRAME_LOGIN = 11,
+    FRAME_CLUSTER = 12,
 };
 
 /* Append a frame to `w`: open it with kind, id and `n` further values, write those with
@@ -63,5 +69,9 @@ int64_t frame_next(struct assent_bytes in, struct assent_bytes *body);
  * codec_as_*() at once. */
 bool frame_decode(struct codec_arena *a, struct assent_bytes body, enum frame_kind *kind, uint64_t *id,
                   const struct codec_node **list);
+
+void frame_write_cluster(struct codec_writer *w, uint64_t id, const struct cluster_identity *cluster);
+/* `list` is a decoded CLUSTER frame.  False: a value is too long or not alphanumeric. */
+bool frame_read_cluster(const struct codec_node *list, struct cluster_identity *out);
 
 #endif /* STATEMACHINE_FRAME_H */

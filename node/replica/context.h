@@ -11,6 +11,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
+#include "common/cluster_identity.h"
 #include "common/codec/codec.h"
 #include "common/version.h"
 #include "node/base/log.h"
@@ -126,6 +127,7 @@ struct node {
     struct outcomes *outcomes;
     bool can_link_state; /* into the directory of snapshots */
     struct upgrade upgrade;
+    struct cluster_identity cluster; /* empty until it is known; read it with cluster_get_identity() */
     struct events events;
     struct event_watches watches;
     struct metrics metrics;

@@ -279,6 +279,8 @@ static enum MHD_Result run(struct exchange *ex, const char *method)
         .key = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Idempotency-Key"),
         .ns = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "X-Assent-Namespace"),
         .last_event = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, "Last-Event-ID"),
+        .cluster = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, CLUSTER_HEADER),
+        .generation = MHD_lookup_connection_value(ex->mhd, MHD_HEADER_KIND, CLUSTER_GENERATION_HEADER),
         .never_forward = forward != NULL && strcasecmp(forward, "never") == 0,
         .foreign = origin_refusal(&origin),
         .doors_only = listener->dtm,

@@ -3,6 +3,7 @@
 #include "node/api/http/http_metrics.h"
 #include "node/api/http/http_private.h"
 #include "node/api/http/integers.h"
+#include "node/replica/cluster.h"
 #include "node/replica/context.h"
 
 /* RFC 6585, 4; with Retry-After. */
@@ -32,6 +33,11 @@ static enum MHD_Result send_response(struct exchange *ex)
     MHD_add_response_header(response, "Content-Type", r->content_type);
     http_header_uint(response, "X-Assent-Index", r->index);
     http_header_uint(response, "X-Assent-Term", r->term);
+    const struct cluster_identity cluster = cluster_get_identity(ex->http->node);
+    if (cluster.identity[0] != 0)
+        MHD_add_response_header(response, CLUSTER_HEADER, cluster.identity);
+    if (cluster.generation[0] != 0)
+        MHD_add_response_header(response, CLUSTER_GENERATION_HEADER, cluster.generation);
     if (r->aged)
         http_header_uint(response, "X-Assent-Age-Ms", r->age_ms);
     if (r->retry_later)

@@ -10,6 +10,7 @@
 #include "node/api/http/request_http.h"
 #include "node/archive/writer.h"
 #include "node/base/log_recent.h"
+#include "node/replica/cluster.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -146,6 +147,9 @@ static void cluster(struct node *node, struct text *t)
     /* The cluster id is a string: it needs all 64 bits, which JSON readers do not keep. */
     text_printf(t, "{\"clusterId\":\"%016llx\",\"clusterName\":", (unsigned long long)s.cluster_id);
     json_quote_cstr(t, node->config->cluster_name);
+    const struct cluster_identity own = cluster_get_identity(node);
+    if (own.generation[0] != 0)
+        text_printf(t, ",\"clusterIdentity\":\"%s\",\"generation\":\"%s\"", own.identity, own.generation);
     text_printf(t,
                 ",\"incarnation\":%llu,\"nodeId\":%llu,\"term\":%llu,\"leaderId\":%llu,\"index\":%llu,"
                 "\"commitIndex\":%llu,\"appliedIndex\":%llu,\"snapshotIndex\":%llu,\"ready\":%s",

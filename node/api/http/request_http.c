@@ -13,6 +13,7 @@
 #include "node/api/http/backup_audit.h"
 #include "node/api/http/http_metrics.h"
 #include "node/api/http/request_decode.h"
+#include "node/replica/cluster.h"
 #include "node/replica/context.h"
 
 /* ---- responses ---- */
@@ -187,12 +188,13 @@ void request_start(struct request *r, struct node *node, const struct request_in
     r->format = &format;
     r->never_forward = input->never_forward;
     r->uri = input->uri;
-    if (!request_is_large(r, input)) {
-        int status = request_decode(r, input);
-        request_decoded(r, status, r->tools.why);
+    int status =
+        cluster_check_request(node, input->cluster, input->generation, r->tools.why, ARGUMENT_WHY_MAX);
+    if (status != ASSENT_OK || !request_is_large(r, input)) {
+        request_decoded(r, status == ASSENT_OK ? request_decode(r, input) : status, r->tools.why);
         return;
     }
-    int status = request_decode_later(r, input);
+    status = request_decode_later(r, input);
     if (status != ASSENT_OK)
         request_decoded(r, status, "");
 }

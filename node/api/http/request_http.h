@@ -19,6 +19,8 @@ struct request_input {
     const char *key;        /* Idempotency-Key; NULL: none */
     const char *ns;         /* X-Assent-Namespace; NULL: the default one */
     const char *last_event; /* Last-Event-ID; NULL: none */
+    const char *cluster;    /* Assent-Cluster; NULL: any */
+    const char *generation; /* Assent-Cluster-Generation; NULL: any */
     bool never_forward;     /* X-Assent-Forward: never */
     const char *foreign;    /* why it may change nothing (origin.h); NULL: it may */
     bool doors_only;        /* it came to an address that does not serve the native paths */

@@ -341,11 +341,11 @@ SHAPE(cluster_node, "ClusterNode", UINT("id"), TEXT("name"),
       TEXT("httpAddress"), TEXT("rpcAddress"), TEXT("version"), MAYBE(BOOL, "insecure"),
       {"featureLevels", ANSWER_OBJECT, 0, NULL, &levels}, WORD("state", "UP DOWN"), UINT("matchIndex"),
       {"recovery", ANSWER_TEXT, ANSWER_MAYBE, "BOOTSTRAPPING JOINING WAITING CATCHING_UP CONFLICT"});
-SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), UINT("incarnation"), UINT("nodeId"),
-      UINT("term"), UINT("leaderId"), UINT("index"), UINT("commitIndex"), UINT("appliedIndex"),
-      UINT("snapshotIndex"), BOOL("ready"), MAYBE(TEXT, "digest"), UINT("stateBytes"),
-      UINT("stateLimitBytes"), {"warnings", ANSWER_NAMES}, BOOL("insecure"), BOOL("exposed"),
-      UINT("featureLevel"), LIST("nodes", cluster_node));
+SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), MAYBE(TEXT, "clusterIdentity"),
+      MAYBE(TEXT, "generation"), UINT("incarnation"), UINT("nodeId"), UINT("term"), UINT("leaderId"),
+      UINT("index"), UINT("commitIndex"), UINT("appliedIndex"), UINT("snapshotIndex"), BOOL("ready"),
+      MAYBE(TEXT, "digest"), UINT("stateBytes"), UINT("stateLimitBytes"), {"warnings", ANSWER_NAMES},
+      BOOL("insecure"), BOOL("exposed"), UINT("featureLevel"), LIST("nodes", cluster_node));
 SHAPE(warning, "LoggedWarning", TIME("timeUs"), WORD("level", "warning error"), TEXT("event"),
       TEXT("details"));
 SHAPE(warnings, "RecentWarnings", UINT("nodeId"), LIST("warnings", warning));

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/mask.h"
@@ -12,6 +13,7 @@
 #include "node/archive/reader.h"
 #include "node/config/serves.h"
 #include "node/leader/commit_check.h"
+#include "node/replica/cluster.h"
 #include "node/seal/seal_command.h"
 
 /* What a RESULT frame holds before the result: list, kind, id, index, term. */
@@ -380,7 +382,7 @@ static void greet(struct rpc_connection *c, uint64_t id, const struct codec_node
     raftlog_status(node->log, &status);
     struct codec_writer *w = writer(c);
     size_t mark = frame_open(w, FRAME_WELCOME, id, 5);
-    codec_uint(w, FRAME_VERSION);
+    codec_uint(w, MIN(codec_as_uint(codec_at(list, 3)), FRAME_VERSION));
     codec_uint(w, status.cluster_id);
     codec_uint(w, node->config->id);
     put_leader(node, w);
@@ -409,6 +411,16 @@ static void login(struct rpc_connection *c, uint64_t id, struct assent_bytes tok
         put_failed(c, id, ASSENT_UNAUTHENTICATED, c->principal.refusal);
 }
 
+static void exchange_identities(struct rpc_connection *c, uint64_t id, const struct codec_node *list)
+{
+    if (!frame_read_cluster(list, &c->expected)) {
+        rpc_refuse(c, id, "the cluster identity is malformed");
+        return;
+    }
+    const struct cluster_identity own = cluster_get_identity(c->rpc->node);
+    frame_write_cluster(writer(c), id, &own);
+}
+
 static void dispatch_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id,
                            const struct codec_node *list)
 {
@@ -431,6 +443,9 @@ static void dispatch_frame(struct rpc_connection *c, enum frame_kind kind, uint6
     case FRAME_LOGIN:
         login(c, id, codec_as_bytes(codec_at(list, 2)));
         return;
+    case FRAME_CLUSTER:
+        exchange_identities(c, id, list);
+        return;
     case FRAME_WELCOME:
     case FRAME_RESULT:
     case FRAME_FAILED:
@@ -448,11 +463,19 @@ void rpc_on_frame(struct rpc_connection *c, enum frame_kind kind, uint64_t id, c
         rpc_refuse(c, id, "the first frame, and only that, is HELLO");
         return;
     }
-    if (kind != FRAME_HELLO && kind != FRAME_PING && node->state != NODE_RUNNING) {
+    if (kind != FRAME_HELLO && kind != FRAME_PING && kind != FRAME_CLUSTER && node->state != NODE_RUNNING) {
         put_failed(c, id, ASSENT_SHUTDOWN, NULL);
         return;
     }
     const bool asks = kind == FRAME_COMMAND || kind == FRAME_QUERY || kind == FRAME_TSO;
+    char why[WHY_BYTES_MAX];
+    const int refusal =
+        asks ? cluster_check_request(node, c->expected.identity, c->expected.generation, why, sizeof why)
+             : ASSENT_OK;
+    if (refusal != ASSENT_OK) {
+        put_failed(c, id, refusal, why);
+        return;
+    }
     const char *quota = asks ? request_admit_address(node, c->link.client) : NULL;
     if (asks && quota == NULL)
         quota = request_admit_identity(node, &c->principal, &c->admitted);

@@ -370,11 +370,11 @@ static void frames(void **state)
     size_t m[11];
     m[0] = frame_open(&w, FRAME_HELLO, 1, 3);
     codec_cstr(&w, "assent");
-    codec_uint(&w, FRAME_VERSION);
+    codec_uint(&w, FRAME_VERSION_OLDEST);
     codec_cstr(&w, "client");
     frame_close(&w, m[0]);
     m[1] = frame_open(&w, FRAME_WELCOME, 1, 5);
-    codec_uint(&w, FRAME_VERSION);
+    codec_uint(&w, FRAME_VERSION_OLDEST);
     codec_uint(&w, 0x1122334455667788);
     codec_uint(&w, 2);
     codec_cstr(&w, "10.0.0.1:7080");
