@@ -38,6 +38,7 @@ add_library(assent_raftlog STATIC
     storage/journal.c
     storage/logdb.c
     storage/logdb_open.c
+    storage/logdb_verify.c
     storage/mover.c
     storage/snapshot.c
     storage/transact.c

@@ -184,7 +184,14 @@ static int read_records(struct disk *d, struct MDB_txn *txn, char *err, size_t e
     s->vote = vote[1];
     const char *name;
     int rc = disk_read_volume(d, txn, &name);
-    return rc == 0 ? 0 : bad_record(d, name, rc, err, err_size);
+    if (rc != 0)
+        return bad_record(d, name, rc, err, err_size);
+    rc = logdb_verify_records(&d->db, txn);
+    if (rc != 0) {
+        return disk_refuse(logdb_error(rc), err, err_size, "a record of the log in %s: %s. " DISK_READMIT,
+                           d->dir, logdb_sentence(rc));
+    }
+    return 0;
 }
 
 static int read_manifest(struct disk *d, struct MDB_txn *txn, char *err, size_t err_size)

@@ -3,9 +3,8 @@
  * LMDB trusts its tree pages.  A damaged one sends it outside the map (SIGSEGV), a page that
  * the device cannot read is SIGBUS, and a page of the wrong kind fails one of LMDB's
  * assertions.  Stopping is right in each case, but a sentence that names the directory and the
- * way back is better than a core dump, and most damage is met at the start.  So faults are
- * caught only while the log is opened and loaded, and only on the thread that does it;
- * afterwards a fault kills the process as it should. */
+ * way back is better than a core dump.  So faults are caught while a thread works on the log's
+ * pages, and only on that thread; elsewhere a fault kills the process as it should. */
 #ifndef RAFTLOG_FAULT_H
 #define RAFTLOG_FAULT_H
 

@@ -10,6 +10,7 @@
 
 #include "assent/error.h"
 #include "assent/limits.h"
+#include "raftlog/storage/fault.h"
 
 static_assert(sizeof(size_t) == sizeof(uint64_t), "integer keys of LMDB hold an index");
 static_assert(sizeof(MDB_dbi) == sizeof(unsigned int), "struct logdb spells MDB_dbi out");
@@ -30,6 +31,7 @@ int logdb_error(int rc)
     case MDB_VERSION_MISMATCH:
         return ASSENT_FOREIGN;
     case EUCLEAN:
+    case EFAULT:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
@@ -59,6 +61,8 @@ const char *logdb_sentence(int rc)
     switch (rc) {
     case EUCLEAN:
         return "stored bytes do not match their checksum";
+    case EFAULT:
+        return "a page is damaged or the device failed";
     case MDB_MAP_FULL:
         return "the map of the log is full: take a snapshot more often or raise the map size";
     default:
@@ -67,6 +71,27 @@ const char *logdb_sentence(int rc)
 }
 
 /* ---- transactions ---- */
+
+struct protected_call {
+    int (*body)(void *data);
+    void *data;
+    int rc;
+};
+
+static void run_protected(void *data)
+{
+    struct protected_call *call = data;
+    call->rc = call->body(call->data);
+}
+
+int logdb_protect(struct logdb *db, int (*body)(void *data), void *data)
+{
+    struct protected_call call = {body, data, 0};
+    if (!__atomic_load_n(&db->faulted, __ATOMIC_RELAXED) && fault_catch(run_protected, &call) == 0)
+        return call.rc;
+    __atomic_store_n(&db->faulted, true, __ATOMIC_RELAXED);
+    return EFAULT;
+}
 
 int logdb_begin(struct logdb *db, bool write, struct MDB_txn **txn)
 {
@@ -114,18 +139,37 @@ int logdb_put_record(struct logdb *db, struct MDB_txn *txn, const char *name, co
     return mdb_put(txn, db->meta, &key, &value, 0);
 }
 
+static bool is_intact_record(const MDB_val *key, const MDB_val *value)
+{
+    uint32_t crc;
+    if (value->mv_size < sizeof crc || value->mv_size > RECORD_FIELDS_MAX * 8 + sizeof crc)
+        return false;
+    const size_t size = value->mv_size - sizeof crc;
+    memcpy(&crc, (uint8_t *)value->mv_data + size, sizeof crc);
+    return le32toh(crc) == crc32c(crc32c(0, key->mv_data, key->mv_size), value->mv_data, size);
+}
+
+int logdb_verify_records(struct logdb *db, struct MDB_txn *txn)
+{
+    MDB_cursor *cursor;
+    MDB_val key, value;
+    int rc = mdb_cursor_open(txn, db->meta, &cursor);
+    if (rc != 0)
+        return rc;
+    while (rc == 0 && (rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
+        rc = is_intact_record(&key, &value) ? 0 : EUCLEAN;
+    mdb_cursor_close(cursor);
+    return rc == MDB_NOTFOUND ? 0 : rc;
+}
+
 int logdb_get_record(struct logdb *db, struct MDB_txn *txn, const char *name, uint64_t *fields, uint32_t n)
 {
     MDB_val key = {strlen(name), (void *)(uintptr_t)name};
     MDB_val value;
-    uint32_t crc;
     int rc = mdb_get(txn, db->meta, &key, &value);
     if (rc != 0)
         return rc == MDB_NOTFOUND ? ENOENT : rc;
-    if (value.mv_size != (size_t)n * 8 + 4)
-        return EUCLEAN;
-    memcpy(&crc, (uint8_t *)value.mv_data + (size_t)n * 8, 4);
-    if (le32toh(crc) != crc32c(crc32c(0, name, strlen(name)), value.mv_data, (size_t)n * 8))
+    if (value.mv_size != (size_t)n * 8 + 4 || !is_intact_record(&key, &value))
         return EUCLEAN;
     for (uint32_t i = 0; i < n; i++) {
         memcpy(&fields[i], (uint8_t *)value.mv_data + (size_t)i * 8, 8);

@@ -31,15 +31,23 @@ struct logdb {
     unsigned int meta, entries, snapshots;
     int fd;             /* data file, for writing ahead of LMDB */
     uint64_t file_size; /* bytes of it that were written at least once */
+    bool faulted;       /* LMDB was left in the middle of a call; atomic */
 };
 
 /* Open or create the environment in the folder `path`, which exists.  A new one gets `presize`
  * bytes of written zeros after its last page: a commit into blocks that exist need not journal
  * their allocation.  FOREIGN: made by another LMDB format; CORRUPT: not LMDB, truncated, or its
- * two heads contradict each other. */
+ * pages contradict each other. */
 int logdb_open(struct logdb *db, const char *path, uint64_t map_bytes, uint64_t presize, char *err,
                size_t err_size);
 void logdb_close(struct logdb *db);
+/* Verify the meta pages, trees and free list of a data file that nobody writes.  EUCLEAN: they are
+ * inconsistent, or the file is truncated. */
+int logdb_verify_file(int fd);
+
+/* Return what `body` returns, or EFAULT if a damaged page makes LMDB fault or fail an assertion in it.  The
+ * environment is then abandoned, with what `body` had allocated, and every later call returns EFAULT. */
+int logdb_protect(struct logdb *db, int (*body)(void *data), void *data);
 
 /* What a return code means: as an assent_error, as an errno, as a sentence (static
  * or thread-local). */
@@ -60,6 +68,8 @@ uint64_t logdb_commit_number(struct logdb *db);
 int logdb_put_record(struct logdb *db, struct MDB_txn *txn, const char *name, const uint64_t *fields,
                      uint32_t n);
 int logdb_get_record(struct logdb *db, struct MDB_txn *txn, const char *name, uint64_t *fields, uint32_t n);
+/* EUCLEAN if any meta record is damaged.  One with a damaged name would otherwise seem absent. */
+int logdb_verify_records(struct logdb *db, struct MDB_txn *txn);
 
 /* Append sealed entries after the last one there is. */
 int logdb_append(struct logdb *db, struct MDB_txn *txn, struct entry *const *entries, uint32_t n);

@@ -1,4 +1,4 @@
-/* Opening the log's LMDB environment: its heads are checked, its file is made whole or not at
+/* Opening the log's LMDB environment: its pages are verified, its file is made whole or not at
  * all, blocks are written ahead. */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,52 +19,6 @@
 
 /* LMDB's lock file for the 126 readers it has room for: a cache line each, and two. */
 #define LOCK_SIZE 8192
-
-/* ---- heads ---- */
-
-/* LMDB keeps two heads and believes the one with the higher transaction number, without a
- * checksum.  A flipped bit there would silently bring back an older log.  The two numbers are
- * always neighbours and each has the parity of its slot, so most such damage shows.  Offsets of
- * LMDB 0.9 on 64 bits, data version 1; anything else is left to LMDB to judge. */
-#define HEAD_MAGIC      0xBEEFC0DEu
-#define HEAD_MAGIC_AT   16
-#define HEAD_VERSION_AT 20
-#define HEAD_PSIZE_AT   40
-#define HEAD_TXN_AT     144
-#define HEAD_BYTES      152
-
-static int check_heads(int fd)
-{
-    uint64_t txn[2];
-    uint32_t psize = 0;
-    for (int i = 0; i < 2; i++) {
-        uint8_t head[HEAD_BYTES];
-        uint32_t magic, version;
-        ssize_t got = pread(fd, head, sizeof head, (off_t)psize);
-        if (got == 0 && i == 0)
-            return 0; /* a file LMDB has not begun */
-        if (got != (ssize_t)sizeof head)
-            return got < 0 ? errno : EUCLEAN;
-        memcpy(&magic, head + HEAD_MAGIC_AT, sizeof magic);
-        memcpy(&version, head + HEAD_VERSION_AT, sizeof version);
-        if (magic != HEAD_MAGIC)
-            return MDB_INVALID;
-        if (version != 1)
-            return MDB_VERSION_MISMATCH;
-        memcpy(&txn[i], head + HEAD_TXN_AT, sizeof txn[i]);
-        if (i == 0) {
-            memcpy(&psize, head + HEAD_PSIZE_AT, sizeof psize);
-            if (psize < 512 || psize > 65536)
-                return EUCLEAN;
-        }
-    }
-    bool fresh = txn[0] == 0 && txn[1] == 0;
-    bool neighbours = txn[0] + 1 == txn[1] || txn[1] + 1 == txn[0];
-    bool parity = txn[0] % 2 == 0 && txn[1] % 2 == 1;
-    return fresh || (neighbours && parity) ? 0 : EUCLEAN;
-}
-
-/* ---- opening ---- */
 
 /* All three databases are made in the first transaction, so a file that has one of them has all
  * of them. */
@@ -108,54 +62,6 @@ static uint64_t used_bytes(struct logdb *db)
     mdb_env_info(db->env, &info);
     mdb_env_stat(db->env, &stat);
     return (info.me_last_pgno + 1) * (uint64_t)stat.ms_psize;
-}
-
-/* LMDB's own table of free pages: each value is a count, followed by so many page numbers. */
-#define FREE_DBI 0
-
-struct free_scan {
-    MDB_cursor *cursor;
-    size_t first_page;
-    size_t found; /* free pages from `first_page` on */
-};
-
-static void count_free_pages(void *data)
-{
-    struct free_scan *scan = data;
-    MDB_val key, value;
-    while (mdb_cursor_get(scan->cursor, &key, &value, MDB_NEXT) == 0) {
-        size_t count, page;
-        memcpy(&count, value.mv_data, sizeof count);
-        for (size_t i = 1; i <= count && i < value.mv_size / sizeof page; i++) {
-            memcpy(&page, (const uint8_t *)value.mv_data + i * sizeof page, sizeof page);
-            scan->found += page >= scan->first_page;
-        }
-    }
-}
-
-/* LMDB does not write pages that one transaction both allocates and frees, so a sound file can end before
- * its last page.  It is truncated (EUCLEAN) unless all missing pages are free. */
-static int check_file_size(struct logdb *db, uint64_t size)
-{
-    MDB_stat stat;
-    MDB_txn *txn;
-    const uint64_t used = used_bytes(db);
-    if (size >= used)
-        return 0;
-    mdb_env_stat(db->env, &stat);
-    struct free_scan scan = {.first_page = size / stat.ms_psize};
-    int rc = mdb_txn_begin(db->env, NULL, MDB_RDONLY, &txn);
-    if (rc != 0)
-        return rc;
-    rc = mdb_cursor_open(txn, FREE_DBI, &scan.cursor);
-    if (rc == 0) {
-        /* The table itself may lie beyond the end, where reading the map is SIGBUS. */
-        if (fault_catch(count_free_pages, &scan) != 0 || scan.found != used / stat.ms_psize - scan.first_page)
-            rc = EUCLEAN;
-        mdb_cursor_close(scan.cursor);
-    }
-    mdb_txn_abort(txn);
-    return rc;
 }
 
 /* LMDB found a page that cannot be right.  If fault_catch() is active the reading ends there;
@@ -279,13 +185,11 @@ int logdb_open(struct logdb *db, const char *path, uint64_t map_bytes, uint64_t 
         logdb_close(db);
         return logdb_error(rc);
     }
-    rc = check_heads(db->fd);
+    rc = logdb_verify_file(db->fd);
     if (rc == 0)
         rc = open_env(db, path, map_bytes, 0);
     if (rc == 0 && fstat(db->fd, &info) != 0)
         rc = errno;
-    if (rc == 0)
-        rc = check_file_size(db, (uint64_t)info.st_size);
     if (rc == 0)
         rc = open_databases(db);
     if (rc == 0) {
@@ -301,10 +205,9 @@ int logdb_open(struct logdb *db, const char *path, uint64_t map_bytes, uint64_t 
 
 void logdb_close(struct logdb *db)
 {
-    if (db->env != NULL) {
+    if (db->env != NULL && !db->faulted)
         mdb_env_close(db->env);
-        db->env = NULL;
-    }
+    db->env = NULL;
     if (db->fd >= 0) {
         close(db->fd);
         db->fd = -1;

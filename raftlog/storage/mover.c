@@ -17,8 +17,10 @@ static int trim(struct disk *d, struct MDB_txn *txn, struct outcome *out)
 }
 
 /* One transaction.  Returns an error code of LMDB's. */
-static int move(struct disk *d, struct move *m)
+static int move(void *data)
 {
+    struct disk *d = data;
+    struct move *m = &d->mover.move;
     struct MDB_txn *txn;
     struct outcome out = {.extent = m->extent};
     const uint64_t place[2] = {d->journal.generation, m->number};
@@ -53,7 +55,7 @@ static void *run(void *data)
         if (!m->busy)
             break;
         pthread_mutex_unlock(&d->mutex);
-        m->move.rc = move(d, &m->move);
+        m->move.rc = logdb_protect(&d->db, move, d);
         writer_drop(m->move.list);
         m->move.list = NULL;
         pthread_mutex_lock(&d->mutex);

@@ -87,6 +87,8 @@ int transact_trim(struct disk *d, struct MDB_txn *txn, uint64_t last, struct out
     uint64_t bytes = 2 * out->bytes > WRITER_TRIM_BYTES ? 2 * out->bytes : WRITER_TRIM_BYTES;
     uint64_t oldest;
     int rc = logdb_trim(&d->db, txn, last, entries, bytes, &oldest);
+    if (rc == 0 && oldest != x->first && (oldest < x->first || oldest > last + 1))
+        return EUCLEAN; /* a key has changed since the log was loaded */
     if (rc == 0) {
         x->first = oldest;
         if (oldest > x->compact)

@@ -157,7 +157,7 @@ static int write_formats(struct disk *d, struct MDB_txn *txn, bool journals)
 
 /* Write `list` (may be empty: compaction only) in one transaction, behind what the journal has.
  * `d->extent` changes only when it is durable. */
-static int write_list(struct disk *d, const struct op *list, struct outcome *out)
+static int commit_list(struct disk *d, const struct op *list, struct outcome *out)
 {
     struct MDB_txn *txn;
     const bool journals = d->started && journal_is_open(&d->journal) && !d->ending;
@@ -195,6 +195,23 @@ static int write_list(struct disk *d, const struct op *list, struct outcome *out
         follow(d, &out->extent, journals);
     }
     return rc;
+}
+
+struct list_commit {
+    struct disk *disk;
+    const struct op *list;
+    struct outcome *out;
+};
+
+static int run_list_commit(void *data)
+{
+    const struct list_commit *c = data;
+    return commit_list(c->disk, c->list, c->out);
+}
+
+static int write_list(struct disk *d, const struct op *list, struct outcome *out)
+{
+    return logdb_protect(&d->db, run_list_commit, &(struct list_commit){d, list, out});
 }
 
 int writer_now(struct disk *disk, struct op *op)

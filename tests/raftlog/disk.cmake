@@ -6,5 +6,6 @@ assent_test(test_writer_journal storage/test_writer_journal.c LIBS assent_raftlo
 assent_test(test_disk storage/test_disk.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)
 assent_test(test_snapshot storage/test_snapshot.c LIBS assent_raftlog)
 assent_test(test_damage storage/test_damage.c LIBS assent_raftlog PkgConfig::LMDB LABEL threads)
+assent_test(test_log_pages storage/test_log_pages.c LIBS assent_raftlog PkgConfig::LMDB)
 assent_test(test_witness storage/test_witness.c LIBS assent_raftlog)
 assent_test(test_journal storage/test_journal.c LIBS assent_raftlog)
