@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-compare break jepsen money soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-compare break jepsen money damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -16,6 +16,7 @@ WORKLOAD ?= bank
 FAULTS ?= kill
 BREAK_SECONDS ?= 30
 TRANSFERS ?= 100000
+DAMAGES ?= 1000
 SOAK_SECONDS ?= 600
 SEATA_SECONDS ?= 120
 SIM_SEEDS ?= 20000
@@ -163,6 +164,12 @@ money: ## run TRANSFERS (100000) transfers with poolers, failovers, restores and
 	@$(call preset,release)
 	@$(call progress,release) assentd assent-jepsen
 	@jepsen/money.py $(RELEASE) --transfers $(TRANSFERS) --out $(JEPSEN_OUT)
+
+damage: ## flip DAMAGES (1000) bits in the files of stopped and running nodes, and check all responses and backups (SEED=1)
+	@deploy/setup.sh build guard
+	@$(call preset,release)
+	@$(call progress,release) assentd assentctl
+	@jepsen/damage/run.py $(RELEASE) --damages $(DAMAGES) $(if $(SEED),--seed $(SEED)) --out $(JEPSEN_OUT)
 
 soak: build ## like jepsen, with all faults and SOAK_SECONDS (600) per run (hours)
 	@SECURE=$(SECURE) JOBS=$(JEPSEN_JOBS) jepsen/matrix.sh $(RELEASE) $(JEPSEN_OUT) $(SOAK_SECONDS) \
