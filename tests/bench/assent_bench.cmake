@@ -10,7 +10,6 @@ if(TARGET assent_xa_pq AND TARGET assent_xa_mariadb)
     target_sources(assent-bench PRIVATE assent_bench_databases.c assent_bench_bank.c assent_bench_transfer.c
         assent_bench_orphan.c assent_bench_at.c assent_bench_steady.c assent_bench_steady_archive.c
         assent_bench_steady_load.c assent_bench_steady_run.c assent_bench_steady_closed.c)
-    add_dependencies(assent-bench bench_state)
     target_link_libraries(assent-bench PRIVATE guard_server assent_xa_pq assent_xa_mariadb assent_at)
 else()
     target_sources(assent-bench PRIVATE assent_bench_no_databases.c)

@@ -1,7 +1,2 @@
 add_executable(bench_statemachine bench_statemachine.c)
 target_link_libraries(bench_statemachine PRIVATE assent_statemachine)
-add_executable(bench_list bench_list.c)
-target_link_libraries(bench_list PRIVATE assent_statemachine)
-add_executable(bench_saga bench_saga.c)
-target_link_libraries(bench_saga PRIVATE assent_statemachine)
-set_target_properties(bench_saga PROPERTIES ASSENT_WHOLE ON)

@@ -6,9 +6,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bench_folder.h"
 #include "common/codec/commands/admin.h"
 #include "common/codec/commands/clocks.h"
+#include "common/directory.h"
 #include "statemachine/statemachine.h"
 
 #define CLIENTS   64
@@ -22,6 +22,13 @@ struct bench {
     struct sm_command cmds[BATCH_MAX];
     struct codec_writer writers[BATCH_MAX];
 };
+
+static double read_clock_s(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
+}
 
 static void one(struct bench *b, uint32_t i, uint32_t type, const struct command_session *session)
 {
@@ -69,18 +76,18 @@ static void run(struct bench *b, uint32_t batch, enum session_kind kind, const c
                 name(b, &s, kind, keys[i], sizeof keys[i]);
             one(b, i, COMMAND_LAMPORT_TICK, &s);
         }
-        double start = bench_seconds(CLOCK_MONOTONIC);
+        double start = read_clock_s();
         sm_apply(b->sm, b->cmds, batch, b->index);
-        applying += bench_seconds(CLOCK_MONOTONIC) - start;
+        applying += read_clock_s() - start;
         done += batch;
     }
     struct codec_writer w;
     codec_writer_init(&w);
     command_begin(&w, QUERY_LAMPORT, NULL, 0);
-    double start = bench_seconds(CLOCK_MONOTONIC);
+    double start = read_clock_s();
     for (int i = 0; i < 100000; i++)
         sm_query(b->sm, codec_written(&w));
-    queried = bench_seconds(CLOCK_MONOTONIC) - start;
+    queried = read_clock_s() - start;
     codec_writer_close(&w);
     printf("%-20s batch %4u: %9.0f commands/s   (queries: %9.0f/s)\n", what, batch, (double)done / applying,
            100000 / queried);
@@ -112,6 +119,6 @@ int main(void)
     for (int i = 0; i < BATCH_MAX; i++)
         codec_writer_close(&b.writers[i]);
     sm_close(b.sm, false);
-    bench_remove(dir);
+    (void)directory_remove(dir);
     return 0;
 }
