@@ -12,6 +12,7 @@
 #include "node/base/json_room.h"
 #include "node/console/console.h"
 #include "node/databases/conn.h"
+#include "node/executor/brokers/brokers.h"
 #include "node/node.h"
 #include "node/notify.h"
 #include "node/reload.h"
@@ -24,12 +25,27 @@ extern char **environ;
 /* The features are those that depend on what the build found. */
 static void print_version(void)
 {
-    char features[64];
-    snprintf(features, sizeof features, "%s%s%s", conn_postgresql != NULL ? " postgresql" : "",
-             conn_mariadb != NULL ? " mariadb" : "",
-             console_find(bytes_of(CONSOLE_BASE "chart.min.js")) != NULL ? " charts" : "");
-    printf("assentd %s\ncommit: %s\nfeatures:%s\n", ASSENT_VERSION, version_commit,
-           features[0] != '\0' ? features : " none");
+    const struct {
+        const char *name;
+        bool built;
+    } features[] = {
+        {"postgresql", conn_postgresql != NULL},
+        {"mariadb", conn_mariadb != NULL},
+        {"charts", console_find(bytes_of(CONSOLE_BASE "chart.min.js")) != NULL},
+        {"kafka", brokers_has_driver(BROKER_KIND_KAFKA)},
+        {"rabbitmq", brokers_has_driver(BROKER_KIND_RABBITMQ)},
+#ifdef ASSENT_TEST_HOOKS
+        {"test-hooks", true},
+#endif
+    };
+    bool any = false;
+    printf("assentd %s\ncommit: %s\nfeatures:", ASSENT_VERSION, version_commit);
+    for (size_t i = 0; i < sizeof features / sizeof features[0]; i++) {
+        if (features[i].built)
+            printf(" %s", features[i].name);
+        any |= features[i].built;
+    }
+    puts(any ? "" : " none");
 }
 
 /* ---- assentd recover ---- */

@@ -13,8 +13,12 @@ for program in node/assentd client/ctl/assentctl client/demo/assent-demo; do
     expect_line "${program##*/} $version" "$out/${program##*/}"
     expect_line 'commit: ([0-9a-f]{12}(-modified)?|unknown)' "$out/${program##*/}"
 done
-for pair in libpq:postgresql libmariadb:mariadb; do
-    if ldd "$build/node/assentd" | grep -q "${pair%:*}"; then expect_line "features:.* ${pair#*:}.*" "$out/assentd"; fi
+for pair in libpq:postgresql libmariadb:mariadb librdkafka:kafka librabbitmq:rabbitmq; do
+    if ldd "$build/node/assentd" | grep -q "${pair%:*}"; then
+        expect_line "features:.* ${pair#*:}( .*)?" "$out/assentd"
+    elif grep -w "${pair#*:}" "$out/assentd"; then
+        echo "wrong: assentd lists ${pair#*:} without ${pair%:*}" && exit 1
+    fi
 done
 expect_line "Version: $version" "$build/client/assent.pc"
 expect_line "version: $version" "$source/deploy/helm/assent/Chart.yaml"

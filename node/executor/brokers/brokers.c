@@ -11,6 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -43,6 +44,14 @@ static const struct kind {
     const struct broker_driver *driver; /* NULL: not built */
 } kinds[] = {{BROKER_KIND_KAFKA, MISSING("librdkafka"), KAFKA_DRIVER},
              {BROKER_KIND_RABBITMQ, MISSING("librabbitmq"), RABBITMQ_DRIVER}};
+
+bool brokers_has_driver(const char *kind)
+{
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+        if (strcmp(kinds[i].name, kind) == 0)
+            return kinds[i].driver != NULL;
+    return false;
+}
 
 struct link {
     struct brokers *brokers;

@@ -52,6 +52,9 @@ struct brokers_config {
     const struct networks *networks;  /* where connections may go; retained */
 };
 
+/* Does this build have the client library for that kind of broker? */
+bool brokers_has_driver(const char *kind);
+
 /* Copies `config`. */
 struct brokers *brokers_open(const struct brokers_config *config);
 /* Requests under way end without their callbacks.  The loop stays alive until all threads have ended. */
