@@ -169,7 +169,7 @@ int forward_call(struct forward *f, struct forward_wait *wait, uint64_t to, uint
         return ASSENT_UNREACHABLE;
     wait->id = f->next_id++;
     wait->to = to;
-    wait->outlasts = special != 0 && special != SPECIAL_TSO;
+    wait->outlasts = special != 0 && (leader_call_get_type(special)->flags & LEADER_CALL_TERM_BOUND) == 0;
     wait->cb = cb;
     put_call(f, &box->message, wait->id, special, asker, bytes);
     struct forward_wait **at = &f->bucket[wait->id % FORWARD_BUCKETS];

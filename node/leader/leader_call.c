@@ -2,6 +2,7 @@
 #include "node/leader/leader_call.h"
 #include "node/leader/commit_check.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +10,9 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "node/base/address.h"
+#include "node/databases/prune.h"
 #include "node/executor/executor.h"
+#include "node/executor/simulate.h"
 #include "node/leader/business_check.h"
 #include "node/leader/evidence.h"
 #include "node/leader/fault_call.h"
@@ -17,6 +20,20 @@
 #include "node/leader/orphans.h"
 #include "node/leader/repeat_check.h"
 #include "node/replica/context.h"
+
+#define NO_FIELD    UINT32_MAX
+#define NO_RESOURCE "no such resource is registered"
+
+enum { FAULTS_NODE, FAULTS_RULES };
+
+/* The position of an argument, or NO_FIELD. */
+static uint32_t find_field(const struct leader_call_type *type, const char *name)
+{
+    for (uint32_t i = 0; type->fields != NULL && type->fields[i].name != NULL; i++)
+        if (strcmp(type->fields[i].name, name) == 0)
+            return i;
+    return NO_FIELD;
+}
 
 /* ---- answers as encoded results ---- */
 
@@ -100,11 +117,14 @@ static void put_text(struct codec_writer *w, struct assent_bytes text)
         codec_nil(w);
 }
 
-/* What will be proposed; INVALID when it could not be applied.  `by`: place of the field, the
- * reason follows. */
-static int record_make(struct leader_call *call, const char *act, const struct codec_node *args, uint32_t by)
+/* What will be proposed; INVALID when it could not be applied.  The reason follows the field `by`. */
+static int record_make(struct leader_call *call, const struct codec_node *args)
 {
     static const struct command_session session = {.kind = SESSION_NONE};
+    const struct leader_call_type *type = leader_call_get_type(call->special);
+    const uint32_t by = find_field(type, "by");
+    assert(type->audit != NULL);
+    assert(by != NO_FIELD);
     char subject[sizeof call->address + 24] = "", why[128];
     struct codec_writer w;
     struct codec_arena arena;
@@ -117,7 +137,7 @@ static int record_make(struct leader_call *call, const char *act, const struct c
     codec_writer_init(&w);
     codec_arena_init(&arena);
     command_begin(&w, COMMAND_AUDIT, &session, 4);
-    codec_cstr(&w, act);
+    codec_cstr(&w, type->audit);
     put_text(&w, bytes_of(subject));
     put_text(&w, codec_as_bytes(codec_at(args, by)));
     put_text(&w, codec_as_bytes(codec_at(args, by + 1)));
@@ -364,17 +384,6 @@ static void on_still_leader(struct raftlog_read *req, int status)
 
 /* ---- starting ---- */
 
-static const struct member_act {
-    enum raftlog_change change;
-    const char *act;
-} member_acts[] = {
-    [SPECIAL_MEMBER_ADD] = {RAFTLOG_ADD, "member_add"},
-    [SPECIAL_MEMBER_PROMOTE] = {RAFTLOG_PROMOTE, "member_promote"},
-    [SPECIAL_MEMBER_DEMOTE] = {RAFTLOG_DEMOTE, "member_demote"},
-    [SPECIAL_MEMBER_REMOVE] = {RAFTLOG_REMOVE, "member_remove"},
-    [SPECIAL_TRANSFER] = {RAFTLOG_TRANSFER, "transfer"},
-};
-
 /* What raftlog's refusal means for this change; NULL: its own sentence says it. */
 static const char *member_why(const struct leader_call *call, int status)
 {
@@ -404,8 +413,9 @@ static int change_member(struct leader_call *call)
 {
     memset(&call->wait, 0, sizeof call->wait);
     call->wait.member.data = call;
-    int status = raftlog_member(call->node->log, &call->wait.member, member_acts[call->special].change,
-                                call->member, call->address, on_member);
+    const enum raftlog_change change = leader_call_get_type(call->special)->change;
+    int status =
+        raftlog_member(call->node->log, &call->wait.member, change, call->member, call->address, on_member);
     call->why = status != ASSENT_OK ? member_why(call, status) : NULL;
     return status;
 }
@@ -456,57 +466,64 @@ static int start_member(struct leader_call *call, const struct codec_node *args)
                     "from 1 to 65535";
         return ASSENT_INVALID;
     }
-    int status = record_make(call, member_acts[call->special].act, args, add ? 2 : 1);
+    int status = record_make(call, args);
     if (status != ASSENT_OK)
         return status;
     return call->special == SPECIAL_TRANSFER ? propose_record(call, on_recorded_before) : change_member(call);
 }
 
-static int ask_resource(struct leader_call *call, struct assent_bytes name, struct assent_bytes table)
+static struct assent_bytes get_text(const struct codec_node *args, uint32_t i)
 {
-    struct resource_call *resource = &call->wait.resource;
-    resource->data = call;
-    switch (call->special) {
-    case SPECIAL_RESOURCE_TEST:
-        return resource_call_test(resource, call->node, name, on_resource, &call->why);
-    case SPECIAL_RESOURCE_PREPARED:
-        return resource_call_prepared(resource, call->node, name, on_resource);
-    case SPECIAL_OUTBOX:
-        return resource_call_set_up_outbox(resource, call->node, name, on_resource);
-    case SPECIAL_AT_ENROL:
-        return resource_call_enrol(resource, call->node, name, table, on_resource);
-    case SPECIAL_AT_DROP:
-        return resource_call_drop(resource, call->node, name, table, on_resource);
-    case SPECIAL_AT_RELEASE:
-        return resource_call_release(resource, call->node, name, table, on_resource, &call->why);
-    case SPECIAL_AT_TABLES:
-        return resource_call_list_tables(resource, call->node, name, table, on_resource);
-    default:
-        return resource_call_verify(resource, call->node, name, on_resource);
-    }
+    return codec_as_bytes(codec_at(args, i));
 }
 
-static int start_resource(struct leader_call *call, const struct codec_node *args)
+static struct resource_call *init_resource_call(struct leader_call *call)
 {
-    const char *act = call->special == SPECIAL_AT_ENROL     ? "at_enrol"
-                      : call->special == SPECIAL_AT_DROP    ? "at_drop"
-                      : call->special == SPECIAL_AT_RELEASE ? "at_release"
-                                                            : NULL;
-    bool changes = act != NULL;
-    struct assent_bytes name = codec_as_bytes(codec_at(args, 0)), table = {NULL, 0};
-    int status = ASSENT_OK;
-    if (changes || call->special == SPECIAL_AT_TABLES)
-        table = codec_as_bytes(codec_at(args, 1));
-    if (changes) {
-        snprintf(call->address, sizeof call->address, "%.*s %.*s", (int)name.size, (const char *)name.base,
-                 (int)table.size, (const char *)table.base);
-        status = record_make(call, act, args, 2);
-    }
-    if (status == ASSENT_OK)
-        status = ask_resource(call, name, table);
-    if (status == ASSENT_NOT_FOUND)
-        call->why = "no such resource is registered";
-    return status;
+    call->wait.resource.data = call;
+    return &call->wait.resource;
+}
+
+static int start_prepared(struct leader_call *call, const struct codec_node *args)
+{
+    return resource_call_prepared(init_resource_call(call), call->node, get_text(args, 0), on_resource);
+}
+
+static int start_outbox(struct leader_call *call, const struct codec_node *args)
+{
+    return resource_call_set_up_outbox(init_resource_call(call), call->node, get_text(args, 0), on_resource);
+}
+
+static int start_verify(struct leader_call *call, const struct codec_node *args)
+{
+    return resource_call_verify(init_resource_call(call), call->node, get_text(args, 0), on_resource);
+}
+
+static int start_tables(struct leader_call *call, const struct codec_node *args)
+{
+    return resource_call_list_tables(init_resource_call(call), call->node, get_text(args, 0),
+                                     get_text(args, 1), on_resource);
+}
+
+/* Enrol or drop a table, or release the rows of a prepared id. */
+static int start_at_change(struct leader_call *call, const struct codec_node *args)
+{
+    const struct assent_bytes name = get_text(args, 0), object = get_text(args, 1);
+    struct resource_call *resource = init_resource_call(call);
+    snprintf(call->address, sizeof call->address, "%.*s %.*s", (int)name.size, (const char *)name.base,
+             (int)object.size, (const char *)object.base);
+    const int status = record_make(call, args);
+    if (status != ASSENT_OK)
+        return status;
+    if (call->special == SPECIAL_AT_RELEASE)
+        return resource_call_release(resource, call->node, name, object, on_resource, &call->why);
+    return call->special == SPECIAL_AT_ENROL
+               ? resource_call_enrol(resource, call->node, name, object, on_resource)
+               : resource_call_drop(resource, call->node, name, object, on_resource);
+}
+
+static int test_resource(struct leader_call *call, struct assent_bytes name)
+{
+    return resource_call_test(init_resource_call(call), call->node, name, on_resource, &call->why);
 }
 
 /* A follower may not have applied the registration yet.  Without a leader it tests what it has. */
@@ -515,17 +532,17 @@ static void on_test_current(struct read_wait *wait, int status)
     struct leader_call *call = wait->data;
     if (status != ASSENT_SHUTDOWN) {
         memset(&call->wait, 0, sizeof call->wait);
-        status = ask_resource(call, bytes_of(call->address), (struct assent_bytes){NULL, 0});
+        status = test_resource(call, bytes_of(call->address));
     }
     if (status != ASSENT_OK)
-        fail(call, status, status == ASSENT_NOT_FOUND ? "no such resource is registered" : call->why);
+        fail(call, status, status == ASSENT_NOT_FOUND ? NO_RESOURCE : call->why);
 }
 
 static int start_test(struct leader_call *call, const struct codec_node *args)
 {
     const struct assent_bytes name = codec_as_bytes(codec_at(args, 0));
     if (call->node->role == RAFTLOG_LEADER || name.size == 0)
-        return start_resource(call, args);
+        return test_resource(call, name);
     snprintf(call->address, sizeof call->address, "%.*s", (int)name.size, (const char *)name.base);
     call->wait.gate.data = call;
     read_gate_wait(call->node->reads, &call->wait.gate, on_test_current);
@@ -536,12 +553,9 @@ static int start_prune(struct leader_call *call, const struct codec_node *args)
 {
     const struct assent_bytes name = codec_as_bytes(codec_at(args, 0));
     snprintf(call->address, sizeof call->address, "%.*s", (int)name.size, (const char *)name.base);
-    int status = record_make(call, "resource_prune", args, RESOURCE_PRUNE_BY);
-    call->wait.resource.data = call;
+    int status = record_make(call, args);
     if (status == ASSENT_OK)
-        status = resource_call_prune(&call->wait.resource, call->node, args, on_resource, &call->why);
-    if (status == ASSENT_NOT_FOUND)
-        call->why = "no such resource is registered";
+        status = resource_call_prune(init_resource_call(call), call->node, args, on_resource, &call->why);
     return status;
 }
 
@@ -581,7 +595,7 @@ static int start_backup_audit(struct leader_call *call, const struct codec_node 
     if (subject.size == 0 || subject.size >= sizeof call->address)
         return ASSENT_INVALID;
     snprintf(call->address, sizeof call->address, "%.*s", (int)subject.size, (const char *)subject.base);
-    const int status = record_make(call, "backup_download", args, 1);
+    const int status = record_make(call, args);
     return status == ASSENT_OK ? propose_record(call, on_propose) : status;
 }
 
@@ -633,92 +647,146 @@ static int start_own_snapshot(struct leader_call *call, const struct codec_node 
     return ASSENT_OK;
 }
 
-static int start_special(struct leader_call *call, uint32_t special, const struct codec_node *args)
+static int start_snapshot(struct leader_call *call, const struct codec_node *args)
 {
-    if (special == SPECIAL_MANAGER)
-        return manager_call_serve(call->node, args, on_manager, call);
-    if (special == SPECIAL_MANAGER_ANSWER)
-        return take_manager_answer(call, args);
-    if (special == SPECIAL_FAULTS || special == SPECIAL_FAULTS_PUT)
-        return serve_faults(call, args);
-    if (special == SPECIAL_OWN_SNAPSHOT)
-        return start_own_snapshot(call, args);
-    if (call->node->role != RAFTLOG_LEADER && special != SPECIAL_RESOURCE_TEST)
-        return ASSENT_NOT_LEADER;
-    switch (special) {
-    case SPECIAL_TSO: {
-        const struct codec_node *count = codec_at(args, 0);
-        uint64_t n = codec_kind(count) == CODEC_NIL ? 1 : codec_as_uint(count);
-        if (n > ASSENT_COUNT_MAX)
-            return ASSENT_INVALID;
-        return tso_service_wait(call->node->tso, &call->wait.tso, (uint32_t)n, true, on_tso);
-    }
-    case SPECIAL_MEMBER_ADD:
-    case SPECIAL_MEMBER_PROMOTE:
-    case SPECIAL_MEMBER_DEMOTE:
-    case SPECIAL_MEMBER_REMOVE:
-    case SPECIAL_TRANSFER:
-        return start_member(call, args);
-    case SPECIAL_SNAPSHOT: {
-        int status = record_make(call, "snapshot", args, 0);
-        if (status != ASSENT_OK)
-            return status;
-        call->at_least = codec_as_uint(codec_at(args, 2));
-        call->wait.read.data = call;
-        return raftlog_read(call->node->log, &call->wait.read, on_still_leader);
-    }
-    case SPECIAL_RESOURCE_TEST:
-        return start_test(call, args);
-    case SPECIAL_RESOURCE_PREPARED:
-    case SPECIAL_AT_ENROL:
-    case SPECIAL_AT_DROP:
-    case SPECIAL_AT_VERIFY:
-    case SPECIAL_AT_TABLES:
-    case SPECIAL_AT_RELEASE:
-    case SPECIAL_OUTBOX:
-        return start_resource(call, args);
-    case SPECIAL_RESOURCE_PRUNE:
-        return start_prune(call, args);
-    case SPECIAL_BACKUP_AUDIT:
-        return start_backup_audit(call, args);
-    case SPECIAL_EVIDENCE:
-        return start_evidence(call, args);
-    case SPECIAL_PARTICIPANTS:
-        call->wait.read.data = call;
-        return raftlog_read(call->node->log, &call->wait.read, on_participants);
-    default:
-        return ASSENT_UNSUPPORTED; /* asked by a node of a later version */
-    }
+    const int status = record_make(call, args);
+    if (status != ASSENT_OK)
+        return status;
+    call->at_least = codec_as_uint(codec_at(args, 2));
+    call->wait.read.data = call;
+    return raftlog_read(call->node->log, &call->wait.read, on_still_leader);
+}
+
+static int start_tso(struct leader_call *call, const struct codec_node *args)
+{
+    const struct codec_node *count = codec_at(args, 0);
+    const uint64_t n = codec_kind(count) == CODEC_NIL ? 1 : codec_as_uint(count);
+    if (n > ASSENT_COUNT_MAX)
+        return ASSENT_INVALID;
+    call->wait.tso.data = call;
+    return tso_service_wait(call->node->tso, &call->wait.tso, (uint32_t)n, true, on_tso);
+}
+
+static int start_participants(struct leader_call *call, const struct codec_node *args)
+{
+    (void)args;
+    call->wait.read.data = call;
+    return raftlog_read(call->node->log, &call->wait.read, on_participants);
+}
+
+static int start_manager(struct leader_call *call, const struct codec_node *args)
+{
+    return manager_call_serve(call->node, args, on_manager, call);
+}
+
+/* ---- the table of calls ---- */
+
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
+
+/* clang-format off */
+#define NAME(name, max) {name, FIELD_TEXT, FIELD_REQUIRED | FIELD_NAME, max}
+#define RESOURCE        NAME("resource", RESOURCE_NAME_BYTES_MAX)
+#define NODE            {"node", FIELD_UINT}
+#define BY              {"by", FIELD_TEXT, 0, ASSENT_NAME_BYTES_MAX}
+#define WHO_AND_WHY     BY, {"reason", FIELD_TEXT, 0, 1024}
+
+static const struct field tso_fields[] = {{"count", FIELD_UINT, 0, ASSENT_COUNT_MAX}, {0}};
+static const struct field add_fields[] = {
+    {"id", FIELD_UINT, FIELD_REQUIRED}, NAME("address", 127), WHO_AND_WHY, {0}};
+static const struct field member_fields[] = {{"id", FIELD_UINT, FIELD_REQUIRED}, WHO_AND_WHY, {0}};
+static const struct field transfer_fields[] = {{"id", FIELD_UINT}, WHO_AND_WHY, {0}};
+static const struct field snapshot_fields[] = {WHO_AND_WHY, {"atLeast", FIELD_UINT}, {0}};
+static const struct field download_fields[] = {{"subject", FIELD_TEXT, FIELD_REQUIRED, 127}, BY, {0}};
+static const struct field evidence_fields[] = {NAME("xid", ASSENT_XID_BYTES_MAX), {0}};
+static const struct field resource_fields[] = {RESOURCE, {0}};
+static const struct field test_fields[] = {RESOURCE, NODE, {0}};
+static const struct field schema_fields[] = {
+    RESOURCE, {"schema", FIELD_TEXT, 0, RESOURCE_TABLE_BYTES_MAX}, {0}};
+static const struct field table_fields[] = {
+    RESOURCE, NAME("table", RESOURCE_TABLE_BYTES_MAX), WHO_AND_WHY, {0}};
+static const struct field release_fields[] = {
+    RESOURCE, NAME("preparedId", PREPARED_BYTES_MAX), BY, {"reason", FIELD_TEXT, FIELD_REQUIRED, 1024}, {0}};
+static const struct field prune_fields[] = {
+    RESOURCE,
+    [RESOURCE_PRUNE_OLDER_THAN_MS] = {"olderThanMs", FIELD_UINT},
+    [RESOURCE_PRUNE_EXCLUSIVE] = {"exclusive", FIELD_BOOL},
+    [RESOURCE_PRUNE_AFTER] = {"after", FIELD_TEXT, 0, PRUNE_CURSOR_BYTES_MAX},
+    [RESOURCE_PRUNE_BY] = WHO_AND_WHY,
+    {0}};
+static const struct field faults_fields[] = {[FAULTS_NODE] = NODE, {0}};
+static const struct field rules_fields[] = {
+    [FAULTS_NODE] = NODE,
+    [FAULTS_RULES] = {"rules", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, SIMULATE_RULES_MAX},
+    {0}};
+
+#define FOR_ALL(role) {ROLE_##role, REACH_CLUSTER}
+#define FOR_ANY(role) {ROLE_##role, REACH_ANY}
+#define INTERNAL      {ROLE_UNSET, REACH_CLUSTER}
+#define REPEATABLE    LEADER_CALL_REPEATABLE
+#define ANY_NODE      LEADER_CALL_ANY_NODE
+
+static const struct leader_call_type types[] = {
+    [SPECIAL_TSO] = {start_tso, FOR_ANY(CLIENT), tso_fields, REPEATABLE | LEADER_CALL_TERM_BOUND},
+    [SPECIAL_MEMBER_ADD] = {start_member, FOR_ALL(ADMIN), add_fields, 0, "member_add", RAFTLOG_ADD},
+    [SPECIAL_MEMBER_PROMOTE] =
+        {start_member, FOR_ALL(ADMIN), member_fields, 0, "member_promote", RAFTLOG_PROMOTE},
+    [SPECIAL_MEMBER_DEMOTE] =
+        {start_member, FOR_ALL(ADMIN), member_fields, 0, "member_demote", RAFTLOG_DEMOTE},
+    [SPECIAL_MEMBER_REMOVE] =
+        {start_member, FOR_ALL(ADMIN), member_fields, 0, "member_remove", RAFTLOG_REMOVE},
+    [SPECIAL_TRANSFER] = {start_member, FOR_ALL(OPERATOR), transfer_fields, 0, "transfer", RAFTLOG_TRANSFER},
+    [SPECIAL_SNAPSHOT] = {start_snapshot, FOR_ALL(OPERATOR), snapshot_fields, 0, "snapshot"},
+    [SPECIAL_RESOURCE_TEST] = {start_test, FOR_ALL(OPERATOR), test_fields, REPEATABLE | ANY_NODE},
+    [SPECIAL_RESOURCE_PREPARED] = {start_prepared, FOR_ALL(OPERATOR), resource_fields, REPEATABLE},
+    [SPECIAL_AT_ENROL] = {start_at_change, FOR_ALL(ADMIN), table_fields, 0, "at_enrol"},
+    [SPECIAL_AT_DROP] = {start_at_change, FOR_ALL(ADMIN), table_fields, 0, "at_drop"},
+    [SPECIAL_AT_VERIFY] = {start_verify, FOR_ALL(OPERATOR), resource_fields, REPEATABLE},
+    [SPECIAL_PARTICIPANTS] = {start_participants, FOR_ALL(VIEWER), NULL, REPEATABLE},
+    [SPECIAL_MANAGER] = {start_manager, INTERNAL, NULL, ANY_NODE},
+    [SPECIAL_MANAGER_ANSWER] = {take_manager_answer, INTERNAL, NULL, ANY_NODE},
+    [SPECIAL_EVIDENCE] =
+        {start_evidence, FOR_ALL(OPERATOR), evidence_fields, REPEATABLE | LEADER_CALL_SCOPED},
+    [SPECIAL_BACKUP_AUDIT] =
+        {start_backup_audit, FOR_ALL(OPERATOR), download_fields, REPEATABLE, "backup_download"},
+    [SPECIAL_OWN_SNAPSHOT] = {start_own_snapshot, FOR_ALL(OPERATOR), NULL, REPEATABLE | ANY_NODE},
+    [SPECIAL_FAULTS] = {serve_faults, FOR_ALL(OPERATOR), faults_fields, REPEATABLE | ANY_NODE},
+    [SPECIAL_FAULTS_PUT] = {serve_faults, FOR_ALL(ADMIN), rules_fields, ANY_NODE},
+    [SPECIAL_AT_TABLES] = {start_tables, FOR_ALL(OPERATOR), schema_fields, REPEATABLE},
+    [SPECIAL_AT_RELEASE] = {start_at_change, FOR_ALL(OPERATOR), release_fields, 0, "at_release"},
+    [SPECIAL_RESOURCE_PRUNE] = {start_prune, FOR_ALL(ADMIN), prune_fields, 0, "resource_prune"},
+    [SPECIAL_OUTBOX] = {start_outbox, FOR_ANY(CLIENT), resource_fields, REPEATABLE},
+};
+/* clang-format on */
+static_assert(sizeof types / sizeof types[0] <= SPECIAL_LIMIT, "local routes have the higher numbers");
+
+const struct leader_call_type *leader_call_get_type(uint32_t special)
+{
+    return &types[special < sizeof types / sizeof types[0] ? special : 0];
+}
+
+uint64_t leader_call_find_member(uint32_t special, const struct codec_node *args)
+{
+    const struct leader_call_type *type = leader_call_get_type(special);
+    const uint32_t at = (type->flags & LEADER_CALL_ANY_NODE) != 0 ? find_field(type, "node") : NO_FIELD;
+    return at != NO_FIELD ? codec_as_uint(codec_at(args, at)) : 0;
 }
 
 struct need leader_call_needs(uint32_t special)
 {
-    static const struct need needs[] = {
-        [SPECIAL_TSO] = {ROLE_CLIENT, REACH_ANY},
-        [SPECIAL_MEMBER_ADD] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_MEMBER_PROMOTE] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_MEMBER_DEMOTE] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_MEMBER_REMOVE] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_TRANSFER] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_SNAPSHOT] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_RESOURCE_TEST] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_RESOURCE_PREPARED] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_AT_ENROL] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_AT_DROP] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_AT_VERIFY] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_AT_TABLES] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_AT_RELEASE] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_RESOURCE_PRUNE] = {ROLE_ADMIN, REACH_CLUSTER},
-        [SPECIAL_OUTBOX] = {ROLE_CLIENT, REACH_ANY},
-        [SPECIAL_BACKUP_AUDIT] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_OWN_SNAPSHOT] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_EVIDENCE] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_PARTICIPANTS] = {ROLE_VIEWER, REACH_CLUSTER},
-        [SPECIAL_FAULTS] = {ROLE_OPERATOR, REACH_CLUSTER},
-        [SPECIAL_FAULTS_PUT] = {ROLE_ADMIN, REACH_CLUSTER},
-    };
-    return special < sizeof needs / sizeof needs[0] ? needs[special]
-                                                    : (struct need){ROLE_UNSET, REACH_CLUSTER};
+    return leader_call_get_type(special)->needs;
+}
+
+static int start_special(struct leader_call *call, const struct codec_node *args)
+{
+    const struct leader_call_type *type = leader_call_get_type(call->special);
+    if (call->node->role != RAFTLOG_LEADER && (type->flags & LEADER_CALL_ANY_NODE) == 0)
+        return ASSENT_NOT_LEADER;
+    if (type->start == NULL)
+        return ASSENT_UNSUPPORTED; /* asked by a node of a later version */
+    const int status = type->start(call, args);
+    if (status == ASSENT_NOT_FOUND && find_field(type, "resource") != NO_FIELD)
+        call->why = NO_RESOURCE;
+    return status;
 }
 
 static void on_refused(struct read_wait *wait, int status)
@@ -775,12 +843,10 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
         call->wait.propose.data = call;
         return commit_check_propose(node, &call->wait.propose, bytes, on_propose);
     }
-    if (special == SPECIAL_TSO)
-        call->wait.tso.data = call;
     struct codec_arena arena;
     codec_arena_init(&arena);
     const struct codec_node *args = codec_parse(&arena, bytes);
-    int status = codec_kind(args) == CODEC_LIST ? start_special(call, special, args) : ASSENT_MALFORMED;
+    int status = codec_kind(args) == CODEC_LIST ? start_special(call, args) : ASSENT_MALFORMED;
     codec_arena_close(&arena);
     if (status != ASSENT_OK) {
         free(call->record.base);

@@ -8,6 +8,7 @@
 #ifndef NODE_LEADER_CALL_H
 #define NODE_LEADER_CALL_H
 
+#include "common/codec/command.h"
 #include "common/codec/role.h"
 #include "node/leader/read_gate.h"
 #include "node/leader/resource_call.h"
@@ -18,7 +19,7 @@ struct node;
 struct leader_call;
 
 /* What only the leader does and the log does not hold.  The numbers travel between nodes: never
- * reused, and below 32 (routes.h goes on there). */
+ * reused, and below SPECIAL_LIMIT (routes.h goes on there).  Each has a row in leader_call.c. */
 enum special {
     SPECIAL_TSO = 1,
     SPECIAL_MEMBER_ADD = 2,
@@ -35,20 +36,36 @@ enum special {
     SPECIAL_PARTICIPANTS = 13,
     SPECIAL_MANAGER = 14,        /* any node, for the leader: manager_call.h */
     SPECIAL_MANAGER_ANSWER = 15, /* any node, for any other */
-    SPECIAL_EVIDENCE = 16,       /* arguments: xid, namespace */
-    SPECIAL_BACKUP_AUDIT = 17,   /* a backup is downloaded; arguments: subject of the audit row, by */
-    SPECIAL_OWN_SNAPSHOT = 19,   /* any node: its own snapshot; argument: the entry that it must hold */
-    SPECIAL_FAULTS = 20,         /* any node: its rules for simulated faults; argument: node */
-    SPECIAL_FAULTS_PUT = 21,     /* any node: replace them; arguments: node, rules */
-    SPECIAL_AT_TABLES = 24,      /* arguments: resource, schema */
-    SPECIAL_AT_RELEASE = 28,     /* arguments: resource, prepared id, by, reason */
-    SPECIAL_RESOURCE_PRUNE = 29, /* arguments: see resource_call.h */
-    SPECIAL_OUTBOX = 30,         /* argument: resource */
+    SPECIAL_EVIDENCE = 16,
+    SPECIAL_BACKUP_AUDIT = 17, /* a backup is downloaded */
+    SPECIAL_OWN_SNAPSHOT = 19, /* a node's own snapshot; argument: the entry that it must hold */
+    SPECIAL_FAULTS = 20,       /* a node's rules for simulated faults */
+    SPECIAL_FAULTS_PUT = 21,
+    SPECIAL_AT_TABLES = 24,
+    SPECIAL_AT_RELEASE = 28,
+    SPECIAL_RESOURCE_PRUNE = 29,
+    SPECIAL_OUTBOX = 30,
 };
 
-/* Position of an argument of RESOURCE_TEST: the member that logs in.  Any can, since any may lead. */
-enum { RESOURCE_TEST_NODE = 1 };
-enum { FAULTS_NODE, FAULTS_RULES };
+#define SPECIAL_LIMIT 1000
+
+enum leader_call_flag {
+    LEADER_CALL_REPEATABLE = 1 << 0, /* it may be sent again after an unknown outcome */
+    LEADER_CALL_ANY_NODE = 1 << 1,   /* followers perform it too; a field `node` lets the client choose */
+    LEADER_CALL_SCOPED = 1 << 2,     /* the request's namespace follows its arguments */
+    LEADER_CALL_TERM_BOUND = 1 << 3, /* like a command, it is not awaited from a deposed leader */
+};
+
+/* The description of one leader call. */
+struct leader_call_type {
+    /* Returns as leader_call_start() does.  NULL: this version has no such call. */
+    int (*start)(struct leader_call *call, const struct codec_node *args);
+    struct need needs;          /* ROLE_UNSET: only nodes may ask */
+    const struct field *fields; /* its arguments, in order; NULL: clients send none */
+    uint32_t flags;             /* of enum leader_call_flag */
+    const char *audit;          /* its action in the audit log, which needs a field `by`; NULL: none */
+    enum raftlog_change change; /* of a change of the cluster */
+};
 
 /* status 0: `result` is an encoded result (command.h), borrowed until return; else an operating
  * error with a sentence in `detail` or NULL.  index and term of the call are set on 0. */
@@ -84,6 +101,10 @@ struct leader_call {
     } wait;
 };
 
+/* The row of a call.  Never NULL: 0 and unknown numbers have an empty one. */
+const struct leader_call_type *leader_call_get_type(uint32_t special);
+/* The node that the arguments choose to perform it; 0: the leader. */
+uint64_t leader_call_find_member(uint32_t special, const struct codec_node *args);
 /* What somebody must hold to ask for it. */
 struct need leader_call_needs(uint32_t special);
 

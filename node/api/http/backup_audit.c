@@ -34,7 +34,7 @@ static void on_closed(struct request *r)
 
 static void prepare_audit(struct request *r)
 {
-    static const struct request_face face = {.ended = on_recorded, .closed = on_closed, .repeatable = true};
+    static const struct request_face face = {.ended = on_recorded, .closed = on_closed};
     char subject[128];
     snprintf(subject, sizeof subject, "snapshot %llu of node %llu to %s",
              (unsigned long long)r->response.file->snapshot.index, (unsigned long long)r->node->config->id,
@@ -74,7 +74,7 @@ static enum request_next on_taken(struct request *r, int code, const struct code
 
 void backup_take_begin(struct request *r)
 {
-    static const struct request_face face = {.ended = on_taken, .closed = on_closed, .repeatable = true};
+    static const struct request_face face = {.ended = on_taken, .closed = on_closed};
     struct codec_writer args;
     codec_writer_init(&args);
     codec_list(&args, 1);

@@ -42,20 +42,12 @@ static int check_special(struct arguments *a, const struct codec_node *list)
     return ASSENT_OK;
 }
 
-/* The node that a special names to perform it; 0: the leader. */
-static uint64_t find_member(uint32_t special, const struct codec_node *args)
-{
-    if (special == SPECIAL_FAULTS || special == SPECIAL_FAULTS_PUT)
-        return codec_as_uint(codec_at(args, FAULTS_NODE));
-    return special == SPECIAL_RESOURCE_TEST ? codec_as_uint(codec_at(args, RESOURCE_TEST_NODE)) : 0;
-}
-
 static int encode(struct request *r, const struct command_session *session)
 {
     struct arguments *a = r->tools.arguments;
     struct codec_writer *writer = r->tools.writer;
     bool special = r->route->kind == ROUTE_LEADER;
-    bool scoped = special && r->route->type == SPECIAL_EVIDENCE; /* the namespace follows its arguments */
+    bool scoped = special && (leader_call_get_type(r->route->type)->flags & LEADER_CALL_SCOPED) != 0;
     codec_writer_reset(writer);
     if (special)
         codec_list(writer, a->n + scoped);
@@ -77,7 +69,7 @@ static int encode(struct request *r, const struct command_session *session)
     if (status != ASSENT_OK)
         return status;
     r->special = special ? r->route->type : 0;
-    r->member = find_member(r->special, list);
+    r->member = leader_call_find_member(r->special, list);
     void *respelled = r->route->kind == ROUTE_COMMAND ? command_respell(&command, &bytes)
                       : r->route->kind == ROUTE_QUERY ? query_respell(&command, &bytes)
                                                       : NULL;

@@ -17,7 +17,7 @@
 
 /* What a node answers by itself; the numbers of ROUTE_LEADER are those of leader_call.h. */
 enum special_local {
-    SPECIAL_CLUSTER = 32,
+    SPECIAL_CLUSTER = SPECIAL_LIMIT,
     SPECIAL_LIVEZ,
     SPECIAL_READYZ,
     SPECIAL_METRICS,
@@ -53,8 +53,6 @@ struct route {
 extern const struct route routes[];
 extern const uint32_t routes_n;
 
-/* Fields of a special that takes arguments; an empty table for the others. */
-const struct field *route_special_fields(uint32_t special);
 /* Fields of any route. */
 const struct field *route_fields(const struct route *route);
 

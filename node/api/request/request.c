@@ -270,11 +270,8 @@ static void on_read(struct read_wait *wait, int status)
 /* May it be done again although an earlier try may have succeeded? */
 static bool is_repeatable(const struct request *r)
 {
-    bool reads = r->special == SPECIAL_RESOURCE_TEST || r->special == SPECIAL_RESOURCE_PREPARED ||
-                 r->special == SPECIAL_AT_VERIFY || r->special == SPECIAL_PARTICIPANTS ||
-                 r->special == SPECIAL_EVIDENCE || r->special == SPECIAL_FAULTS ||
-                 r->special == SPECIAL_OUTBOX;
-    return r->keyed || r->kind == ROUTE_QUERY || r->special == SPECIAL_TSO || reads ||
+    return r->keyed || r->kind == ROUTE_QUERY ||
+           (leader_call_get_type(r->special)->flags & LEADER_CALL_REPEATABLE) != 0 ||
            (r->face != NULL && r->face->repeatable);
 }
 

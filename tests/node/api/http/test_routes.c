@@ -116,6 +116,35 @@ static void every_row_has_fields_and_its_own_place(void **state)
     }
 }
 
+static bool has_field(const struct field *fields, const char *name)
+{
+    while (fields != NULL && fields->name != NULL && strcmp(fields->name, name) != 0)
+        fields++;
+    return fields != NULL && fields->name != NULL;
+}
+
+static void leader_calls_agree_with_their_routes(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < routes_n; i++) {
+        if (routes[i].kind != ROUTE_LEADER)
+            continue;
+        const struct leader_call_type *type = leader_call_get_type(routes[i].type);
+        const bool repeatable = (type->flags & LEADER_CALL_REPEATABLE) != 0;
+        if (type->start == NULL)
+            fail_msg("%s has no row", routes[i].pattern);
+        if (strcmp(routes[i].method, "GET") == 0 && !repeatable)
+            fail_msg("%s only reads, but is not repeatable", routes[i].pattern);
+        if (has_field(type->fields, "by") != (type->audit != NULL))
+            fail_msg("%s needs both a field 'by' and an audit action, or neither", routes[i].pattern);
+        if (has_field(type->fields, "node") && (type->flags & LEADER_CALL_ANY_NODE) == 0)
+            fail_msg("%s names a node, but only the leader performs it", routes[i].pattern);
+    }
+    /* What a node of a later version may send. */
+    assert_null(leader_call_get_type(SPECIAL_LIMIT - 1)->start);
+    assert_int_equal(leader_call_needs(UINT32_MAX).role, ROLE_UNSET);
+}
+
 /* Every command and query that clients may send has a path. */
 static void nothing_public_is_left_out(void **state)
 {
@@ -230,6 +259,7 @@ int main(void)
         cmocka_unit_test(the_methods_of_a_path_are_told),
         cmocka_unit_test(captures_are_decoded_after_the_path_is_cut),
         cmocka_unit_test(every_row_has_fields_and_its_own_place),
+        cmocka_unit_test(leader_calls_agree_with_their_routes),
         cmocka_unit_test(nothing_public_is_left_out),
         cmocka_unit_test(the_description_is_json_and_complete),
         cmocka_unit_test(the_first_form_of_it_is_too),
