@@ -101,6 +101,17 @@ class ClientTest {
     }
 
     @Test
+    void aNullUrlIsRefusedBeforeAnyRequest() {
+        assertThrows(IllegalArgumentException.class, () -> CLIENT.saga("null").step(Step.of("pay", null, null)));
+        assertThrows(IllegalArgumentException.class, () -> CLIENT.message("null").step(Step.of("pay", null, null)));
+        CLIENT.saga("null").step(Step.of("skip", "", null)).step(Step.of("sql", null, null).option("resource", "bank-a"));
+        try (Tcc tcc = CLIENT.beginTcc("null-url", Duration.ofMinutes(1))) {
+            assertThrows(IllegalArgumentException.class, () -> tcc.branch("seat", null, URL, null));
+            assertThrows(IllegalArgumentException.class, () -> tcc.branch("seat", URL, null, null));
+        }
+    }
+
+    @Test
     void aSagaKeepsResultsNumbersAndTheTrace() {
         String trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         BigDecimal amount = new BigDecimal("12345678901234567890.10");

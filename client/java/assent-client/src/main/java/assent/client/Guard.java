@@ -13,6 +13,9 @@ import javax.sql.DataSource;
 /**
  * Makes a participant idempotent with rows in the table {@code assent_branch}, which are written in the same
  * local transaction as the effect. It works on PostgreSQL, MariaDB and MySQL, and is thread-safe.
+ *
+ * <p>In a Spring application that transaction is a new one of the data source's transaction manager, so an effect may also use
+ * {@code JdbcTemplate}, JPA and {@code @Transactional} methods.
  */
 public final class Guard {
     private static final System.Logger LOG = System.getLogger("assent.client");
@@ -48,11 +51,6 @@ public final class Guard {
         }
     }
 
-    @FunctionalInterface
-    private interface Work<T> {
-        T run(Connection connection) throws SQLException;
-    }
-
     private Guard(DataSource dataSource, List<byte[]> keys) {
         this.dataSource = dataSource;
         this.keys = keys;
@@ -77,7 +75,7 @@ public final class Guard {
 
     /** Creates the table if it is missing. */
     public void createTable() throws SQLException {
-        transact(connection -> {
+        LocalTransaction.runOnConnection(dataSource, (connection, fenced) -> { // MariaDB refuses DDL in an XA branch
             try (Statement statement = connection.createStatement()) {
                 return statement.execute(GuardRows.createTableSql(connection));
             }
@@ -156,10 +154,12 @@ public final class Guard {
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {
-        return transact(connection -> {
+        return LocalTransaction.run(dataSource, (connection, fenced) -> {
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
             Verdict verdict = rows.enter();
-            if (verdict == Verdict.RUN) {
+            if (verdict == Verdict.RUN && fenced) {
+                effect.apply(connection, call);
+            } else if (verdict == Verdict.RUN) {
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
                 rows.markUnfinished();
@@ -171,7 +171,8 @@ public final class Guard {
     }
 
     boolean hasCommitted(Call call) throws SQLException {
-        return transact(c -> new GuardRows(c, call, call.scopedKey(), QUERY_WAIT_SECONDS).hasCommitted());
+        return LocalTransaction.run(dataSource,
+                (connection, fenced) -> new GuardRows(connection, call, call.scopedKey(), QUERY_WAIT_SECONDS).hasCommitted());
     }
 
     private int answerQuery(Call call) throws SQLException {
@@ -182,28 +183,6 @@ public final class Guard {
                 return 425; // the sender's transaction is still running
             }
             throw e;
-        }
-    }
-
-    private <T> T transact(Work<T> work) throws SQLException {
-        try (Connection connection = dataSource.getConnection()) {
-            boolean autoCommit = connection.getAutoCommit();
-            connection.setAutoCommit(false);
-            T result;
-            try {
-                result = work.run(connection);
-                connection.commit();
-            } catch (SQLException | RuntimeException | Error e) {
-                try {
-                    connection.rollback();
-                    connection.setAutoCommit(autoCommit);
-                } catch (SQLException second) {
-                    e.addSuppressed(second);
-                }
-                throw e;
-            }
-            connection.setAutoCommit(autoCommit);
-            return result;
         }
     }
 }

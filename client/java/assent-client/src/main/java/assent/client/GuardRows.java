@@ -125,7 +125,8 @@ final class GuardRows {
             statement.setString(2, shared || scopedKey == null ? call.xid() : scopedKey);
             statement.setString(3, call.branch());
             statement.setInt(4, expected);
-            if (statement.executeUpdate() != 1) {
+            run(statement);
+            if (statement.getUpdateCount() != 1) {
                 throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
                         + " was rolled back before its work had finished");
             }
@@ -206,9 +207,18 @@ final class GuardRows {
             for (int i = 0; i < values.length; i++) {
                 statement.setObject(i + 1, values[i]);
             }
-            ResultSet rows = statement.execute() ? statement.getResultSet() : null;
+            ResultSet rows = run(statement) ? statement.getResultSet() : null;
             return rows != null && rows.next() ? new Row(rows.getInt(1), rows.getLong(2), rows.getInt(3) != 1)
                     : new Row(0, 0, false);
+        }
+    }
+
+    private boolean run(PreparedStatement statement) throws SQLException {
+        try {
+            return statement.execute();
+        } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
+            LocalTransaction.discard(connection, e);
+            throw e;
         }
     }
 }

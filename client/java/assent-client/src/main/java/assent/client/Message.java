@@ -25,7 +25,7 @@ public final class Message {
     }
 
     public Message step(Step step) {
-        steps.add(step.fields());
+        steps.add(step.checkFields());
         return this;
     }
 

@@ -17,7 +17,7 @@ public final class Saga {
     }
 
     public Saga step(Step step) {
-        steps.add(step.fields());
+        steps.add(step.checkFields());
         return this;
     }
 

@@ -41,4 +41,20 @@ public final class Step {
     Map<String, Object> fields() {
         return fields;
     }
+
+    /** The fields for a saga or message. A step at a registered resource needs no URL. */
+    Map<String, Object> checkFields() {
+        if (fields.get("resource") == null) {
+            requireUrl("actionUrl", fields.get("actionUrl"));
+        }
+        return fields;
+    }
+
+    /** The cluster counts an operation without a URL as successful, and null is usually a missing setting. */
+    static void requireUrl(String name, Object url) {
+        if (url == null) {
+            throw new IllegalArgumentException(
+                    name + " is null: pass a URL, or \"\" for an operation that succeeds without a call");
+        }
+    }
 }

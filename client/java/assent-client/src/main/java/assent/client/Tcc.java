@@ -24,6 +24,8 @@ public final class Tcc implements AutoCloseable {
 
     /** Registers a branch and returns the headers to send with its try, which the caller makes next. */
     public Map<String, String> branch(String name, String confirmUrl, String cancelUrl, Object payload) {
+        Step.requireUrl("confirmUrl", confirmUrl);
+        Step.requireUrl("cancelUrl", cancelUrl);
         client.post("/transaction/branch", Json.object(
                 "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
         Map<String, String> headers = new LinkedHashMap<>();

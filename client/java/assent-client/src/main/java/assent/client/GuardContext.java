@@ -1,0 +1,32 @@
+package assent.client;
+
+import java.util.Set;
+import java.util.concurrent.CopyOnWriteArraySet;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
+import org.springframework.context.ApplicationContextInitializer;
+import org.springframework.context.ConfigurableApplicationContext;
+
+/**
+ * Lets each {@link Guard} find the transaction managers of a Spring application. Spring Boot installs it by itself; without
+ * Spring Boot, declare it as a bean.
+ */
+public final class GuardContext
+        implements ApplicationContextInitializer<ConfigurableApplicationContext>, BeanFactoryPostProcessor {
+    /** Those of the applications that are running. */
+    static final Set<ConfigurableListableBeanFactory> FACTORIES = new CopyOnWriteArraySet<>();
+
+    @Override
+    public void initialize(ConfigurableApplicationContext context) {
+        context.addBeanFactoryPostProcessor(this);
+    }
+
+    /** Spring destroys the first registered bean last, so calls during a graceful shutdown still find their manager. */
+    @Override
+    public void postProcessBeanFactory(ConfigurableListableBeanFactory beans) {
+        if (beans instanceof DefaultSingletonBeanRegistry registry && FACTORIES.add(beans)) {
+            registry.registerDisposableBean(GuardContext.class.getName() + ".removal", () -> FACTORIES.remove(beans));
+        }
+    }
+}

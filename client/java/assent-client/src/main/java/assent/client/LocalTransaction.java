@@ -1,0 +1,88 @@
+package assent.client;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import javax.sql.DataSource;
+
+/** Runs the guard's work in a transaction of its own, which has ended when the call returns. */
+final class LocalTransaction {
+    private static final boolean HAS_SPRING = isPresent("org.springframework.jdbc.datasource.DataSourceUtils")
+            && isPresent("org.springframework.context.ApplicationContextInitializer");
+
+    /** {@code fenced} says that the transaction can neither be committed early nor commit after the database has ended it. */
+    @FunctionalInterface
+    interface Work<T> {
+        T run(Connection connection, boolean fenced) throws SQLException;
+    }
+
+    private LocalTransaction() {
+    }
+
+    /** With Spring, everything that the work does through this data source takes part. */
+    static <T> T run(DataSource source, Work<T> work) throws SQLException {
+        return HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
+    }
+
+    static <T> T runOnConnection(DataSource source, Work<T> work) throws SQLException {
+        try (Connection connection = source.getConnection()) {
+            boolean autoCommit = connection.getAutoCommit();
+            T result;
+            try {
+                connection.setAutoCommit(false);
+                result = work.run(connection, false);
+                connection.commit();
+            } catch (Throwable e) {
+                if (rollBack(connection, e)) {
+                    try {
+                        connection.setAutoCommit(autoCommit);
+                    } catch (SQLException second) {
+                        e.addSuppressed(second);
+                    }
+                }
+                throw e;
+            }
+            connection.setAutoCommit(autoCommit);
+            return result;
+        }
+    }
+
+    /**
+     * Returns false if it has discarded the connection instead. A pool would lend out its open transaction, or commit it by
+     * restoring auto-commit. An {@link Error} may have stopped the driver in the middle of a message.
+     */
+    static boolean rollBack(Connection connection, Throwable cause) {
+        try {
+            if (!(cause instanceof Error)) {
+                connection.rollback();
+                return true;
+            }
+        } catch (SQLException | RuntimeException | Error e) {
+            addSuppressed(cause, e);
+        }
+        discard(connection, cause);
+        return false;
+    }
+
+    static void discard(Connection connection, Throwable cause) {
+        try {
+            connection.abort(Runnable::run);
+        } catch (SQLException | RuntimeException e) {
+            addSuppressed(cause, e);
+        }
+    }
+
+    static void addSuppressed(Throwable cause, Throwable second) {
+        if (second != cause) {
+            cause.addSuppressed(second);
+        }
+    }
+
+    private static boolean isPresent(String className) {
+        try {
+            Class.forName(className, false, LocalTransaction.class.getClassLoader());
+            return true;
+        } catch (ClassNotFoundException | LinkageError e) {
+            return false;
+        }
+    }
+}

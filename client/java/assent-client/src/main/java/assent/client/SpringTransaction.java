@@ -1,0 +1,116 @@
+package assent.client;
+
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.SQLException;
+import javax.sql.DataSource;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.jta.JtaTransactionManager;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
+
+/** A {@link LocalTransaction} of the application's transaction manager. This class is loaded only if Spring is present. */
+final class SpringTransaction {
+    /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
+    private static final TransactionDefinition DEFINITION =
+            new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+
+    private SpringTransaction() {
+    }
+
+    static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
+        DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
+        PlatformTransactionManager manager = findManager(source);
+        boolean jta = manager instanceof JtaTransactionManager;
+        TransactionStatus status;
+        try {
+            status = manager.getTransaction(DEFINITION);
+        } catch (RuntimeException e) {
+            throw convert(e);
+        }
+        T result;
+        try {
+            if (!jta && !TransactionSynchronizationManager.hasResource(source)) {
+                throw new SQLException(manager.getClass().getSimpleName() + " does not share its connection with the guard: "
+                        + "give it a JpaDialect that does");
+            }
+            result = runOnBoundConnection(source, jta, work);
+        } catch (Throwable e) {
+            try {
+                manager.rollback(status);
+            } catch (RuntimeException second) {
+                if (jta) { // part of the work may have been committed, so this must not count as a refusal
+                    second.addSuppressed(e);
+                    throw convert(second);
+                }
+                LocalTransaction.addSuppressed(e, second);
+            }
+            throw e;
+        }
+        try {
+            manager.commit(status);
+        } catch (RuntimeException e) { // also a refusal by an after-commit callback, which comes too late
+            throw convert(e);
+        }
+        return result;
+    }
+
+    private static <T> T runOnBoundConnection(DataSource source, boolean jta, LocalTransaction.Work<T> work)
+            throws SQLException {
+        Connection connection = DataSourceUtils.doGetConnection(source);
+        try {
+            return work.run(connection, jta);
+        } catch (Throwable e) {
+            if (!jta) { // after a failed rollback, Spring would restore auto-commit and so commit
+                LocalTransaction.rollBack(connection, e);
+            }
+            throw e;
+        } finally {
+            DataSourceUtils.releaseConnection(connection, source);
+        }
+    }
+
+    /** Prefers the manager that covers most: assent's, then that of JPA or Hibernate, which covers JDBC too. */
+    private static PlatformTransactionManager findManager(DataSource source) {
+        PlatformTransactionManager found = null;
+        for (ListableBeanFactory beans : GuardContext.FACTORIES) {
+            for (PlatformTransactionManager manager : beans.getBeansOfType(PlatformTransactionManager.class).values()) {
+                if (manager instanceof JtaTransactionManager jta) {
+                    if (isPoolOf(jta.getTransactionManager(), source)) {
+                        return manager;
+                    }
+                } else if ((found == null || found instanceof DataSourceTransactionManager) && manages(manager, source)) {
+                    found = manager;
+                }
+            }
+        }
+        return found != null ? found : new DataSourceTransactionManager(source);
+    }
+
+    /** The pools of assent-jta unwrap to their transaction manager. A routing data source may be unable to say. */
+    private static boolean isPoolOf(Object jta, DataSource source) {
+        try {
+            return jta != null && source.isWrapperFor(jta.getClass()) && source.unwrap(jta.getClass()) == jta;
+        } catch (SQLException | RuntimeException e) {
+            return false;
+        }
+    }
+
+    /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
+    private static boolean manages(PlatformTransactionManager manager, DataSource source) {
+        Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
+        return getter != null && getter.trySetAccessible() && ReflectionUtils.invokeMethod(getter, manager) == source;
+    }
+
+    /** The guard's callers expect the failures of a connection and of a commit as an {@link SQLException}. */
+    private static SQLException convert(RuntimeException e) {
+        return e.getCause() instanceof SQLException sql ? sql : new SQLException(e.getMessage(), e);
+    }
+}
