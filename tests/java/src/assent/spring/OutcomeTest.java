@@ -1,7 +1,7 @@
 package assent.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import assent.client.Guard;
 import assent.spring.Transfers.Database;
@@ -49,14 +49,21 @@ class OutcomeTest {
             new Event("setAutoCommit(true)", (c, url) -> c.setAutoCommit(true), THROWN, THROWN),
             new Event("COMMIT", (c, url) -> c.createStatement().execute("COMMIT"), THROWN, THROWN),
             new Event("ROLLBACK", (c, url) -> c.prepareStatement("-- undo\nrollback").execute(), THROWN, THROWN),
-            new Event("caught ROLLBACK", OutcomeTest::catchRollback, COMMITTED, COMMITTED),
-            new Event("hidden COMMIT", (c, url) -> c.createStatement().execute("select 1; commit; begin"),
-                    "flagged [-5, 0]", THROWN),
+            new Event("caught ROLLBACK", ignoring((c, url) -> c.createStatement().execute("rollback")), ROLLED_BACK, ROLLED_BACK),
+            new Event("caught rollback()", ignoring((c, url) -> c.rollback()), ROLLED_BACK, ROLLED_BACK),
+            new Event("caught rollback() by a statement", ignoring((c, url) -> c.createStatement().getConnection().rollback()),
+                    ROLLED_BACK, ROLLED_BACK),
+            new Event("caught COMMIT", ignoring((c, url) -> c.createStatement().execute("commit")), COMMITTED, COMMITTED),
+            new Event("hidden COMMIT", (c, url) -> c.createStatement().execute("select 1; commit; begin"), THROWN, THROWN),
+            new Event("prepared COMMIT", (c, url) -> c.prepareStatement("/* /* */ */ end").execute(), THROWN, THROWN),
+            new Event("two caught scripts", (c, url) -> {
+                for (int i = 0; i < 2; i++) { // the other drivers refuse a script as a syntax error
+                    ignoring((same, ignored) -> c.createStatement().execute("begin; update account set balance = 9; commit"))
+                            .run(c, url);
+                }
+            }, ROLLED_BACK, COMMITTED),
+            new Event("unwrapped commit()", (c, url) -> c.unwrap(Connection.class).commit(), "flagged [0, 0]", THROWN),
             new Event("hidden ROLLBACK", (c, url) -> c.createStatement().execute("select 1; rollback"), "flagged [0, 0]", THROWN),
-            new Event("hidden COMMIT and exception", (c, url) -> {
-                c.createStatement().execute("select 1; commit");
-                throw new ArithmeticException();
-            }, "flagged [-5, 0]", THROWN),
             new Event("failing commit", OutcomeTest::doomCommit, ROLLED_BACK, ROLLED_BACK));
 
     @TestFactory
@@ -164,12 +171,9 @@ class OutcomeTest {
         }
     }
 
-    private static void catchRollback(Connection connection, String url) {
-        try {
-            connection.createStatement().execute("rollback");
-        } catch (SQLException refused) {
-            assertTrue(refused.getSQLState().matches("2D000|XAE07"), refused.toString());
-        }
+    /** The application catches the refusal and carries on. */
+    private static Action ignoring(Action action) {
+        return (connection, url) -> assertThrows(SQLException.class, () -> action.run(connection, url));
     }
 
     /** Violates a deferred constraint in PostgreSQL, and otherwise ends the session from outside. */

@@ -24,6 +24,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
@@ -201,6 +202,57 @@ class PoolTest {
         new JdbcTemplate(a).execute("/* undo */ ROLLBACK WORK TO s");
         jta.commit();
         assertEquals(MOVED, balances(account));
+    }
+
+    @Test
+    void theFenceLeavesTheSnapshotToTheFirstQuery() throws Exception {
+        open();
+        jta.begin();
+        new JdbcTemplate(a).execute("set transaction isolation level repeatable read");
+        new JdbcTemplate(a).execute("lock table account in access share mode");
+        add(World.plain(POSTGRESQL), account, 7);
+        assertEquals("7", query(a, "select balance from account where id = " + account));
+        jta.commit();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"", "lock table account; ", "set local work_mem = '1MB'; "})
+    void aScriptCannotCommitAsTheFirstStatement(String prefix) throws Exception {
+        open();
+        jta.begin();
+        assertThrows(DataAccessException.class, () -> new JdbcTemplate(a).execute(
+                "begin; " + prefix + "update account set balance = 9 where id = " + account + "; end"));
+        assertThrows(RollbackException.class, jta::commit);
+        assertEquals(UNMOVED, balances(account));
+    }
+
+    @Test
+    void aSearchPathThatAFunctionHasChangedIsRestored() throws Exception {
+        open();
+        beginTransfer();
+        query(a, "select length(set_config('search_path', 'tenant', false))");
+        jta.commit();
+        assertEquals("public", query(a, "select current_schema()"));
+    }
+
+    @Test
+    void anotherMariadbThanTheRegisteredOneIsRefused() throws Exception {
+        CLIENT.post("/resource/bank-b/test", Map.of()); // the cluster stores an identity
+        World.await("the cluster knows it", () -> !CLIENT.get("/resource/bank-b/kind").path("identity").asText().isEmpty());
+        JdbcTemplate mariadb = World.sql(MARIADB);
+        mariadb.execute("rename table assent_database to saved_identity");
+        try {
+            for (String change : List.of("do 0", "create table assent_database select 1 id, 'other' identity")) {
+                mariadb.execute(change);
+                open();
+                beginTransfer();
+                assertTrue(commitAndFail().contains("another database than the one that is registered as bank-b"));
+                jta.close();
+            }
+        } finally {
+            mariadb.batchUpdate("drop table if exists assent_database", "rename table saved_identity to assent_database");
+        }
+        assertEquals(UNMOVED, balances(account));
     }
 
     @Test

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.jta.internal.Framework;
 import assent.jta.internal.OpenManagers;
 import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
@@ -59,6 +60,7 @@ public final class AssentJta
     private final Statistics statistics = new Statistics();
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
+    private volatile Framework framework = Framework.NONE;
 
     /** Transactions time out after 60 seconds, and recovery runs every 10. */
     public AssentJta(AssentClient client) {
@@ -126,6 +128,17 @@ public final class AssentJta
                 throw e;
             }
         }
+    }
+
+    /** Whether the thread's transaction is that of a request from another service. */
+    public boolean isJoined() {
+        GlobalTransaction transaction = activeTransaction();
+        return transaction != null && transaction.completion.isNested();
+    }
+
+    /** Not part of the API; the starter calls it. */
+    public void setFramework(Framework framework) {
+        this.framework = framework;
     }
 
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
@@ -254,6 +267,10 @@ public final class AssentJta
 
     AssentClient client() {
         return client;
+    }
+
+    Framework framework() {
+        return framework;
     }
 
     Duration defaultTimeout() {

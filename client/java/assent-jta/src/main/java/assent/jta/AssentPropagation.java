@@ -63,7 +63,7 @@ public final class AssentPropagation {
     /** Marks the thread's transaction for rollback, and returns an exception with this reason. */
     public RuntimeException refuseCall(String reason) {
         AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
-        markForRollback(requireTransaction(), refusal);
+        requireTransaction().markForRollback(refusal);
         return refusal;
     }
 
@@ -77,7 +77,7 @@ public final class AssentPropagation {
         try {
             return new Call(transaction, method, URI.create(uri.toASCIIString()));
         } catch (RuntimeException e) {
-            markForRollback(transaction, e);
+            transaction.markForRollback(e);
             throw e instanceof OutcomeUnknownException ? new AssentException("UNREACHABLE", e.getMessage(), null) : e;
         }
     }
@@ -126,12 +126,6 @@ public final class AssentPropagation {
         return transaction;
     }
 
-    private static void markForRollback(GlobalTransaction transaction, Throwable cause) {
-        if (transaction.isActive()) {
-            transaction.delegate.setRollbackOnly(cause);
-        }
-    }
-
     /** One request to another service. Unless its response has a vote for the commit, the transaction can only roll back. */
     public final class Call {
         private final GlobalTransaction transaction;
@@ -157,7 +151,7 @@ public final class AssentPropagation {
 
         /** No response has arrived. */
         public void fail(Throwable cause) {
-            markForRollback(transaction, new AssentException("CONFLICT", name + " has failed", cause));
+            transaction.markForRollback(new AssentException("CONFLICT", name + " has failed", cause));
         }
 
         /** Throws {@link OutcomeUnknownException} if the service may have committed work by itself. */
@@ -171,7 +165,7 @@ public final class AssentPropagation {
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
             String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
                     + (successful ? ", but has not joined the transaction: enable joining in that service" : "");
-            markForRollback(transaction, new AssentException("CONFLICT", failure, null));
+            transaction.markForRollback(new AssentException("CONFLICT", failure, null));
             if (successful || (xid + "=heuristic").equals(vote)) {
                 transaction.completion.children().recordEscape(failure);
                 throw new OutcomeUnknownException(failure, transaction.toString(), null, null);
@@ -219,7 +213,15 @@ public final class AssentPropagation {
         public void recordEscape(String reason) {
             vote = "heuristic";
             transaction.completion.children().recordEscape(reason);
-            markForRollback(transaction, new AssentException("UNSUPPORTED", reason, null));
+            transaction.markForRollback(new AssentException("UNSUPPORTED", reason, null));
+        }
+
+        /** Throws if the handler has waited for a lock of an earlier request. Its own response would not name that cause. */
+        public void checkDeadlock() throws JoinException {
+            AssentException deadlock = transaction.deadlock();
+            if (deadlock != null) {
+                throw new JoinException(409, "cannot vote for the commit: " + deadlock.getMessage(), deadlock);
+            }
         }
 
         /** The value of {@link #VOTE_HEADER}, or null if the response has none. */

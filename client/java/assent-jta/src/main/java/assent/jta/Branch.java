@@ -38,7 +38,12 @@ final class Branch {
 
     void end() throws XAException {
         associated = false;
-        xa.end(id, XAResource.TMSUCCESS);
+        try {
+            xa.end(id, XAResource.TMSUCCESS);
+        } catch (RuntimeException e) { // the state of the session is unknown
+            release(false);
+            throw e;
+        }
     }
 
     /** Rolls back a branch that has done nothing, so that it can start again. */
@@ -53,6 +58,9 @@ final class Branch {
             over = xa.prepare(id) == XAResource.XA_RDONLY;
         } catch (XAException e) {
             over = isRollback(e.errorCode);
+            throw e;
+        } catch (RuntimeException e) {
+            release(false);
             throw e;
         }
     }

@@ -40,6 +40,7 @@ final class Completion {
     private static final int FINISH_MS = 500;
     /** Between the leader's checks of an unreported application branch; the third raises an alert. */
     private static final int APPLICATION_RETRY_MS = 10_000;
+    private static final int REASON_BYTES_MAX = 1024;
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
     private static final SecureRandom RANDOM = new SecureRandom();
 
@@ -171,7 +172,7 @@ final class Completion {
         }
     }
 
-    private boolean spansServices() {
+    boolean spansServices() {
         return nested || !children.isEmpty();
     }
 
@@ -207,11 +208,15 @@ final class Completion {
         Set<Ending> found = EnumSet.noneOf(Ending.class);
         found.addAll(endings.values());
         found.removeAll(Set.of(Ending.AS_DECIDED, Ending.PENDING));
+        String escape = escaped != null ? "the application had ended the local transaction at " + escaped.resource.name()
+                + " by itself, and may have committed part of the work"
+                : children.escape() != null ? "work outside it may have been committed: " + children.escape() : null;
         Runnable tell = () -> {
-            client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
+            postRollback(escape);
             report(endings);
         };
-        boolean urgent = !found.isEmpty() || !children.isEmpty(); // other services hold locks, or may still receive a request
+        // Other services hold locks, or may still receive a request.
+        boolean urgent = !found.isEmpty() || !children.isEmpty() || escape != null;
         if (begun && !urgent) {
             jta.sendLater(tell);
         }
@@ -220,16 +225,39 @@ final class Completion {
             branch.forgetAfter(recorded ? branch.error() : null);
             branch.release(branch.error() == null);
         });
-        if (escaped != null) {
-            return error(XAException.XA_HEURMIX, "was rolled back, but the application had ended the local transaction at "
-                    + escaped.resource.name() + " by itself, and may have committed part of the work", cause);
-        }
-        if (children.escape() != null) {
-            return error(XAException.XA_HEURMIX, "was rolled back, but work outside it may have been committed: "
-                    + children.escape(), cause);
+        if (escape != null) {
+            return error(XAException.XA_HEURMIX, "was rolled back, but " + escape, cause);
         }
         return found.isEmpty() ? error(XAException.XA_RBROLLBACK, "was rolled back", cause)
                 : error(XAException.XA_HEURMIX, "was rolled back, but a resource decided otherwise", cause);
+    }
+
+    /** The protocol was interrupted. The databases roll back what is not prepared, and the cluster finishes the rest. */
+    void abandon() {
+        branches.forEach(branch -> branch.release(false));
+        if (begun) { // the cluster refuses this if it has decided to commit
+            jta.sendLater(() -> postRollback(null));
+        }
+    }
+
+    /** {@code escape} says why part of the work may have been committed, and makes the outcome heuristic; or it is null. */
+    private void postRollback(String escape) {
+        Map<String, Object> fields = new HashMap<>(Map.of("xid", xid, "reason", "the application rolled back"));
+        if (escape != null) {
+            String reason = escape.replaceAll("[^ -~]", "?");
+            fields.put("reason", reason.substring(0, Math.min(reason.length(), REASON_BYTES_MAX)));
+            fields.put("outcome", "HEURISTIC");
+            try {
+                client.post("/transaction/rollback", fields, null);
+                return;
+            } catch (AssentException e) { // a cluster below feature level 15 cannot record the outcome
+                if (!e.code().equals("INVALID") && !e.code().equals("UPGRADE_PENDING")) {
+                    throw e;
+                }
+                fields.remove("outcome");
+            }
+        }
+        client.post("/transaction/rollback", fields, null);
     }
 
     private void vote(List<Branch> writers, List<Branch> readers) throws XAException, SQLException {
@@ -252,7 +280,7 @@ final class Completion {
                         + branch.resource.explainMissingRegistration());
             }
             if (needsTwoPhases(writers) && branch.lease != null && !branch.application) {
-                branch.lease.verifyRole();
+                branch.lease.verifyDatabase();
                 branch.lease.writeGuardRow(xid, branch.id.bqual());
             }
         }

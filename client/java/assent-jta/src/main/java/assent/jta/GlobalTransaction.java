@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.AssentException;
 import assent.jta.Statistics.Outcome;
 import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
@@ -33,6 +34,7 @@ final class GlobalTransaction implements Transaction {
     private boolean timerStopped;
     /** Set if a rollback has not undone everything. */
     private volatile XAException incompleteRollback;
+    private volatile AssentException deadlock;
     private volatile boolean expired;
     private volatile boolean uncertain;
     /** It is nested and has voted, so this process does not learn its outcome. */
@@ -68,6 +70,23 @@ final class GlobalTransaction implements Transaction {
         return status == Status.STATUS_ACTIVE || status == Status.STATUS_MARKED_ROLLBACK;
     }
 
+    /** Does nothing once the transaction is ending. */
+    void markForRollback(Throwable cause) {
+        if (isActive()) {
+            delegate.setRollbackOnly(cause);
+        }
+    }
+
+    void recordDeadlock(AssentException cause) {
+        deadlock = cause;
+        markForRollback(cause);
+    }
+
+    /** Set if a statement has waited for an earlier request of the same transaction. */
+    AssentException deadlock() {
+        return deadlock;
+    }
+
     /** A failure leaves the transaction rollback-only, because the work at this resource will be missing. */
     Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws SystemException {
         try {
@@ -76,9 +95,7 @@ final class GlobalTransaction implements Transaction {
             requireOpen(); // a timeout in the meantime has not closed this connection
             return branch;
         } catch (XAException | RuntimeException e) {
-            if (isActive()) {
-                delegate.setRollbackOnly(e);
-            }
+            markForRollback(e);
             throw AssentJta.systemError("cannot enlist " + resource.name() + " in " + this + ": " + e, e);
         }
     }
@@ -220,6 +237,10 @@ final class GlobalTransaction implements Transaction {
                 uncertain = e.errorCode == XAException.XAER_RMFAIL || e.errorCode == XAException.XA_HEURMIX;
                 outcome = classify(e);
                 throw e;
+            } catch (RuntimeException | Error e) {
+                uncertain = true;
+                completion.abandon();
+                throw e;
             } finally {
                 recordEnd(outcome);
             }
@@ -227,10 +248,19 @@ final class GlobalTransaction implements Transaction {
 
         @Override
         public void rollback(Xid xid) {
-            XAException result = completion.rollBack(null);
-            uncertain = result.errorCode == XAException.XA_HEURMIX;
-            incompleteRollback = uncertain ? result : null;
-            recordEnd(classify(result));
+            Outcome outcome = Outcome.UNKNOWN;
+            try {
+                XAException result = completion.rollBack(null);
+                uncertain = result.errorCode == XAException.XA_HEURMIX;
+                incompleteRollback = uncertain ? result : null;
+                outcome = classify(result);
+            } catch (RuntimeException | Error e) {
+                uncertain = true;
+                completion.abandon();
+                throw e;
+            } finally {
+                recordEnd(outcome);
+            }
         }
 
         @Override

@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.AssentException;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
 import jakarta.transaction.SystemException;
@@ -8,11 +9,12 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.regex.Pattern;
+import javax.sql.XADataSource;
 import javax.transaction.xa.XAException;
 
 /** Makes branches of the connections of one {@link PoolDataSource}, one connection per transaction. */
@@ -20,16 +22,13 @@ final class Pool {
     enum Vote { WROTE, READ, READ_SERIALIZABLE }
 
     private static final String GUARD_TABLE = "assent_branch";
-    /** A local setting disappears when its transaction ends, and setting it takes no snapshot. */
-    private static final String MARK = "set local assent.branch = 'open'";
-    private static final String IS_MARKED = "current_setting('assent.branch', true) = 'open'";
     /** A write to a foreign table gets no transaction id; only its lock shows it. */
     private static final String WROTE_FOREIGN = "case when pg_current_xact_id_if_assigned() is null "
             + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
             + "join pg_catalog.pg_foreign_table on ftrelid = relation where pid = pg_backend_pid() "
             + "and mode not in ('AccessShareLock', 'RowShareLock')) end";
     private static final String VOTE = "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
-            + IS_MARKED + ", " + WROTE_FOREIGN + ", current_user, current_database()";
+            + WROTE_FOREIGN + ", current_user, current_database(), current_setting('search_path'), current_setting('role')";
     /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
     private static final String CHECK_CONSTRAINTS = "set constraints all immediate; ";
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
@@ -42,23 +41,27 @@ final class Pool {
     private static final Map<Integer, String> ISOLATIONS = Map.of(
             Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
-    private static final String READ_ONLY_TRANSACTION = "25006";
+    private static final Pattern ROLLBACK = Pattern.compile("(?i)\\brollback\\b");
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
 
     private final AssentJta jta;
     private final Resource resource;
+    private final XADataSource target;
     private final RoleCheck roleCheck;
+    private final IdentityCheck identityCheck;
     /** Qualified, because the application may change its search path or database; null if there is none to write. */
     private volatile String guardTable;
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
     private volatile boolean metReadOnly;
     private volatile long guardCheckDue = System.nanoTime();
 
-    Pool(AssentJta jta, Resource resource) {
+    Pool(AssentJta jta, Resource resource, XADataSource target) {
         this.jta = jta;
         this.resource = resource;
+        this.target = target;
+        this.identityCheck = new IdentityCheck(resource);
         this.roleCheck = new RoleCheck(resource);
     }
 
@@ -68,13 +71,16 @@ final class Pool {
 
     /** Takes the connection. It returns to the pool when the branch ends, or at once after an error. */
     Lease enlist(GlobalTransaction transaction, ConnectionWrapper connection) throws SQLException {
-        Lease lease = new Lease(connection.getHandler());
+        Lease lease = new Lease(transaction, connection.getHandler());
         try {
-            lease.start(transaction, connection);
+            lease.start(connection);
             return lease;
         } catch (SQLException | SystemException | RuntimeException e) {
             lease.release(false);
             throw e instanceof SQLException sql ? sql : new SQLException(e.getMessage(), e);
+        } catch (Error e) {
+            lease.release(false);
+            throw e;
         }
     }
 
@@ -107,24 +113,29 @@ final class Pool {
 
     /** A connection for the duration of one branch. */
     final class Lease {
+        private final GlobalTransaction transaction;
         private final ConnectionHandler handler;
         private final Connection connection;
         private final Session session;
+        private final Fence fence;
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
         private String role;
         private String database;
-        private boolean voted;
-        private boolean endedByApplication;
+        /** The application's statements have ended, and any further ones are this library's. */
+        private boolean voting;
+        private volatile SQLException deadlock;
         private volatile boolean released;
 
-        private Lease(ConnectionHandler handler) {
+        private Lease(GlobalTransaction transaction, ConnectionHandler handler) {
+            this.transaction = transaction;
             this.handler = handler;
             this.connection = handler.rawConnection();
             this.session = Session.of(connection);
+            this.fence = new Fence(session);
         }
 
-        private void start(GlobalTransaction transaction, ConnectionWrapper borrowed) throws SQLException, SystemException {
+        private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
             Integer isolation = transaction.isolation();
             if (isolation != null && !session.isPostgresql()) {
                 borrowed.setTransactionIsolation(isolation);
@@ -134,8 +145,8 @@ final class Pool {
             handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
             session.join(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
-            if (session.isPostgresql()) {
-                execute(isolation == null ? MARK : composeIsolationSql(isolation) + "; " + MARK);
+            if (isolation != null && session.isPostgresql()) {
+                session.execute(composeIsolationSql(isolation));
             }
         }
 
@@ -147,10 +158,64 @@ final class Pool {
             return handler.connectionWrapper();
         }
 
+        /** Call it before the application runs {@code sql}, which is null if it is unknown. */
+        void protect(String sql) throws SQLException {
+            if (session.isPostgresql() && !voting) {
+                fence.declareBefore(sql);
+            }
+        }
+
+        Object execute(String sql, Session.Execution<Object, Throwable> execution) throws Throwable {
+            protect(sql);
+            Completion completion = transaction.completion;
+            LockWatch watch = completion.spansServices() && (session.isPostgresql() || session.isMysql())
+                    ? new LockWatch(jta, target, this, completion.xid()) : null;
+            try (watch) {
+                return execution.run();
+            } catch (SQLException e) {
+                if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
+                    SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
+                            + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));
+                    release(false);
+                    throw refusal;
+                }
+                if (session.isMysql() && "XAE07".equals(e.getSQLState()) && sql != null && ROLLBACK.matcher(sql).find()) {
+                    fail(e); // the server has refused a rollback within a script
+                }
+                throw deadlock != null ? deadlock : e;
+            }
+        }
+
+        /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
+        SQLException fail(SQLException cause) {
+            transaction.markForRollback(cause);
+            return cause;
+        }
+
+        /** The application wants its work undone, so that work must never commit. */
+        SQLException refuseRollback() {
+            return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
+                    + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
+        }
+
+        /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */
+        void endDeadlock() {
+            String reason = "deadlock at " + resource.name() + ": a statement needs a lock that an earlier request of the same "
+                    + "transaction holds until the end. Change a row in one request only";
+            deadlock = new SQLException(reason, "40000");
+            transaction.recordDeadlock(new AssentException("CONFLICT", reason, null));
+            interrupt();
+        }
+
+        /** The number by which the server's lists of locks name this session. */
+        long serverId() {
+            return session.isPostgresql() ? fence.backend() : session.connectionId();
+        }
+
         /** Drivers set the level of the session's next transaction, so a branch that has done nothing starts again. */
         void changeIsolation(int level) throws SQLException {
             if (session.isPostgresql()) {
-                execute(composeIsolationSql(level));
+                session.execute(composeIsolationSql(level));
             } else if (level != session.driver.getTransactionIsolation()) {
                 if (session.isUsed()) {
                     throw new SQLException("the isolation level must be set before the first statement at " + resource.name(),
@@ -160,7 +225,7 @@ final class Pool {
                     branch.abandon();
                     session.driver.setTransactionIsolation(level);
                     branch.start();
-                } catch (XAException | SQLException e) {
+                } catch (XAException | SQLException | RuntimeException e) {
                     release(false); // the commit then fails
                     throw new SQLException("cannot change the isolation level of " + branch, e);
                 }
@@ -185,13 +250,13 @@ final class Pool {
                 throw new SQLException("the connection to " + resource.name() + " has been closed");
             }
             handler.transactionBeforeCompletion(true);
+            voting = true;
             if (countsAsWriter()) {
                 return Vote.WROTE;
             }
             String table = guard && !metReadOnly ? findGuardTable() : null;
             if (table != null) {
-                try (PreparedStatement statement =
-                        connection.prepareStatement(CHECK_CONSTRAINTS + GUARDED_VOTE.formatted(table) + VOTE)) {
+                try (PreparedStatement statement = prepareVote(GUARDED_VOTE.formatted(table) + VOTE)) {
                     statement.setString(1, xid);
                     statement.setString(2, name);
                     Vote vote = readVote(statement);
@@ -200,38 +265,42 @@ final class Pool {
                     }
                     return vote;
                 } catch (SQLException e) {
-                    if (!READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
+                    if (!Session.READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
                         guardCheckDue = System.nanoTime();
                         throw e;
                     }
                     metReadOnly = true;
                     // pgjdbc's autosave may have done it; after any other failure the vote fails
-                    runQuietly(() -> execute("rollback to savepoint assent_vote"));
+                    runQuietly(() -> session.execute("rollback to savepoint assent_vote"));
                 }
             }
-            try (PreparedStatement statement = connection.prepareStatement(CHECK_CONSTRAINTS + VOTE)) {
+            try (PreparedStatement statement = prepareVote(VOTE)) {
                 return readVote(statement);
             }
         }
 
         /** After the vote: throws unless the cluster could finish this branch if the process died. */
-        void verifyRole() throws SQLException {
+        void verifyDatabase() throws SQLException {
             if (session.isPostgresql()) {
                 roleCheck.verify(resource.registration(), connection, role, database);
+            } else if (session.isMysql()) {
+                identityCheck.verify(resource.registration(), connection, session.initialCatalog());
             }
         }
 
         /** Before a rollback: whether the application has ended the local transaction, and so may have committed work. */
         boolean wasEndedByApplication() {
-            if (!voted && !released && session.isPostgresql() && session.isOpaque()) {
+            String removal = released || !session.isOpaque() ? "" : fence.takeRemoval();
+            if (!removal.isEmpty()) {
                 runQuietly(() -> {
-                    try (Statement statement = connection.createStatement();
-                            ResultSet row = statement.executeQuery("select " + IS_MARKED)) {
-                        endedByApplication = row.next() && !row.getBoolean(1);
+                    try {
+                        session.execute(removal);
+                    } catch (SQLException e) {
+                        fence.detectLoss(e);
                     }
                 });
             }
-            return endedByApplication;
+            return fence.isLost();
         }
 
         /** The row commits with the branch, and so proves its outcome to the leader even after a failover. */
@@ -291,23 +360,25 @@ final class Pool {
             runQuietly(handler::transactionEnd);
         }
 
+        private PreparedStatement prepareVote(String sql) throws SQLException {
+            return session.driver.prepareStatement(fence.takeRemoval() + CHECK_CONSTRAINTS + sql);
+        }
+
         private Vote readVote(PreparedStatement statement) throws SQLException {
-            boolean hasRows = statement.execute();
-            while (!hasRows && statement.getUpdateCount() != -1) {
-                hasRows = statement.getMoreResults();
+            try {
+                session.run(statement, statement::execute);
+            } catch (SQLException e) {
+                throw !fence.detectLoss(e) ? e : new SQLException("the application has ended the local transaction at "
+                        + resource.name(), Session.INVALID_TRANSACTION_TERMINATION, e);
             }
-            ResultSet row = statement.getResultSet();
+            ResultSet row = Fence.findRows(statement);
             row.next();
-            voted = true;
-            endedByApplication = !row.getBoolean(3);
-            if (endedByApplication) {
-                throw new SQLException("the application has ended the local transaction at " + resource.name(), "2D000");
-            }
-            role = row.getString(5);
-            database = row.getString(6);
+            role = row.getString(4);
+            database = row.getString(5);
+            session.recordSettings(row.getString(6), row.getString(7));
             if (row.getString(1) != null) {
                 evidence.put("transaction", row.getString(1));
-            } else if (!row.getBoolean(4)) {
+            } else if (!row.getBoolean(3)) {
                 return row.getString(2).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
             }
             return Vote.WROTE;
@@ -344,12 +415,6 @@ final class Pool {
                 throw new SQLException("there is no isolation level " + level);
             }
             return "set transaction isolation level " + ISOLATIONS.get(level);
-        }
-
-        private void execute(String sql) throws SQLException {
-            try (Statement statement = session.driver.createStatement()) {
-                statement.execute(sql);
-            }
         }
     }
 }

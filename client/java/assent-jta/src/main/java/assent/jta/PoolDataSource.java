@@ -45,7 +45,7 @@ final class PoolDataSource implements AgroalDataSource {
     PoolDataSource(AssentJta jta, Resource resource, XADataSource target, int maxSize) {
         this.jta = jta;
         this.name = resource.name();
-        this.pool = new Pool(jta, resource);
+        this.pool = new Pool(jta, resource, target);
         this.maxSize = maxSize;
         this.permits = new Semaphore(maxSize, true);
         AgroalDataSourceConfigurationSupplier configuration = new AgroalDataSourceConfigurationSupplier()
@@ -57,7 +57,7 @@ final class PoolDataSource implements AgroalDataSource {
                         .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
                         .exceptionSorter(PoolDataSource::isFatal)
                         .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
-        this.agroal = GivenXaDataSource.with(Session.wrap(target),
+        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta),
                 () -> new io.agroal.pool.DataSource(configuration.get(), new ReturnListener()));
     }
 
@@ -71,11 +71,11 @@ final class PoolDataSource implements AgroalDataSource {
         GlobalTransaction transaction = jta.activeTransaction();
         Pool.Lease lease = pool.findLease(transaction);
         if (lease != null) {
-            return lease.open();
+            return Handle.open(lease, jta.framework(), this);
         }
         ConnectionWrapper connection = borrow(transaction);
         if (transaction != null) {
-            return pool.enlist(transaction, connection).open();
+            return Handle.open(pool.enlist(transaction, connection), jta.framework(), this);
         }
         // Agroal then refuses to use this connection inside a later transaction.
         connection.getHandler().transactionCheckCallback(() -> jta.activeTransaction() != null);
@@ -112,7 +112,7 @@ final class PoolDataSource implements AgroalDataSource {
         borrowed.put(session, connection.getHandler());
         try {
             session.recordInitialState();
-        } catch (SQLException | RuntimeException e) {
+        } catch (SQLException | RuntimeException | Error e) {
             connection.getHandler().setFlushOnly();
             connection.close();
             throw e;
@@ -226,7 +226,7 @@ final class PoolDataSource implements AgroalDataSource {
             holdsPermit.set(true);
             try {
                 session.reset();
-            } catch (SQLException | RuntimeException e) {
+            } catch (SQLException | RuntimeException | Error e) {
                 AssentJta.LOG.log(Level.DEBUG, "Cannot reset a connection of " + name, e);
                 pool.discard(handler);
             }

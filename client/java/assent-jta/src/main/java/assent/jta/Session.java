@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
@@ -25,49 +26,62 @@ import javax.sql.XADataSource;
  * running statement, protect a branch, and restore the session's state for the next borrower.
  */
 final class Session implements InvocationHandler {
-    private static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
+    static final String ONLY_MANAGER =
+            "this connection takes part in a JTA transaction, which only its transaction manager may end";
+    static final String INVALID_TRANSACTION_TERMINATION = "2D000";
+    static final String READ_ONLY_TRANSACTION = "25006";
+    static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
-            + "(?:(?:commit|end|abort|rollback)\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|prepare\\s+transaction\\s+')");
+            + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|prepare\\s+transaction\\s+')");
     private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
     private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
-    private static final String INVALID_TRANSACTION_TERMINATION = "2D000";
     private static final long CANCEL_WAIT_MS = 5000;
     private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
 
     /** The driver's connection. */
     final Connection driver;
+    private final AssentJta jta;
     private final Map<Method, Object[]> restorations = new HashMap<>();
     private String product;
     private String catalog;
     private Array schemas;
     private String searchPath;
     private String role;
+    private long connectionId;
     private boolean changedBySql;
     private boolean used;
     private boolean opaque;
     private volatile Pool.Lease lease;
     private volatile Statement running;
     private volatile boolean cancelled;
+    private boolean broken;
 
-    private Session(Connection driver) {
+    /** A call to the driver that runs a statement. */
+    @FunctionalInterface
+    interface Execution<T, E extends Throwable> {
+        T run() throws E;
+    }
+
+    private Session(Connection driver, AssentJta jta) {
         this.driver = driver;
+        this.jta = jta;
     }
 
     /** Returns a data source whose connections have a session. */
-    static XADataSource wrap(XADataSource target) {
+    static XADataSource wrap(XADataSource target, AssentJta jta) {
         return createProxy(XADataSource.class, (self, method, args) -> {
             Object result = forward(target, method, args);
-            return result instanceof XAConnection connection ? wrap(connection) : result;
+            return result instanceof XAConnection connection ? wrap(connection, jta) : result;
         });
     }
 
-    private static XAConnection wrap(XAConnection target) {
+    private static XAConnection wrap(XAConnection target, AssentJta jta) {
         return createProxy(XAConnection.class, (self, method, args) -> {
             Object result = forward(target, method, args);
-            return method.getName().equals("getConnection") ? createProxy(Connection.class, new Session((Connection) result))
-                    : result;
+            return method.getName().equals("getConnection")
+                    ? createProxy(Connection.class, new Session((Connection) result, jta)) : result;
         });
     }
 
@@ -90,8 +104,11 @@ final class Session implements InvocationHandler {
                 role = row.getString(3);
             }
         } else if (isMysql()) {
-            try (Statement statement = driver.createStatement(); ResultSet row = statement.executeQuery("select database()")) {
-                catalog = row.next() ? row.getString(1) : null;
+            try (Statement statement = driver.createStatement();
+                    ResultSet row = statement.executeQuery("select database(), connection_id()")) {
+                row.next();
+                catalog = row.getString(1);
+                connectionId = row.getLong(2);
             }
         }
     }
@@ -107,6 +124,16 @@ final class Session implements InvocationHandler {
     /** MariaDB and MySQL: the database after the login, or null. */
     String initialCatalog() {
         return catalog;
+    }
+
+    /** MariaDB and MySQL: the server's id of this session. */
+    long connectionId() {
+        return connectionId;
+    }
+
+    /** PostgreSQL: the server has reported these settings, which a function may have changed. */
+    void recordSettings(String currentSearchPath, String currentRole) {
+        changedBySql |= !currentSearchPath.equals(searchPath) || !currentRole.equals(role);
     }
 
     /** PostgreSQL: the schemas of the search path after the login. */
@@ -131,6 +158,9 @@ final class Session implements InvocationHandler {
 
     /** Rolls back unfinished work, which restoring auto-commit would commit, and undoes the borrower's settings. */
     void reset() throws SQLException {
+        if (broken) {
+            throw new SQLException("a statement was interrupted");
+        }
         if (lease == null && used) {
             rollBack();
         }
@@ -183,44 +213,113 @@ final class Session implements InvocationHandler {
             restorations.put(method, previous);
         } else if (name.startsWith("prepare")) {
             inspect((String) args[0]);
+        } else if (name.equals("unwrap")) {
+            expose();
         }
-        opaque |= name.equals("unwrap");
-        used |= name.equals("unwrap") || name.equals("setSavepoint") || name.equals("getMetaData");
+        used |= name.equals("setSavepoint") || name.equals("getMetaData");
         Object result = forward(driver, method, args);
         if (result instanceof Statement statement && !name.equals("unwrap")) {
-            return createProxy(method.getReturnType(), (proxy, call, values) -> invokeStatement(statement, call, values));
+            String prepared = name.startsWith("prepare") ? (String) args[0] : null;
+            return createProxy(method.getReturnType(),
+                    (proxy, call, values) -> invokeStatement(statement, prepared, call, values));
         }
         return result;
     }
 
-    private Object invokeStatement(Statement statement, Method method, Object[] args) throws Throwable {
-        boolean executes = method.getName().startsWith("execute");
-        if ((executes || method.getName().equals("addBatch")) && args != null && args[0] instanceof String sql) {
-            inspect(sql);
-        }
-        if (!executes) {
-            return forward(statement, method, args);
-        }
-        used = true;
+    /** Every statement passes here, so that it can be cancelled, and so that an interruption discards the connection. */
+    <T, E extends Throwable> T run(Statement statement, Execution<T, E> execution) throws E, SQLException {
         running = statement;
         try {
             if (cancelled) {
                 throw new SQLException("the transaction has timed out", "57014");
             }
-            return forward(statement, method, args);
+            return execution.run();
+        } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
+            discard(e);
+            throw e;
         } finally {
             running = null;
         }
     }
 
-    /** Other databases refuse to end an XA branch by SQL. PostgreSQL does not know that the transaction is one. */
+    void execute(Statement statement, String sql) throws SQLException {
+        run(statement, () -> statement.execute(sql));
+    }
+
+    void execute(String sql) throws SQLException {
+        try (Statement statement = driver.createStatement()) {
+            execute(statement, sql);
+        }
+    }
+
+    private void discard(Throwable cause) {
+        broken = true;
+        try {
+            driver.abort(Runnable::run);
+        } catch (SQLException | RuntimeException e) {
+            cause.addSuppressed(e);
+        }
+    }
+
+    /** The borrower gets one of the driver's objects, whose calls this class does not see. */
+    private void expose() throws SQLException {
+        opaque = true;
+        used = true;
+        Pool.Lease branch = lease;
+        if (branch != null) {
+            branch.protect(null);
+        }
+    }
+
+    private Object invokeStatement(Statement statement, String prepared, Method method, Object[] args) throws Throwable {
+        String name = method.getName();
+        boolean executes = name.startsWith("execute");
+        String given = (executes || name.equals("addBatch")) && args != null && args[0] instanceof String sql ? sql : null;
+        inspect(given);
+        if (name.equals("unwrap")) {
+            expose();
+        }
+        if (!executes) {
+            return forward(statement, method, args);
+        }
+        used = true;
+        Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
+        Pool.Lease branch = lease;
+        if (branch != null) {
+            return branch.execute(given != null ? given : prepared, execution);
+        }
+        String forbidden = jta.framework().explainForbiddenAutoCommit();
+        return forbidden != null && (isPostgresql() || isMysql()) && driver.getAutoCommit()
+                ? executeReadOnly(execution, forbidden) : execution.run();
+    }
+
+    /** The server decides whether the statement writes. */
+    private Object executeReadOnly(Execution<Object, Throwable> execution, String reason) throws Throwable {
+        execute("start transaction read only");
+        try {
+            return execution.run();
+        } catch (SQLException e) {
+            throw READ_ONLY_TRANSACTION.equals(e.getSQLState()) ? new SQLException(reason, "25000", e) : e;
+        } finally {
+            if (!driver.isClosed()) {
+                execute("commit");
+            }
+        }
+    }
+
+    /**
+     * Refuses the plain statements that end a transaction, so that the branch survives a refused COMMIT. The server refuses
+     * every other form of a commit: MariaDB in any XA branch, and PostgreSQL because of the {@link Fence}.
+     */
     private void inspect(String sql) throws SQLException {
         if (sql == null) {
             return;
         }
-        if (lease != null && isPostgresql() && ENDS_TRANSACTION.matcher(sql).lookingAt()) {
-            throw new SQLException("this connection takes part in a JTA transaction, which only its transaction manager may end",
-                    INVALID_TRANSACTION_TERMINATION);
+        Pool.Lease branch = lease;
+        Matcher ending = ENDS_TRANSACTION.matcher(sql);
+        if (branch != null && (isPostgresql() || isMysql()) && ending.lookingAt()) {
+            throw ending.group(1) != null ? branch.refuseRollback()
+                    : new SQLException(ONLY_MANAGER, INVALID_TRANSACTION_TERMINATION);
         }
         boolean several = sql.indexOf(';') >= 0;
         opaque |= several;
@@ -235,9 +334,7 @@ final class Session implements InvocationHandler {
             driver.setAutoCommit(false);
             driver.rollback();
         } else if (isMysql()) {
-            try (Statement statement = driver.createStatement()) {
-                statement.execute("rollback");
-            }
+            execute("rollback");
         }
         driver.setAutoCommit(true);
     }
@@ -258,9 +355,7 @@ final class Session implements InvocationHandler {
                 statement.execute();
             }
         } else if (changedBySql && catalog != null) {
-            try (Statement statement = driver.createStatement()) {
-                statement.execute("use " + quoteMysql(catalog));
-            }
+            execute("use " + quoteMysql(catalog));
         }
     }
 
@@ -281,11 +376,11 @@ final class Session implements InvocationHandler {
         return "`" + identifier.replace("`", "``") + "`";
     }
 
-    private static <T> T createProxy(Class<T> type, InvocationHandler handler) {
+    static <T> T createProxy(Class<T> type, InvocationHandler handler) {
         return type.cast(Proxy.newProxyInstance(Session.class.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
-    private static Object forward(Object target, Method method, Object[] args) throws Throwable {
+    static Object forward(Object target, Method method, Object[] args) throws Throwable {
         try {
             return method.invoke(target, args);
         } catch (InvocationTargetException e) {

@@ -1,0 +1,170 @@
+package assent.jta;
+
+import assent.client.AssentClient;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.lang.System.Logger.Level;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Base64;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import javax.sql.XAConnection;
+import javax.sql.XADataSource;
+
+/**
+ * Detects a deadlock that no database can see: a statement waits for a lock of a branch that an earlier request of the same
+ * transaction has prepared, and that branch ends only after the statement. Each instance watches one statement.
+ */
+final class LockWatch implements AutoCloseable {
+    private static final Duration FIRST_POLL = Duration.ofMillis(250);
+    private static final long PAUSE_MS_MAX = 4000;
+    /** A prepared transaction holds its locks without a process. The statement may wait behind others that wait for it. */
+    private static final String POSTGRESQL_BLOCKERS = "with recursive waiter (pid) as (select ?::int union "
+            + "select unnest(pg_catalog.pg_blocking_pids(pid)) from waiter where pid <> 0), "
+            + "locks as materialized (select pid, granted, virtualtransaction, transactionid, "
+            + "row(locktype, database, relation, page, tuple, transactionid, classid, objid, objsubid)::text object "
+            + "from pg_catalog.pg_locks) "
+            + "select gid from waiter join locks wanted on wanted.pid = waiter.pid and not wanted.granted "
+            + "join locks held on held.object = wanted.object and held.pid is null "
+            + "join locks own on own.virtualtransaction = held.virtualtransaction "
+            + "join pg_catalog.pg_prepared_xacts on transaction = own.transactionid "
+            + "where 0 = any (pg_catalog.pg_blocking_pids(waiter.pid))";
+    /** A prepared transaction whose session has ended has no thread. This needs the privilege PROCESS. */
+    private static final String MARIADB_BLOCKERS = "select holder.trx_id from information_schema.innodb_lock_waits "
+            + "join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id "
+            + "join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id "
+            + "where waiter.trx_mysql_thread_id = ? and holder.trx_mysql_thread_id = 0";
+
+    private final AssentClient client;
+    private final XADataSource database;
+    private final Pool.Lease lease;
+    private final String xid;
+    private final CountDownLatch ended = new CountDownLatch(1);
+    private final Future<?> timer;
+    private XAConnection link;
+    private Connection probe;
+    /** MariaDB: the blocking transactions of the last poll, and the branches that have been prepared as long as they. */
+    private Set<String> blockers = Set.of();
+    private Set<String> candidates = Set.of();
+
+    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, String xid) {
+        this.client = jta.client();
+        this.database = database;
+        this.lease = lease;
+        this.xid = xid;
+        this.timer = jta.schedule(() -> AssentJta.daemons("locks").newThread(this::watch).start(), FIRST_POLL);
+    }
+
+    /** The statement has ended. */
+    @Override
+    public void close() {
+        timer.cancel(false);
+        ended.countDown();
+    }
+
+    private void watch() {
+        try {
+            try {
+                for (long pause = FIRST_POLL.toMillis(); !isBlockedByRelative(); pause = Math.min(2 * pause, PAUSE_MS_MAX)) {
+                    if (ended.await(pause, TimeUnit.MILLISECONDS)) {
+                        return;
+                    }
+                }
+            } finally {
+                if (link != null) {
+                    link.close();
+                }
+            }
+            if (ended.getCount() > 0) {
+                lease.endDeadlock();
+            }
+        } catch (SQLException | InterruptedException | RuntimeException e) { // the timeout still ends the wait
+            AssentJta.LOG.log(Level.DEBUG, "Cannot find out what a statement of " + xid + " waits for", e);
+        }
+    }
+
+    private boolean isBlockedByRelative() throws SQLException {
+        Set<String> relatives = listRelatives();
+        if (relatives.isEmpty()) {
+            return false;
+        }
+        if (link == null) {
+            link = database.getXAConnection();
+            probe = link.getConnection();
+        }
+        if (lease.isPostgresql()) {
+            return listBlockers(POSTGRESQL_BLOCKERS).stream().map(LockWatch::decodeGid).anyMatch(relatives::contains);
+        }
+        // MariaDB does not say which branch a transaction is. One that still blocks was in every earlier list of branches.
+        Set<String> current = listBlockers(MARIADB_BLOCKERS);
+        boolean persists = !current.isEmpty() && blockers.containsAll(current);
+        if (persists && !candidates.isEmpty() && relatives.containsAll(candidates)) {
+            return true;
+        }
+        Set<String> prepared = listMariadbBranches();
+        if (persists) {
+            prepared.retainAll(candidates);
+        }
+        blockers = current;
+        candidates = prepared;
+        return false;
+    }
+
+    /** The prepared ids of the branches with which other requests of the outermost transaction have voted. */
+    private Set<String> listRelatives() {
+        JsonNode tree = fetchTree(xid);
+        String root = tree.path("root").asText(xid);
+        Set<String> ids = new HashSet<>();
+        for (JsonNode node : (root.equals(xid) ? tree : fetchTree(root)).path("nodes")) {
+            if (node.path("status").asText().equals("PREPARING")) {
+                client.get("/transaction/" + BranchId.encode(node.path("xid").asText())).path("branches")
+                        .forEach(branch -> ids.add(branch.path("preparedId").asText()));
+            }
+        }
+        return ids;
+    }
+
+    private JsonNode fetchTree(String top) {
+        return client.get("/transaction/" + BranchId.encode(top) + "/tree");
+    }
+
+    private Set<String> listBlockers(String sql) throws SQLException {
+        Set<String> found = new HashSet<>();
+        try (PreparedStatement statement = probe.prepareStatement(sql)) {
+            statement.setLong(1, lease.serverId());
+            for (ResultSet rows = statement.executeQuery(); rows.next();) {
+                found.add(rows.getString(1));
+            }
+        }
+        return found;
+    }
+
+    /** Also those of other transaction managers, since any of them may hold the lock. */
+    private Set<String> listMariadbBranches() throws SQLException {
+        Set<String> found = new HashSet<>();
+        try (PreparedStatement statement = probe.prepareStatement("xa recover")) {
+            for (ResultSet rows = statement.executeQuery(); rows.next();) {
+                found.add(new StringBuilder(new String(rows.getBytes("data"), StandardCharsets.ISO_8859_1))
+                        .insert(rows.getInt("gtrid_length"), ':').toString());
+            }
+        }
+        return found;
+    }
+
+    /** pgjdbc writes an XA identifier as its format and its two parts in Base64. Other clients use the prepared id itself. */
+    private static String decodeGid(String gid) {
+        String[] parts = gid.split("_");
+        if (parts.length != 3 || !parts[0].equals(String.valueOf(BranchId.FORMAT))) {
+            return gid;
+        }
+        return new String(Base64.getMimeDecoder().decode(parts[1]), StandardCharsets.ISO_8859_1) + ":"
+                + new String(Base64.getMimeDecoder().decode(parts[2]), StandardCharsets.ISO_8859_1);
+    }
+}
