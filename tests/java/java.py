@@ -123,6 +123,7 @@ def run_suite(build, cache, folder, classes):
 
 def start_chain(build, cache, folder, _):
     path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")[0], HERE / "chain")
+    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)  # while pip still has a network
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()

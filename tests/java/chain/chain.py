@@ -66,6 +66,8 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             transfer.pass_step(f"before {step}")
             if destination != "api":
                 transfer.requests.append((self.path, headers))
+        if self.path.endswith("/tree") and source == "last":
+            chain.lock_polls += 1
         if source in chain.dead:
             return
         response = send(chain.ports[destination], self.path, headers, body, self.command) if destination in chain.ports else (
@@ -102,6 +104,7 @@ class Chain(contextlib.ExitStack):
         self.ports = dict(zip(NAMES, free_ports(3))) | {"api": servers.cluster.nodes[0].ports["http"]}
         self.proxies, self.processes, self.dead = {}, {}, set()
         self.ids, self.transfers, self.xids, self.latest = itertools.count(0, 4), {}, {}, None
+        self.lock_polls = 0
         self.threads = self.enter_context(concurrent.futures.ThreadPoolExecutor(64))
         self.callback(self.release)
         for name in NAMES:
@@ -123,10 +126,13 @@ class Chain(contextlib.ExitStack):
         listed = ",".join(f"{self.proxies[name]}/{service}" for service in (*NAMES, "plain"))
         properties = {"nodes": self.proxies[name], "request-timeout": "300s", "transaction-timeout": "600s",
                       "propagation.services": listed, "propagation.join": name == "last", "datasources.bank-a.primary": True}
+        if name == "last":
+            properties["propagation.required"] = "/*/credit,/last/deep/**/x*/"
         for resource, url in ("bank-a", "TEST_POSTGRESQL"), ("bank-b", "TEST_MARIADB"):
             login = {"url": self.environment[url], "username": "assent", "password": self.environment["TEST_PASSWORD"]}
             properties |= {f"datasources.{resource}.{key}": value for key, value in (login | {"max-connections": 40}).items()}
         return [*self.java, "assent.chain.Bank", "--server.address=127.0.0.1", f"--server.port={self.ports[name]}",
+                "--spring.cloud.compatibility-verifier.enabled=false",
                 *(f"--assent.{key}={value}" for key, value in properties.items())]
 
     def start(self, *names):
@@ -168,10 +174,11 @@ class Chain(contextlib.ExitStack):
         self.transfers[self.latest.id] = self.latest
         return self.latest
 
-    def run(self, transfer, to="middle/credit", mode="", via="builder", fails=False, timeout=600):
-        """Returns what the first service reports, or None."""
+    def run(self, transfer, to="middle/credit", mode="", via="builder", fails=False, timeout=600, accounts=()):
+        """Returns what the first service reports, or None.  With one or two `accounts`, it makes a call for each."""
         url = f"{self.proxies['first']}/{to}?{urllib.parse.urlencode({'id': transfer.id, 'mode': mode, 'note': 'é +/%'})}"
-        query = urllib.parse.urlencode({"id": transfer.id, "to": url, "via": via, "timeout": timeout, "fails": fails})
+        calls = dict(zip(("to", "then"), [f"{url}&account={account}" for account in accounts] or [url]))
+        query = urllib.parse.urlencode({"id": transfer.id, **calls, "via": via, "timeout": timeout, "fails": fails})
         response = send(self.ports["first"], f"/transfer?{query}")
         return response and response[2].decode()
 
@@ -193,15 +200,23 @@ class Chain(contextlib.ExitStack):
 def check_outcomes(chain):
     """Compares what the first service reports with the rows."""
     rolled_back, heuristic = "UnexpectedRollbackException", "HeuristicCompletionException"
-    cases = [*(({"via": via}, COMMITTED, ["committed"]) for via in ("builder", "client", "template", "template-builder")),
+    clients = ("builder", "client", "template", "template-builder", "feign", "own-interceptor", "own-customizer",
+               "later-interceptor")
+    cases = [*(({"via": via}, COMMITTED, ["committed"]) for via in clients),
+             *(({"via": via, "to": "last/credit", "fails": True}, UNCHANGED, ["ArithmeticException"])
+               for via in (*clients, "future", "unknown-client")),
+             ({"via": "feign", "mode": "missing"}, UNCHANGED, [rolled_back, "/last/credit has responded with 404"]),
+             ({"via": "feign", "to": "plain/credit"}, UNCHANGED, [heuristic]),
+             ({"to": "last/lookup"}, (-3, 0, 1, 0), ["committed"]),
              ({"mode": "serializable"}, COMMITTED, ["committed"]),
              ({"mode": "bonus"}, (-3, 1, 2, 1), ["committed"]),
              ({"to": "last/nothing"}, (-3, 0, 0, 0), ["committed"]),
              ({"fails": True}, UNCHANGED, ["ArithmeticException"]),
              ({"via": "webclient"}, UNCHANGED, [rolled_back, "WebClient cannot carry"]),
              ({"mode": "missing"}, UNCHANGED, [rolled_back, "/last/credit has responded with 404"]),
-             ({"mode": "throw"}, UNCHANGED, [rolled_back, "/last/credit has responded with 500"]),
-             *(({"mode": mode}, UNCHANGED, [rolled_back, "cannot vote"]) for mode in ("overdraw", "swallow", "late-isolation")),
+             *(({"mode": mode}, UNCHANGED, [rolled_back, "/last/credit has responded with 500"])
+               for mode in ("throw", "overdraw")),
+             *(({"mode": mode}, UNCHANGED, [rolled_back, "cannot vote"]) for mode in ("swallow", "late-isolation")),
              *(({"mode": mode}, UNCHANGED, [rolled_back, "after-commit callback"]) for mode in ("event", "hook")),
              ({"to": "first/credit"}, UNCHANGED, [rolled_back, "assent.propagation.join is not enabled"]),
              ({"to": "last/later"}, UNCHANGED, [heuristic]),
@@ -213,6 +228,9 @@ def check_outcomes(chain):
         chain.await_end()
         if (found := chain.read_changes(transfer)) != [changes] or not all(text in outcome for text in texts):
             wrong.append((options, found, outcome))
+        flagged = [chain.xids[row["xid"]] for row in chain.list_transactions("outcome=HEURISTIC")]
+        if (transfer in flagged) != (heuristic in texts):
+            wrong.append((options, "the cluster's outcome differs from the caller's"))
     assert not wrong, wrong
 
 
@@ -230,6 +248,39 @@ def check_calls(chain):
     transfer = chain.create_transfer()
     assert send(chain.ports["middle"], f"/transfer?id={transfer.id}")[2] == b"COMMITTED"
     assert chain.read_changes(transfer) == [(0, -2, 1, 1)]
+
+
+def check_required(chain):
+    """The last service requires a transaction for /*/credit and /last/deep/**/x*/."""
+    for path in ("/last/credit", "/last/credit/", "/last;a=b/credit;c", "/last/%63redit", "//last//credit", "/last/x/../credit",
+                 "/./credit", "/last/deep/x", "/last/deep/a/b/xy"):
+        status, headers, _ = send(chain.ports["last"], f"{path}?id=0")
+        assert status == 400 and "requires a transaction" in dict(headers).get("Assent-Refusal", ""), (path, status)
+    for path, expected in ("/last/nothing", 200), ("/last/credits", 404), ("/a/last/credit", 404), ("/last/deep/x/y", 404):
+        assert send(chain.ports["last"], path)[0] == expected, path
+
+
+def check_locks(chain):
+    """A wait for an earlier request fails at once.  A wait for another transaction lasts until its end or the timeout."""
+    for offset in 2, 3:
+        transfer = chain.create_transfer()
+        outcome = chain.run(transfer, to="last/add", accounts=[transfer.id + offset] * 2, timeout=40)
+        assert "a lock that an earlier request of the same transaction holds" in outcome, outcome
+        chain.await_end()
+        assert chain.read_changes(transfer) == [UNCHANGED]
+
+        holder = chain.create_transfer("after first calls last")
+        held = chain.threads.submit(chain.run, holder, to="last/add", accounts=[holder.id + offset])
+        until(lambda: holder.is_stopped, "the row is locked")
+        late = chain.create_transfer()
+        assert chain.run(late, to="last/add", accounts=[holder.id + offset], timeout=2) != "committed"
+        waiter, polls = chain.create_transfer(), chain.lock_polls
+        waited = chain.threads.submit(chain.run, waiter, to="last/add", accounts=[waiter.id + offset, holder.id + offset])
+        until(lambda: waited.done() or chain.lock_polls >= polls + 8, "the waiting request has been examined four times")
+        holder.released.set()
+        assert held.result() == waited.result() == "committed", waited.result()
+        chain.await_end()
+        assert [changes[offset] for changes in chain.read_changes(holder, late, waiter)] == [2, 0, 1]
 
 
 def check_headers(chain):
@@ -270,6 +321,7 @@ def stop_transfer(chain, step, timeout):
 
 
 def check_kills(chain):
+    flagged = chain.list_transactions("outcome=HEURISTIC,UNVERIFIED")
     sample = chain.create_transfer()
     assert chain.run(sample) == "committed"
     until(lambda: "after first finished" in sample.steps, "the first service reports its branch")
@@ -287,7 +339,7 @@ def check_kills(chain):
             commits = index >= steps.index(last_needed)
             assert changes == (COMMITTED if commits else UNCHANGED), (victim, step, changes, outcome)
             assert victim == "first" or ("committed" if commits else "UnexpectedRollbackException") in outcome, (step, outcome)
-        assert not chain.list_transactions("outcome=HEURISTIC,UNVERIFIED")
+        assert len(chain.list_transactions("outcome=HEURISTIC,UNVERIFIED")) == len(flagged)
         print(f"killed {victim} at each step: {len(steps) - steps.index(last_needed)} transfers committed, "
               f"{steps.index(last_needed)} rolled back", flush=True)
         if victim != "first":
@@ -295,12 +347,11 @@ def check_kills(chain):
 
 
 def run_chain(servers, java, environment):
-    subprocess.run([HERE.parents[1] / "python/environment.sh", servers.build], check=True)
     with Chain(servers, java, environment) as chain:
         try:
             chain.start(*NAMES)
             failed = []
-            for check in check_outcomes, check_calls, check_headers, check_kills:
+            for check in check_outcomes, check_calls, check_required, check_locks, check_headers, check_kills:
                 try:
                     check(chain)
                 except AssertionError:  # the others still run, since the services are slow to start

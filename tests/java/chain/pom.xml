@@ -8,6 +8,7 @@
   <packaging>pom</packaging>
   <properties>
     <boot.version>3.5.6</boot.version>
+    <openfeign.version>4.3.0</openfeign.version>
   </properties>
   <dependencyManagement>
     <dependencies>
@@ -23,12 +24,16 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
     <dependency><groupId>org.springframework</groupId><artifactId>spring-webflux</artifactId></dependency>
+    <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-starter-openfeign</artifactId>
+      <version>${openfeign.version}</version>
+    </dependency>
   </dependencies>
   <!-- Each is named after the first version of Spring Boot that needs it. -->
   <profiles>
     <profile><id>boot-3.3</id></profile>
     <profile>
       <id>boot-4.0</id>
+      <properties><openfeign.version>5.0.1</openfeign.version></properties>
       <dependencies>
         <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-restclient</artifactId></dependency>
       </dependencies>

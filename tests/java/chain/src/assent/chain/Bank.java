@@ -6,16 +6,21 @@ import jakarta.persistence.Id;
 import jakarta.persistence.PersistenceContext;
 import jakarta.persistence.Table;
 import java.net.URI;
+import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.web.client.RestTemplateBuilder;
+import org.springframework.cloud.openfeign.EnableFeignClients;
+import org.springframework.cloud.openfeign.FeignClient;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.http.HttpStatus;
+import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.stereotype.Service;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -36,6 +41,7 @@ import org.springframework.web.server.ResponseStatusException;
 
 /** The first and the last service of the chain. Only its properties mention assent. */
 @SpringBootApplication(proxyBeanMethods = false)
+@EnableFeignClients(clients = Bank.Remote.class)
 public class Bank {
     public static void main(String[] args) {
         SpringApplication.run(Bank.class, args);
@@ -54,6 +60,12 @@ public class Bank {
     @Bean
     WebClient webClient() {
         return WebClient.create();
+    }
+
+    @FeignClient(name = "remote", url = "http://replaced-by-the-argument")
+    interface Remote {
+        @PostMapping
+        String post(URI to);
     }
 
     @Entity
@@ -81,6 +93,11 @@ public class Bank {
             entities.find(Account.class, id).balance += amount;
         }
 
+        @Transactional(readOnly = true)
+        public void mask(int id) {
+            entities.find(Account.class, id).balance = 0;
+        }
+
         @Transactional(isolation = Isolation.SERIALIZABLE)
         public Object readIsolation() {
             return entities.createNativeQuery("select current_setting('transaction_isolation')").getSingleResult();
@@ -106,9 +123,12 @@ public class Bank {
         @Qualifier("bank-b")
         DataSource mariadb;
 
-        /** Ignores a failure of the call, and tries again, as a careless application would. Returns the outcome. */
+        /**
+         * Ignores a failure of the call, and tries again, as a careless application would. Returns the outcome.
+         * {@code then} is a second call, or null.
+         */
         @PostMapping("/transfer")
-        String transfer(int id, URI to, String via, int timeout, boolean fails) {
+        String transfer(int id, URI to, URI then, String via, int timeout, boolean fails) {
             TransactionTemplate transaction = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
             transaction.setTimeout(timeout);
             try {
@@ -116,6 +136,9 @@ public class Bank {
                     accounts.add(id, -3);
                     if (!attempt(() -> call(via, to))) {
                         attempt(() -> call(via, to));
+                    }
+                    if (then != null) {
+                        call(via, then);
                     }
                     if (fails) {
                         throw new ArithmeticException();
@@ -155,6 +178,19 @@ public class Bank {
             return "credited";
         }
 
+        /** Even accounts are in PostgreSQL. */
+        @PostMapping("/*/add")
+        void add(int account) {
+            new JdbcTemplate(account % 2 == 0 ? context.getBean(DataSource.class) : mariadb)
+                    .update("update account set balance = balance + 1 where id = ?", account);
+        }
+
+        @PostMapping("/*/lookup")
+        void lookUp(int id) {
+            accounts.add(id + 2, 1);
+            accounts.mask(id + 2);
+        }
+
         @PostMapping("/*/nothing")
         void doNothing() {
         }
@@ -165,11 +201,23 @@ public class Bank {
         }
 
         private Object call(String via, URI to) {
+            ClientHttpRequestInterceptor own = (request, body, next) -> next.execute(request, body);
+            RestTemplateBuilder builder = context.getBean(RestTemplateBuilder.class);
             return switch (via) {
+                case "feign" -> context.getBean(Remote.class).post(to);
+                case "future" -> CompletableFuture.supplyAsync(() -> call("client", to)).join();
+                case "unknown-client" -> new RestTemplate().postForEntity(to, "", String.class);
+                case "own-interceptor" -> builder.interceptors(own).build().postForEntity(to, "", String.class);
+                case "own-customizer" -> builder.customizers(template -> { }).build().postForEntity(to, "", String.class);
+                case "later-interceptor" -> {
+                    RestTemplate template = builder.build();
+                    template.setInterceptors(List.of(own));
+                    yield template.postForEntity(to, "", String.class);
+                }
                 case "builder" -> context.getBean(RestClient.Builder.class).build().post().uri(to).retrieve().toBodilessEntity();
                 case "client" -> context.getBean(RestClient.class).post().uri(to).retrieve().toBodilessEntity();
                 case "template" -> context.getBean(RestTemplate.class).postForEntity(to, null, String.class);
-                case "template-builder" -> context.getBean(RestTemplateBuilder.class).build().postForEntity(to, "", String.class);
+                case "template-builder" -> builder.build().postForEntity(to, "", String.class);
                 default -> context.getBean(WebClient.class).post().uri(to).retrieve().toBodilessEntity().block();
             };
         }

@@ -96,6 +96,11 @@ public class AssentAutoConfiguration {
         ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans) {
             return new ForeignDataSourceCheck(beans);
         }
+
+        @Bean
+        TransactionManagerCheck assentTransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment) {
+            return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment).stickyRouting());
+        }
     }
 
     /** Without pooled-jms this fails, rather than let messages silently bypass the transaction. */

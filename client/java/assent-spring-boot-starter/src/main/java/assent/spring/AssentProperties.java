@@ -38,6 +38,7 @@ record AssentProperties(
         @DefaultValue("jms") String jmsResource,
         String datasourceResource,
         String outboxResource,
+        boolean stickyRouting,
         @DefaultValue Propagation propagation,
         @DefaultValue Map<String, Database> datasources) {
 

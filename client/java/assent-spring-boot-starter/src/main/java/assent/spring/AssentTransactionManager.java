@@ -3,20 +3,33 @@ package assent.spring;
 import assent.jta.AssentJta;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.SystemException;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.BeanFactoryAware;
+import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Spring's JTA transaction manager on an {@link AssentJta}, which also applies a transaction's isolation level. */
-public class AssentTransactionManager extends JtaTransactionManager {
+/**
+ * Spring's JTA transaction manager on an {@link AssentJta}. It also applies a transaction's isolation level, joins the entity
+ * manager of open-in-view, and keeps the meaning of {@code readOnly} in a joined request.
+ */
+public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     private final transient AssentJta jta;
+    private transient ListableBeanFactory beans;
 
     public AssentTransactionManager(AssentJta jta) {
         super(jta, jta);
         this.jta = jta;
         setTransactionSynchronizationRegistry(jta);
         setAllowCustomIsolationLevels(true);
+    }
+
+    @Override
+    public void setBeanFactory(BeanFactory factory) {
+        beans = factory instanceof ListableBeanFactory listable ? listable : null;
     }
 
     @Override
@@ -35,5 +48,32 @@ public class AssentTransactionManager extends JtaTransactionManager {
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
         super.prepareSynchronization(status, definition);
+        if (isInJoinedRequest(status)) {
+            JoinedMethods.find(jta, beans).enter(status, definition);
+        } else if (BootClasses.HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
+            joinEntityManagers();
+        }
+    }
+
+    @Override
+    protected void prepareForCommit(DefaultTransactionStatus status) {
+        if (isInJoinedRequest(status)) {
+            JoinedMethods.find(jta, beans).leave(status);
+        }
+    }
+
+    private boolean isInJoinedRequest(DefaultTransactionStatus status) {
+        return status.hasTransaction() && !status.isNewSynchronization() && jta.isJoined()
+                && TransactionSynchronizationManager.isSynchronizationActive();
+    }
+
+    /** An exception from here would leave the transaction on its thread, since the caller has no status to roll back. */
+    private void joinEntityManagers() {
+        try {
+            EntityManagers.joinBound();
+        } catch (RuntimeException e) {
+            logger.error("Cannot join an entity manager, so the transaction can only roll back", e);
+            jta.setRollbackOnly();
+        }
     }
 }

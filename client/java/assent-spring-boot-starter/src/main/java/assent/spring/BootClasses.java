@@ -22,6 +22,9 @@ final class BootClasses {
     static final String LOCAL_MANAGER_4 =
             "org.springframework.boot.jdbc.autoconfigure.DataSourceTransactionManagerAutoConfiguration";
 
+    static final boolean HAS_JPA = findClass("org.springframework.orm.jpa.EntityManagerHolder") != null
+            && findClass("jakarta.persistence.EntityManager") != null;
+
     private static final Class<?> CUSTOMIZERS = findClass(
             "org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers",
             "org.springframework.boot.transaction.autoconfigure.TransactionManagerCustomizers");

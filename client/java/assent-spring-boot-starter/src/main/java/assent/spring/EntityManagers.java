@@ -1,10 +1,13 @@
 package assent.spring;
 
+import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.util.Map;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.JpaDialect;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -12,6 +15,33 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 /** The entity managers of the current transaction. This class is loaded only if JPA is present. */
 final class EntityManagers {
     private EntityManagers() {
+    }
+
+    /**
+     * Lets the entity managers that are older than the transaction, as with open-in-view, take part in it. Spring would join
+     * them only at their next use, and so lose a change that is made directly to one of their entities.
+     */
+    static void joinBound() {
+        Map.copyOf(TransactionSynchronizationManager.getResourceMap()).forEach((key, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
+                    && key instanceof EntityManagerFactory factory) {
+                join(factory);
+            }
+        });
+    }
+
+    /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */
+    static void join(EntityManagerFactory factory) {
+        if (factory instanceof EntityManagerFactoryInfo unit && isJta(unit)) {
+            EntityManagerFactoryUtils.getTransactionalEntityManager(factory);
+        }
+    }
+
+    /** A unit on an assent pool may have chosen JTA by a setting of Hibernate. */
+    private static boolean isJta(EntityManagerFactoryInfo unit) {
+        return unit.getPersistenceUnitInfo() != null
+                && "JTA".equals(String.valueOf(unit.getPersistenceUnitInfo().getTransactionType()))
+                || unit.getDataSource() != null && OpenManagers.findOwner(unit.getDataSource()) != null;
     }
 
     /** Flushes as the commit would, and throws what it would throw. */

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.OutboxWriter;
 import assent.client.Step;
 import assent.jta.internal.OpenManagers;
+import assent.spring.web.SpringInternals;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
@@ -15,22 +16,19 @@ import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
-import org.springframework.util.ClassUtils;
 
 /**
  * Sends messages from inside a Spring transaction: each is delivered if and only if that transaction commits. The
  * property {@code assent.outbox-resource} defines this bean for the primary data source. It is thread-safe.
  */
 public class Outbox {
-    private static final boolean HAS_JPA =
-            ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", Outbox.class.getClassLoader());
-
     private final OutboxWriter writer;
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
+        SpringInternals.verifyBeforeCommit();
         this.writer = new OutboxWriter(client, resource);
         this.dataSource = dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource;
         this.jdbc = new JdbcTemplate(this.dataSource);
@@ -95,15 +93,15 @@ public class Outbox {
      * expose the phase. A flush from within one of Hibernate's callbacks would be re-entrant.
      */
     private static boolean isAfterOwnHook() {
-        return HAS_JPA && StackWalker.getInstance().walk(frames -> frames
+        return BootClasses.HAS_JPA && StackWalker.getInstance().walk(frames -> frames
                 .takeWhile(frame -> !frame.getClassName().startsWith("org.hibernate."))
-                .anyMatch(frame -> frame.getMethodName().equals("triggerBeforeCommit")));
+                .anyMatch(frame -> frame.getMethodName().equals(SpringInternals.BEFORE_COMMIT_METHOD)));
     }
 
     /** Pending changes take their locks. */
     private static void flush() {
         TransactionSynchronizationUtils.triggerFlush();
-        if (HAS_JPA) {
+        if (BootClasses.HAS_JPA) {
             EntityManagers.flushJoined();
         }
     }

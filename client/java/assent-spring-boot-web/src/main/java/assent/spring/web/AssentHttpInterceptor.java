@@ -32,12 +32,11 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     @Override
     public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
             throws IOException {
-        String method = request.getMethod().name();
-        if (!joins(method, request.getURI()) // or the client has this interceptor twice
-                || propagation.isCalling(request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER))) {
+        AssentPropagation.Call call = beginCall(request.getMethod().name(), request.getURI(),
+                request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER));
+        if (call == null) {
             return execution.execute(request, body);
         }
-        AssentPropagation.Call call = propagation.beginCall(method, request.getURI());
         request.getHeaders().set(AssentPropagation.TRANSACTION_HEADER, call.header());
         ClientHttpResponse response = null;
         try {
@@ -51,6 +50,11 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
             }
             throw e;
         }
+    }
+
+    /** Null if the request takes no part, or if its {@code header} shows that the client has this interceptor twice. */
+    AssentPropagation.Call beginCall(String method, URI uri, String header) {
+        return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri) : null;
     }
 
     /** Whether a request of this thread is part of a transaction. */

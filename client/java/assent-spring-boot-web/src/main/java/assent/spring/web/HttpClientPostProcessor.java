@@ -1,10 +1,13 @@
 package assent.spring.web;
 
+import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.http.client.ClientHttpRequest;
+import org.springframework.http.client.ClientHttpRequestInitializer;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
@@ -31,17 +34,53 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
     @Override
     public Object postProcessBeforeInitialization(Object bean, String name) {
         if (bean instanceof RestTemplate template) {
-            List<ClientHttpRequestInterceptor> all = new ArrayList<>(template.getInterceptors());
-            add(all, interceptor.getObject());
-            template.setInterceptors(all);
+            install(template, interceptor.getObject());
             return template;
         }
-        if (TEMPLATE_BUILDER != null && TEMPLATE_BUILDER.isInstance(bean)) {
-            return ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(TEMPLATE_BUILDER, "additionalInterceptors",
-                    Collection.class), bean, List.of(interceptor.getObject()));
+        if (TEMPLATE_BUILDER != null && TEMPLATE_BUILDER.isInstance(bean)) { // an application may replace either list
+            Object builder = extend(bean, "additionalInterceptors", interceptor.getObject());
+            return extend(builder, "additionalCustomizers", createCustomizer(interceptor.getObject()));
         }
         Object processed = HAS_REST_CLIENT ? RestClients.process(bean, interceptor) : bean;
         return HAS_WEB_CLIENT ? WebClients.process(processed, interceptor) : processed;
+    }
+
+    private static Object extend(Object builder, String method, Object element) {
+        return ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(TEMPLATE_BUILDER, method, Collection.class), builder,
+                List.of(element));
+    }
+
+    private static Object createCustomizer(AssentHttpInterceptor ours) {
+        Class<?> type = findClass(TEMPLATE_BUILDER.getPackageName() + ".RestTemplateCustomizer");
+        return Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
+            if (method.getName().equals("customize")) {
+                install((RestTemplate) args[0], ours);
+                return null;
+            }
+            return method.getName().equals("equals") ? self == args[0] : method.invoke(ours, args);
+        });
+    }
+
+    /**
+     * {@code setInterceptors()} may remove ours at any later time. Each request passes the initializers before it reads the
+     * list of interceptors, so one of them puts it back. A template whose list is emptied is meant to stay without any.
+     */
+    private static void install(RestTemplate template, AssentHttpInterceptor ours) {
+        List<ClientHttpRequestInterceptor> all = new ArrayList<>(template.getInterceptors());
+        add(all, ours);
+        template.setInterceptors(all);
+        if (template.getClientHttpRequestInitializers().stream().noneMatch(Restorer.class::isInstance)) {
+            template.getClientHttpRequestInitializers().add(new Restorer(template, ours));
+        }
+    }
+
+    private record Restorer(RestTemplate template, AssentHttpInterceptor ours) implements ClientHttpRequestInitializer {
+        @Override
+        public synchronized void initialize(ClientHttpRequest request) {
+            if (!template.getInterceptors().isEmpty()) {
+                add(template.getInterceptors(), ours);
+            }
+        }
     }
 
     private static void add(List<ClientHttpRequestInterceptor> all, AssentHttpInterceptor ours) {

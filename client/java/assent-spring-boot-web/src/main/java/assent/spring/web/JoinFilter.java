@@ -18,16 +18,20 @@ import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
 import org.springframework.web.util.ContentCachingResponseWrapper;
 
-/** Runs a request in the transaction of the service that has sent it. Other requests pass unchanged. */
+/** Runs a request in the transaction of its caller. Other requests pass, unless their path requires one. */
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int REFUSAL_CHARACTERS_MAX = 500;
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
     private final AssentPropagation propagation;
+    private final SpringInternals.Hooks hooks;
+    private final RequiredPaths required;
 
-    JoinFilter(AssentPropagation propagation) {
+    JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
+        this.hooks = propagation == null ? null : SpringInternals.Hooks.resolve();
+        this.required = required;
     }
 
     /** Before Spring Security, so that a request which is redirected to a login page has used up its header. */
@@ -38,7 +42,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     @Override
     protected boolean shouldNotFilter(HttpServletRequest request) {
-        return request.getHeader(AssentPropagation.TRANSACTION_HEADER) == null;
+        return request.getHeader(AssentPropagation.TRANSACTION_HEADER) == null && !required.matches(request);
     }
 
     @Override
@@ -46,11 +50,15 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             throws ServletException, IOException {
         AssentPropagation.Joined joined = null;
         try {
+            String header = request.getHeader(AssentPropagation.TRANSACTION_HEADER);
+            if (header == null) {
+                throw new JoinException(400, "this path requires a transaction, but the request has no Assent-Transaction: send "
+                        + "it from the transaction's thread, with a client that assent intercepts", null);
+            }
             if (propagation == null) {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
-            joined = propagation.join(request.getHeader(AssentPropagation.TRANSACTION_HEADER), request.getMethod(),
-                    listTargets(request));
+            joined = propagation.join(header, request.getMethod(), listTargets(request));
             ContentCachingResponseWrapper buffer = new ContentCachingResponseWrapper(response);
             try {
                 handle(joined, request, buffer, chain);
@@ -63,15 +71,18 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             if (joined != null || e.getCause() != null) { // anybody could fill the log with the others
                 LOG.log(Level.WARNING, "A request of another service has failed", e);
             }
+            if (response.isCommitted()) { // by sendError()
+                return;
+            }
             response.reset();
             setVote(joined, response);
             refuse(e, response);
         }
     }
 
-    private static void handle(AssentPropagation.Joined joined, HttpServletRequest request, HttpServletResponse response,
+    private void handle(AssentPropagation.Joined joined, HttpServletRequest request, HttpServletResponse response,
             FilterChain chain) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined)) {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks)) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, joined), response);
             if (response.getStatus() / 100 == 2) {
@@ -79,6 +90,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             }
         } finally {
             request.removeAttribute(JoinedSynchronizations.ATTRIBUTE);
+            joined.checkDeadlock(); // replaces whatever the handler has made of it
         }
     }
 

@@ -3,18 +3,14 @@ package assent.spring.web;
 import assent.jta.AssentPropagation;
 import assent.jta.JoinException;
 import java.lang.System.Logger.Level;
-import java.lang.reflect.Field;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
-import org.springframework.transaction.event.TransactionPhase;
-import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * Spring's transaction synchronizations during a joined request. A transaction manager would tell them of a commit after
@@ -26,13 +22,15 @@ final class JoinedSynchronizations implements AutoCloseable {
     private static final System.Logger LOG = System.getLogger("assent.spring");
 
     private final AssentPropagation.Joined joined;
+    private final SpringInternals.Hooks hooks;
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
     private RuntimeException failure;
     private boolean completing;
     private boolean voted;
 
-    JoinedSynchronizations(AssentPropagation.Joined joined) {
+    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks) {
         this.joined = joined;
+        this.hooks = hooks;
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
     }
@@ -77,6 +75,7 @@ final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
+    /** Its name is {@link SpringInternals#BEFORE_COMMIT_METHOD}. */
     private void triggerBeforeCommit() {
         try {
             for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
@@ -96,31 +95,12 @@ final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
-    private static void refuseHooks() throws JoinException {
+    private void refuseHooks() throws JoinException {
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (needsCommit(each)) {
+            if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
                         + "cannot run the after-commit callback " + each.getClass().getName(), null);
             }
         }
-    }
-
-    private static boolean needsCommit(TransactionSynchronization synchronization) {
-        Class<?> type = synchronization.getClass();
-        if (type.getName().startsWith(TransactionalApplicationListener.class.getPackageName())) {
-            return !(readField(synchronization, "listener") instanceof TransactionalApplicationListener<?> listener)
-                    || listener.getTransactionPhase() == TransactionPhase.AFTER_COMMIT;
-        }
-        if (type.getName().startsWith("org.springframework.jms.")) { // it has a local transaction, or is part of ours
-            return !Boolean.FALSE.equals(readField(synchronization, "transacted"));
-        }
-        Class<?> owner = ReflectionUtils.findMethod(type, "afterCommit").getDeclaringClass();
-        return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.");
-    }
-
-    /** Spring's own synchronizations do not expose what they would do. Returns null if there is no such field. */
-    private static Object readField(TransactionSynchronization synchronization, String name) {
-        Field field = ReflectionUtils.findField(synchronization.getClass(), name);
-        return field != null && field.trySetAccessible() ? ReflectionUtils.getField(field, synchronization) : null;
     }
 }

@@ -22,7 +22,8 @@ import org.springframework.core.type.AnnotatedTypeMetadata;
 @Configuration(proxyBeanMethods = false)
 public class PropagationConfiguration {
     /** The starter binds this too, and refuses a misspelt property. */
-    public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join) {
+    public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join,
+            @DefaultValue List<String> required) {
     }
 
     private static Propagation bind(Environment environment) {
@@ -58,6 +59,17 @@ public class PropagationConfiguration {
         static HttpClientPostProcessor assentHttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor) {
             return new HttpClientPostProcessor(interceptor);
         }
+
+        @Configuration(proxyBeanMethods = false)
+        @Conditional(CallsServices.class)
+        @ConditionalOnClass(name = "feign.Capability")
+        static class Feign {
+            @Bean
+            @ConditionalOnMissingBean
+            AssentFeignCapability assentFeignCapability(AssentHttpInterceptor interceptor) {
+                return new AssentFeignCapability(interceptor);
+            }
+        }
     }
 
     @Configuration(proxyBeanMethods = false)
@@ -65,8 +77,23 @@ public class PropagationConfiguration {
     static class Joining {
         @Bean
         JoinFilter assentJoinFilter(ObjectProvider<AssentJta> jta, Environment environment) {
-            boolean enabled = bind(environment).join();
-            return new JoinFilter(enabled ? createPropagation(jta, environment) : null);
+            Propagation settings = bind(environment);
+            if (!settings.join() && !settings.required().isEmpty()) {
+                throw new IllegalArgumentException("assent.propagation.required needs assent.propagation.join=true");
+            }
+            return new JoinFilter(settings.join() ? createPropagation(jta, environment) : null,
+                    new RequiredPaths(settings.required()));
+        }
+    }
+
+    /** Only the servlet filter enforces {@code required}. */
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.REACTIVE)
+    static class Reactive {
+        Reactive(Environment environment) {
+            if (!bind(environment).required().isEmpty()) {
+                throw new IllegalArgumentException("assent.propagation.required needs a servlet application, not WebFlux");
+            }
         }
     }
 

@@ -1,0 +1,69 @@
+package assent.spring.web;
+
+import assent.jta.AssentPropagation;
+import feign.Capability;
+import feign.Client;
+import feign.Request;
+import feign.Response;
+import java.io.IOException;
+import java.net.URI;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.regex.Pattern;
+
+/**
+ * Makes the requests that an OpenFeign client sends within a transaction part of it. Spring Cloud adds this bean to each
+ * {@code @FeignClient}; pass it to {@code Feign.builder().addCapability()} for others.
+ */
+public final class AssentFeignCapability implements Capability {
+    /** Feign's clients send these as they are, but {@link URI} refuses them. */
+    private static final Pattern ILLEGAL = Pattern.compile("[ \"<>\\\\^`{|}]|%(?![0-9A-Fa-f]{2})");
+
+    private final AssentHttpInterceptor interceptor;
+
+    public AssentFeignCapability(AssentHttpInterceptor interceptor) {
+        this.interceptor = interceptor;
+    }
+
+    /** The client runs after all request interceptors, and before a load balancer replaces the service's name. */
+    @Override
+    public Client enrich(Client client) {
+        return (request, options) -> execute(client, request, options);
+    }
+
+    private Response execute(Client client, Request request, Request.Options options) throws IOException {
+        AssentPropagation.Call call = !interceptor.propagation().hasTransaction() ? null : interceptor.beginCall(
+                request.httpMethod().name(), parse(request.url()), find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
+        if (call == null) {
+            return client.execute(request, options);
+        }
+        Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
+        headers.putAll(request.headers());
+        headers.put(AssentPropagation.TRANSACTION_HEADER, List.of(call.header()));
+        Response response = null;
+        try {
+            response = client.execute(Request.create(request.httpMethod(), request.url(), headers, request.body(),
+                    request.charset(), request.requestTemplate()), options);
+            Map<String, Collection<String>> received = response.headers();
+            call.end(response.status(), name -> find(received, name));
+            return response;
+        } catch (IOException | RuntimeException e) {
+            call.fail(e);
+            if (response != null) {
+                response.close();
+            }
+            throw e;
+        }
+    }
+
+    private static URI parse(String url) {
+        return URI.create(ILLEGAL.matcher(url).replaceAll(found -> "%%%02X".formatted((int) found.group().charAt(0))));
+    }
+
+    private static String find(Map<String, Collection<String>> headers, String name) {
+        return headers.entrySet().stream().filter(header -> name.equalsIgnoreCase(header.getKey()))
+                .flatMap(header -> header.getValue().stream()).findFirst().orElse(null);
+    }
+}

@@ -1,0 +1,70 @@
+package assent.spring.web;
+
+import java.lang.reflect.Field;
+import org.springframework.core.SpringVersion;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
+import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** Not part of the API. All that the starter assumes about Spring's private members, which it verifies at the start. */
+public final class SpringInternals {
+    /** The method that is on the stack while the {@code beforeCommit} callbacks run. */
+    public static final String BEFORE_COMMIT_METHOD = "triggerBeforeCommit";
+    private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
+
+    /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
+    record Hooks(Field listener, Field jms) {
+        /** Throws if this version of Spring lacks one. */
+        static Hooks resolve() {
+            return new Hooks(
+                    findField("org.springframework.transaction.event.TransactionalApplicationListenerSynchronization", "listener",
+                            TransactionalApplicationListener.class),
+                    !ClassUtils.isPresent("org.springframework.jms.connection.ConnectionFactoryUtils", LOADER) ? null
+                            : findField("org.springframework.jms.connection.ConnectionFactoryUtils$JmsResourceSynchronization",
+                                    "transacted", boolean.class));
+        }
+
+        /** Whether the synchronization has work that may run only after a commit. */
+        boolean needsCommit(TransactionSynchronization synchronization) {
+            if (listener.getDeclaringClass().isInstance(synchronization)) {
+                Object found = ReflectionUtils.getField(listener, synchronization);
+                return ((TransactionalApplicationListener<?>) found).getTransactionPhase() == TransactionPhase.AFTER_COMMIT;
+            }
+            if (jms != null && jms.getDeclaringClass().isInstance(synchronization)) { // it has a local transaction, or is in ours
+                return (Boolean) ReflectionUtils.getField(jms, synchronization);
+            }
+            Class<?> type = synchronization.getClass();
+            Class<?> owner = ReflectionUtils.findMethod(type, "afterCommit").getDeclaringClass();
+            return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.");
+        }
+    }
+
+    private SpringInternals() {
+    }
+
+    /** Throws unless {@link #BEFORE_COMMIT_METHOD} exists. */
+    public static void verifyBeforeCommit() {
+        Class<?> owner = AbstractPlatformTransactionManager.class;
+        if (ReflectionUtils.findMethod(owner, BEFORE_COMMIT_METHOD, DefaultTransactionStatus.class) == null) {
+            throw refuse(owner.getName(), BEFORE_COMMIT_METHOD);
+        }
+    }
+
+    static Field findField(String className, String name, Class<?> type) {
+        Field field = !ClassUtils.isPresent(className, LOADER) ? null
+                : ReflectionUtils.findField(ClassUtils.resolveClassName(className, LOADER), name, type);
+        if (field == null || !field.trySetAccessible()) {
+            throw refuse(className, name);
+        }
+        return field;
+    }
+
+    private static IllegalStateException refuse(String className, String member) {
+        return new IllegalStateException("this version of assent's starter does not support Spring " + SpringVersion.getVersion()
+                + ", which has no accessible " + className + "." + member);
+    }
+}

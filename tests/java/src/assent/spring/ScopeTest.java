@@ -1,0 +1,359 @@
+package assent.spring;
+
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import assent.jta.AssentJta;
+import assent.jta.AssentPropagation;
+import assent.spring.StarterTest.Account;
+import assent.test.World;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.transaction.Transaction;
+import java.net.URI;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Whichever way an application writes, the write belongs to the transaction in which it is made, or is refused. */
+class ScopeTest {
+    private static final List<String> URLS = List.of(POSTGRESQL, MARIADB);
+    private static final List<String> RESOURCES = List.of("bank-a", "bank-b");
+    /** Each letter is a method of a handler: r changes an entity although it is read-only, l only loads it, and w writes. */
+    private static final List<String> HANDLERS = List.of("r", "w", "rw", "wr", "lw", "rlr");
+    private static final List<Stack> STACKS = new ArrayList<>();
+    private static ConfigurableApplicationContext starter;
+    private static ConfigurableApplicationContext local;
+    private static PlatformTransactionManager manager;
+
+    private enum Way { CONNECTION, JDBC_TEMPLATE, JPA, TRANSACTIONAL_METHOD }
+
+    /** How an application reaches one database. {@code unit} is null without JPA. */
+    private record Stack(String name, String url, DataSource source, PlatformTransactionManager manager,
+            EntityManagerFactory unit) {
+        Account load(int account) {
+            return SharedEntityManagerCreator.createSharedEntityManager(unit).find(Account.class, account);
+        }
+
+        void credit(Way way, Connection connection, int account) {
+            switch (way) {
+                case CONNECTION -> World.add(new SingleConnectionDataSource(connection, true), account, 1);
+                case JDBC_TEMPLATE -> World.add(source, account, 1);
+                case JPA -> load(account).balance += 1;
+                default -> run(manager, false, () -> credit(unit == null ? Way.JDBC_TEMPLATE : Way.JPA, null, account));
+            }
+        }
+    }
+
+    private static SpringApplicationBuilder describe() {
+        SpringApplicationBuilder builder = new SpringApplicationBuilder(StarterTest.Bare.class);
+        for (int i = 0; i < 2; i++) {
+            String prefix = "assent.datasources." + RESOURCES.get(i);
+            builder.properties(prefix + ".url=" + URLS.get(i), prefix + ".username=assent",
+                    prefix + ".password=" + World.PASSWORD);
+        }
+        return builder.properties("assent.nodes=" + World.NODES);
+    }
+
+    @BeforeAll
+    static void start() throws SQLException {
+        starter = describe().run();
+        local = new SpringApplicationBuilder(StarterTest.Bare.class).properties("assent.nodes=" + World.NODES)
+                .initializers((GenericApplicationContext context) -> addLocalStacks(context)).run();
+        manager = starter.getBean(PlatformTransactionManager.class);
+        for (int i = 0; i < 2; i++) {
+            DataSource pool = starter.getBean(RESOURCES.get(i), DataSource.class);
+            EntityManagerFactory unit = Transfers.createUnit(factory -> factory.setJtaDataSource(pool), Map.of());
+            starter.getBeanFactory().registerSingleton("unit" + i, unit);
+            STACKS.add(new Stack("JTA", URLS.get(i), pool, manager, unit));
+            Guard.unsigned(pool).createTable();
+        }
+    }
+
+    private static void addLocalStacks(GenericApplicationContext context) {
+        for (String url : URLS) {
+            DataSource source = World.plain(url);
+            EntityManagerFactory unit = Transfers.createUnit(factory -> factory.setDataSource(source), Map.of());
+            DataSource other = World.plain(url);
+            for (Stack stack : List.of(new Stack("JPA", url, source, new JpaTransactionManager(unit), unit),
+                    new Stack("JDBC", url, other, new JdbcTransactionManager(other), null))) {
+                context.registerBean(stack.name + url, PlatformTransactionManager.class, () -> stack.manager);
+                STACKS.add(stack);
+            }
+        }
+    }
+
+    @AfterAll
+    static void stop() {
+        STACKS.stream().filter(stack -> stack.unit != null).forEach(stack -> stack.unit.close());
+        starter.close();
+        local.close();
+    }
+
+    private static Stream<Stack> listJtaStacks() {
+        return STACKS.stream().filter(stack -> stack.name.equals("JTA"));
+    }
+
+    private static void run(PlatformTransactionManager owner, boolean readOnly, Runnable work) {
+        TransactionTemplate template = new TransactionTemplate(owner);
+        template.setReadOnly(readOnly);
+        template.executeWithoutResult(status -> work.run());
+    }
+
+    @TestFactory
+    Stream<DynamicTest> anEffectCommitsWithItsGuardRow() {
+        return STACKS.stream().flatMap(stack -> Stream.of(Way.values()).filter(way -> way != Way.JPA || stack.unit != null)
+                .map(way -> DynamicTest.dynamicTest(stack.name + " " + stack.url + " " + way, () -> checkGuard(stack, way))));
+    }
+
+    /** One branch fails in each way, and is then delivered twice. */
+    private static void checkGuard(Stack stack, Way way) throws Exception {
+        int account = World.openAccount(stack.url);
+        Guard guard = Guard.unsigned(stack.source);
+        Map<String, String> headers = Map.of("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "b",
+                "Assent-Op", "action", "Assent-Token", "9");
+        Guard.Effect credit = (connection, call) -> stack.credit(way, connection, account);
+        assertEquals(409, guard.handle("POST", "/", headers::get, null, (connection, call) -> {
+            credit.apply(connection, call);
+            throw new Guard.Refusal("overdrawn");
+        }));
+        assertThrows(ArithmeticException.class, () -> guard.handle("POST", "/", headers::get, null, (connection, call) -> {
+            credit.apply(connection, call);
+            throw new ArithmeticException();
+        }));
+        for (Guard.Effect swallow : List.<Guard.Effect>of(
+                (connection, call) -> assertThrows(ArithmeticException.class, () -> run(stack.manager, false, () -> {
+                    throw new ArithmeticException();
+                })),
+                (connection, call) -> endQuietly(connection, stack.url))) {
+            assertThrows(SQLException.class, () -> guard.handle("POST", "/", headers::get, null, (connection, call) -> {
+                credit.apply(connection, call);
+                swallow.apply(connection, call);
+            }));
+        }
+        assertEquals(0, World.balance(stack.url, account));
+        new TransactionTemplate(stack.manager).executeWithoutResult(status -> { // the status 200 must stay true
+            status.setRollbackOnly();
+            assertEquals(200, assertDoesNotThrow(() -> guard.handle("POST", "/", headers::get, null, credit)));
+        });
+        assertEquals(200, guard.handle("POST", "/", headers::get, null, credit));
+        assertEquals(List.of(true, false), List.of(guard.consume("scope", headers.get("Assent-Xid"), credit),
+                guard.consume("scope", headers.get("Assent-Xid"), credit)));
+        assertEquals(2, World.balance(stack.url, account));
+    }
+
+    private static void endQuietly(Connection connection, String url) {
+        try {
+            connection.createStatement().execute(url.equals(MARIADB) ? "rollback" : "select 1 / 0");
+        } catch (SQLException swallowed) {
+            assertTrue(swallowed.getSQLState().matches("22012|2D000"), swallowed.toString());
+        }
+    }
+
+    /** As Spring's interceptor for open-in-view does. */
+    private static void inView(Stack stack, boolean open, Runnable request) {
+        EntityManager view = stack.unit.createEntityManager();
+        if (open) {
+            TransactionSynchronizationManager.bindResource(stack.unit, new EntityManagerHolder(view));
+        }
+        try (view) {
+            request.run();
+        } finally {
+            TransactionSynchronizationManager.unbindResourceIfPossible(stack.unit);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"commit, 1", "read-only, 0", "rollback and another transaction, 0"})
+    void anEntityOfTheViewTakesPart(String event, long expected) {
+        listJtaStacks().forEach(stack -> {
+            int account = World.openAccount(stack.url);
+            inView(stack, true, () -> {
+                Account entity = stack.load(account);
+                TransactionTemplate template = new TransactionTemplate(manager);
+                template.setReadOnly(event.equals("read-only"));
+                template.executeWithoutResult(status -> {
+                    entity.balance += 1;
+                    if (event.startsWith("rollback")) {
+                        status.setRollbackOnly();
+                    }
+                });
+                if (event.startsWith("rollback")) {
+                    run(manager, false, () -> stack.load(account));
+                }
+            });
+            assertEquals(expected, World.balance(stack.url, account), stack.url);
+        });
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aJoinedRequestWritesWhatItWouldWriteAlone() {
+        return listJtaStacks().flatMap(stack -> Stream.of(true, false).flatMap(view -> HANDLERS.stream()
+                .map(methods -> DynamicTest.dynamicTest(stack.url + " view " + view + " " + methods, () -> {
+                    int alone = World.openAccount(stack.url);
+                    int joined = World.openAccount(stack.url);
+                    inView(stack, view, () -> handle(stack, methods, alone));
+                    join(vote -> inView(stack, view, () -> {
+                        handle(stack, methods, joined);
+                        vote.run();
+                    }));
+                    assertEquals(World.balance(stack.url, alone), World.balance(stack.url, joined));
+                    assertEquals(methods.contains("w"), World.balance(stack.url, joined) > 0);
+                }))));
+    }
+
+    private static void handle(Stack stack, String methods, int account) {
+        methods.chars().forEach(method -> run(manager, method != 'w', () -> {
+            stack.load(account).balance += method == 'w' ? 1 : method == 'r' ? 100 : 0;
+            run(manager, false, () -> SharedEntityManagerCreator.createSharedEntityManager(stack.unit)
+                    .createQuery("select count(*) from " + Account.class.getName()).getSingleResult());
+        }));
+    }
+
+    /** Does what the servlet filter does, and commits. The request gets the step that ends its handler. */
+    private static void join(Consumer<Runnable> request) throws Exception {
+        AssentJta jta = starter.getBean(AssentJta.class);
+        AssentPropagation propagation = new AssentPropagation(jta, List.of("k".repeat(32)));
+        jta.begin();
+        AssentPropagation.Call call = propagation.beginCall("GET", URI.create("http://service/"));
+        Transaction caller = jta.suspend();
+        AssentPropagation.Joined joined = propagation.join(call.header(), "GET", List.of("/"));
+        TransactionSynchronizationManager.initSynchronization();
+        TransactionSynchronizationManager.setActualTransactionActive(true);
+        try {
+            request.accept(() -> {
+                TransactionSynchronizationUtils.triggerBeforeCommit(false);
+                TransactionSynchronizationUtils.triggerFlush();
+                TransactionSynchronizationUtils.triggerBeforeCompletion();
+            });
+            joined.vote();
+        } finally {
+            joined.rollBack();
+            TransactionSynchronizationManager.clear();
+        }
+        jta.resume(caller);
+        call.end(200, Map.of(AssentPropagation.VOTE_HEADER, joined.voteHeader())::get);
+        jta.commit();
+        World.awaitNoPreparedBranches();
+    }
+
+    private static DataSource createRouter(ConfigurableApplicationContext context, AtomicReference<String> key) {
+        AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
+            @Override
+            protected Object determineCurrentLookupKey() {
+                return key.get();
+            }
+        };
+        router.setTargetDataSources(Map.copyOf(context.getBeansOfType(DataSource.class)));
+        router.afterPropertiesSet();
+        return router;
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aRouterCannotSendAStatementToItsFirstTarget(boolean lazy) throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        AtomicReference<String> key = new AtomicReference<>("bank-a");
+        DataSource router = lazy ? new LazyConnectionDataSourceProxy(createRouter(starter, key)) : createRouter(starter, key);
+        assertThrows(UnexpectedRollbackException.class, () -> run(manager, false, () -> {
+            World.add(router, account, -5);
+            key.set("bank-b");
+            assertTrue(assertThrows(DataAccessException.class, () -> World.add(router, account, 5)).getMostSpecificCause()
+                    .getMessage().contains("has changed its target"));
+        }));
+        run(manager, false, () -> { // the pools' own beans work beside the router
+            World.add(router, account, 3);
+            key.set("bank-a");
+            World.add(starter.getBean("bank-a", DataSource.class), account, -5);
+            World.add(starter.getBean("bank-b", DataSource.class), account, 2);
+        });
+        assertEquals(List.of(-5L, 5L), World.balances(account));
+    }
+
+    @Test
+    void aRouterMayBeDeclaredSticky() throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        AtomicReference<String> key = new AtomicReference<>("bank-a");
+        try (ConfigurableApplicationContext context = describe().properties("assent.sticky-routing=true").run()) {
+            DataSource router = createRouter(context, key);
+            run(context.getBean(PlatformTransactionManager.class), false, () -> {
+                World.add(router, account, 1);
+                key.set("bank-b");
+                World.add(router, account, 1);
+            });
+        }
+        assertEquals(List.of(2L, 0L), World.balances(account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {0, 1})
+    void aLocalTransactionManagerCannotLetAWriteCommitByItself(int side) throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        try (ConfigurableApplicationContext context = describe().initializers((GenericApplicationContext c) -> c.registerBean(
+                "own", PlatformTransactionManager.class,
+                () -> new JdbcTransactionManager(c.getBean(RESOURCES.get(side), DataSource.class)))).run()) {
+            PlatformTransactionManager own = context.getBean(PlatformTransactionManager.class);
+            DataSource covered = context.getBean(RESOURCES.get(side), DataSource.class);
+            DataSource other = context.getBean(RESOURCES.get(1 - side), DataSource.class);
+            assertTrue(assertThrows(DataAccessException.class, () -> run(own, false, () -> {
+                World.add(covered, account, 100);
+                World.add(other, account, 100);
+            })).getMessage().contains("the bean 'own' does not cover"));
+            TransactionTemplate outside = new TransactionTemplate(own);
+            outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
+            run(own, false, () -> { // what is correct with a local manager keeps working
+                World.add(covered, account, 3);
+                assertEquals(0, new JdbcTemplate(other).queryForObject("select balance from account where id = ?", Long.class,
+                        account));
+                outside.executeWithoutResult(status -> World.add(other, account, 1));
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void afterCommit() {
+                        World.add(other, account, 1);
+                    }
+                });
+            });
+            World.add(other, account, 1);
+        }
+        assertEquals(List.of(3L, 3L), World.balances(account));
+    }
+}
