@@ -160,7 +160,8 @@ class Proxy:
             return response.status_code, response.content
 
         path = request.target.removeprefix("/api/v1/").partition("?")[0]
-        self.seen.append((path, request.headers.get("Idempotency-Key")))
+        if path != "/livez":  # a client's question for the cluster's identity
+            self.seen.append((path, request.headers.get("Idempotency-Key")))
         return self.faults[path](forward) if path in self.faults else forward()
 
     def lose_responses(self, path, count):

@@ -230,7 +230,11 @@ def refuse(status, code):
     ([(503, b"<html>a proxy</html>"), (200, b"[]"), refuse(400, "INVALID")], "unknown")])
 def test_only_a_stored_refusal_answers_for_an_earlier_attempt(responses, expected):
     left = list(responses)
-    with servers.serve(lambda request: left.pop(0)) as url, assent.Client(url) as client:
+
+    def respond(request):
+        return (200, b"alive") if request.target == "/livez" else left.pop(0)
+
+    with servers.serve(respond) as url, assent.Client(url) as client:
         with pytest.raises((assent.Error, assent.OutcomeUnknown)) as raised:
             client.saga([Step("")], xid="x")
     error = pickle.loads(pickle.dumps(raised.value))  # as task queues do

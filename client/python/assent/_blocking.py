@@ -11,8 +11,9 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
 
 import anyio
@@ -44,6 +45,19 @@ async def resolve(result: Any) -> Any:
 
 async def sleep(seconds: float) -> None:
     await resolve((time.sleep if is_blocking.get() else asyncio.sleep)(seconds))
+
+
+async def run_concurrently(coroutines: Sequence[Coroutine[Any, Any, None]]) -> None:
+    """Wait for coroutines that handle their own errors."""
+    if not is_blocking.get():
+        await asyncio.gather(*coroutines)
+        return
+    threads = [threading.Thread(target=run, args=[coroutine], daemon=True) for coroutine in coroutines[1:]]
+    for thread in threads:
+        thread.start()
+    await coroutines[0]
+    for thread in threads:
+        thread.join()
 
 
 def shield() -> contextlib.AbstractContextManager[object]:

@@ -65,6 +65,7 @@ class BaseClient:
         tls: str | os.PathLike[str] | ssl.SSLContext | None = None,
         timeout: float = 30,
         trace: Trace | None = None,
+        cluster_identity: str | None = None,
     ) -> None:
         """Nothing is sent before the first request.
 
@@ -74,11 +75,15 @@ class BaseClient:
         tls        a CA file, or a context, for example with a client certificate
         timeout    the seconds for which a request is retried
         trace      a function that adds `traceparent` to a dictionary, such as `opentelemetry.propagate.inject`
+        cluster_identity
+                   the only cluster to use, as `assentctl status` shows it.  If `nodes` is omitted, the default is
+                   ASSENT_CLUSTER_IDENTITY.  Without one, the client learns it from the nodes.
         """
         if nodes is None:
             nodes = os.environ.get("ASSENT_ENDPOINTS", "")
             namespace = os.environ.get("ASSENT_NAMESPACE") if namespace is None else namespace
             token = token or os.environ.get("ASSENT_TOKEN")
+            cluster_identity = cluster_identity or os.environ.get("ASSENT_CLUSTER_IDENTITY")
             tls = tls or os.environ.get("ASSENT_CA_FILE") or None
         if tls is not None and not isinstance(tls, ssl.SSLContext):
             if not os.path.isfile(tls):
@@ -92,6 +97,7 @@ class BaseClient:
             tls=tls,
             timeout=timeout,
             trace=trace,
+            cluster_identity=cluster_identity or None,
         )
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
@@ -115,6 +121,10 @@ class AsyncClient(BaseClient):
 
     async def close(self) -> None:
         await self._transport.close()
+
+    async def cluster_identity(self) -> str | None:
+        """Get the identity of the client's cluster; None until all its nodes run version 0.4 or later."""
+        return await self._transport.fetch_identity()
 
     async def request(
         self,
@@ -261,6 +271,7 @@ class Client(BaseClient):
         return BlockingContext(run_global(Transaction, self._transport, wait, table, {"mode": mode, **fields}))
 
     close = make_blocking(AsyncClient.close)
+    cluster_identity = make_blocking(AsyncClient.cluster_identity)
     request = make_blocking(AsyncClient.request)
     saga = make_blocking(AsyncClient.saga)
     tcc = make_blocking(AsyncClient.tcc)

@@ -1,7 +1,9 @@
 """Requests to a list of nodes: failover, leader redirects and retries under one idempotency key."""
 
 import asyncio
+import contextlib
 import functools
+import itertools
 import os
 import random
 import secrets
@@ -14,7 +16,8 @@ from typing import Any
 import httpx
 
 from . import _json
-from ._blocking import resolve, sleep
+from ._blocking import resolve, run_concurrently, sleep
+from ._cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
 from ._errors import Error, OutcomeUnknown
 
 Token = str | Callable[[], str | Awaitable[str]]
@@ -22,6 +25,10 @@ Trace = Callable[[dict[str, str]], object]
 
 CONNECT_SECONDS = 2.0
 PAUSE_SECONDS_MAX = 1.0
+# How long an endpoint that does not respond delays the first request.  Every further round adds as much.
+PROBE_SECONDS = 1.0
+# An idle client verifies its cluster's identity before it reports it.
+FRESH_SECONDS = 1.0
 # After a failure, or a redirect to an address that is not listed, followers forward requests for this long.
 FORWARD_SECONDS = 30.0
 # With these statuses a node states that it has not run the request.
@@ -106,6 +113,7 @@ class Transport:
         tls: ssl.SSLContext | None,
         timeout: float,
         trace: Trace | None,
+        cluster_identity: str | None = None,
     ) -> None:
         self._nodes = [parse_node(node.strip(), "https" if tls else "http") for node in nodes if node.strip()]
         if not self._nodes:
@@ -120,6 +128,8 @@ class Transport:
         self._timeout = timeout
         self._trace = trace
         self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
+        self._membership = Membership([node.netloc.decode() for node in self._nodes], cluster_identity)
+        self._verified_at = 0.0
         self._current = 0
         self._forward_until = 0.0
         headers = {b"Content-Type": b"application/json"}
@@ -161,6 +171,7 @@ class Transport:
     ) -> dict[str, Any]:
         """Return the response's `data`.  Raise Error only if no attempt can have taken effect."""
         headers: dict[str, str] = {}
+        xid, given_key = find_xid(method, path, fields), key
         if self._trace is not None:
             self._trace(headers)
         if method != "GET":
@@ -168,17 +179,40 @@ class Transport:
         target, body, wait = encode_request(method, path, fields)
         timeout = timeout or self._timeout
         deadline = time.monotonic() + timeout + wait
-        may_have_run, may_refresh, pause = False, callable(self._token), 0.02
-        while True:
+        may_refresh, pause = callable(self._token), 0.02
+        ran_in: Cluster | None = None  # where an attempt may have taken effect
+        for rounds in itertools.count(1):
             # A third of the time for each attempt: a node that hangs leaves time for two others.
             limit = max(min(timeout / 3 + wait, deadline - time.monotonic()), 0.1)
+            binding = None
             try:
-                return await self._attempt(method, target, headers, body, limit)
+                binding, index = await self._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                if ran_in not in (None, NO_IDENTITY, binding.cluster):
+                    raise Error("FOREIGN", f"{binding.cluster} has replaced {ran_in}, where the request may have run")
+                binding.check_work(path, xid, given_key)
+                data = await self._attempt(binding, index, method, target, headers, body, limit)
             except Failure as failure:
                 last = failure
+            except Error as error:
+                last = Failure(error.code, error.message)
+                break
+            except BaseException:  # such as a cancellation
+                if binding is not None and method != "GET":
+                    binding.record_work(xid, key)
+                raise
+            else:
+                if method != "GET":
+                    binding.record_work(xid or data.get("xid"), given_key)
+                return data
+            if binding is not None and last.error.code == "TXN_NOT_FOUND":
+                binding.check_absence(xid)
             if last.status in STORED:
                 raise last.error
-            may_have_run |= last.may_have_run and method != "GET"
+            if binding is not None and last.may_have_run and method != "GET":
+                binding.record_work(xid, key)
+                ran_in = binding.cluster
+                if last.error.code == "FOREIGN":  # a repetition would run it in a second cluster
+                    break
             if last.status == 401 and may_refresh:
                 may_refresh = False
             elif last.status and last.status not in NOT_RUN and not last.may_have_run:
@@ -188,31 +222,141 @@ class Transport:
                 break
             await sleep(delay)
             pause = min(2 * pause, PAUSE_SECONDS_MAX)
-        if may_have_run:
+        if ran_in is not None:
             raise OutcomeUnknown(str(last.error), fields.get("xid"), key)
         raise last.error
 
-    async def _attempt(
-        self, method: str, target: str, headers: Mapping[str, str], body: bytes | None, limit: float
-    ) -> dict[str, Any]:
+    async def fetch_identity(self) -> str | None:
+        """Return the identity of the client's cluster, after learning it if need be."""
+        if self._membership.binding is None:
+            await self._learn_cluster()
+        elif time.monotonic() - self._verified_at > FRESH_SECONDS:
+            self._verified_at = time.monotonic()
+            self._membership.binding.confirmed.discard(self._current)
+            with contextlib.suppress(Error, Failure):
+                await self._select_node(PROBE_SECONDS)
+        binding = self._membership.binding
+        return binding.cluster.identity or None if binding else None
+
+    async def _learn_cluster(self) -> None:
+        deadline = time.monotonic() + self._timeout
+        for rounds in itertools.count(1):
+            try:
+                await self._select_node(min(self._timeout / 3, rounds * PROBE_SECONDS))
+                return
+            except Failure as failure:
+                delay = min(0.02 * rounds, PAUSE_SECONDS_MAX)
+                if time.monotonic() + delay >= deadline:
+                    raise failure.error from None
+            await sleep(delay)
+
+    async def _select_node(self, limit: float) -> tuple[Binding, int]:
+        """Return an endpoint that is known to belong to the client's cluster.  An Error is final, a Failure is not."""
+        binding, index = self._membership.binding, self._current
+        if binding is not None and index in binding.confirmed:
+            return binding, index
+        try:
+            if binding is not None and await self._probe(index, limit) == binding.cluster:
+                binding.confirmed.add(index)
+                return binding, index
+            # Its own cluster gets more time to respond before a client leaves it.
+            binding, index = await self._survey_nodes(binding, index, limit if binding is None else 2 * limit)
+        except Failure:
+            self._pass_node(index)
+            raise
+        self._current = index
+        return binding, index
+
+    async def _survey_nodes(self, before: Binding | None, start: int, limit: float) -> tuple[Binding, int]:
+        found: dict[int, Cluster] = {}
+        failures: dict[int, Failure] = {}
+
+        async def probe(index: int) -> None:
+            try:
+                found[index] = await self._probe(index, limit)
+            except Failure as failure:
+                failures[index] = failure
+
+        order = [(start + step) % len(self._nodes) for step in range(len(self._nodes))]
+        await run_concurrently([probe(index) for index in order])
+        self._membership.apply_survey(before, found)
+        binding = self._membership.binding
+        if binding is not before:
+            self.resources.clear()
+        for index in order:
+            if binding is not None and found.get(index) == binding.cluster:
+                return binding, index
+        raise Failure("FOREIGN", self._membership.describe_survey(found)) if found else failures[start]
+
+    async def _probe(self, index: int, limit: float) -> Cluster:
+        """Ask an endpoint for its cluster."""
+        node = self._nodes[index]
+        try:
+            response = await self._send(node, "GET", "/livez", {}, None, limit)
+            if response.status_code != 200 and read_cluster(response.headers) == NO_IDENTITY:
+                # A proxy may pass only the API.
+                response = await self._send(node, "GET", "/api/v1/whoami", await self._encode({}), None, limit)
+            cluster = read_cluster(response.headers)
+            if cluster == NO_IDENTITY and response.status_code in (502, 503, 504):
+                parse_response(node, response)
+        except Failure as failure:
+            raise Failure(failure.error.code, failure.error.message) from failure
+        if cluster == UNKNOWN:
+            raise Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
+        self._verified_at = time.monotonic()
+        return cluster
+
+    def _pass_node(self, index: int) -> None:
+        self._current = (index + 1) % len(self._nodes)
+        self._forward_until = time.monotonic() + FORWARD_SECONDS
+
+    async def _encode(self, headers: Mapping[str, str]) -> dict[bytes, bytes]:
         encoded = {name.encode(): encode_header(name, value) for name, value in headers.items()}
         if self._token:
             encoded[b"Authorization"] = await self._get_authorization(self._token)
-        index = self._current
+        return encoded
+
+    async def _attempt(
+        self,
+        binding: Binding,
+        index: int,
+        method: str,
+        target: str,
+        headers: Mapping[str, str],
+        body: bytes | None,
+        limit: float,
+    ) -> dict[str, Any]:
+        encoded = await self._encode({**headers, **binding.headers})
         try:
             if len(self._nodes) > 1 and time.monotonic() >= self._forward_until:
                 direct = {**encoded, b"X-Assent-Forward": b"never"}
                 response = await self._send(self._nodes[index], method, target, direct, body, limit)
                 if response.status_code != 307:
-                    return parse_response(self._nodes[index], response)
-                index = self._follow_redirect(response.headers.get("Location", ""), index)
+                    return self._accept_response(binding, index, response)
+                index = await self._follow_redirect(binding, response.headers.get("Location", ""), index)
             response = await self._send(self._nodes[index], method, target, encoded, body, limit)
-            return parse_response(self._nodes[index], response)
+            return self._accept_response(binding, index, response)
         except Failure as failure:
+            if failure.status == 0:
+                binding.confirmed.discard(index)
             if failure.status == 0 or failure.status >= 500:
-                self._current = (index + 1) % len(self._nodes)
-                self._forward_until = time.monotonic() + FORWARD_SECONDS
+                self._pass_node(index)
             raise
+
+    def _accept_response(self, binding: Binding, index: int, response: httpx.Response) -> dict[str, Any]:
+        node, status = self._nodes[index], response.status_code
+        cluster = read_cluster(response.headers)
+        if cluster == binding.cluster:
+            self._verified_at = time.monotonic()
+        elif cluster == UNKNOWN:
+            pass  # it has refused the request if that named a cluster
+        elif binding.cluster == NO_IDENTITY:
+            self._membership.accept_upgrade(binding, cluster, index)
+        elif cluster != NO_IDENTITY or status < 300 or status in STORED:  # other errors may be those of a proxy
+            # Only an old node ignores the identity in a request.
+            message = f"{node} belongs to another cluster: {cluster}, not {binding.cluster}"
+            raise Failure("FOREIGN", message, may_have_run=cluster == NO_IDENTITY or status < 300)
+        return parse_response(node, response)
 
     @staticmethod
     async def _get_authorization(token: Token) -> bytes:
@@ -222,12 +366,17 @@ class Transport:
         except Exception as error:
             raise Failure("UNAUTHENTICATED", f"no token: {type(error).__name__}: {error}", status=401) from error
 
-    def _follow_redirect(self, location: str, index: int) -> int:
+    async def _follow_redirect(self, binding: Binding, location: str, index: int) -> int:
         """Only listed nodes get the token, and the leader's own address may be unreachable from here."""
         for listed, node in enumerate(self._nodes):
             if location.startswith(str(node.join("/"))):
-                self._current = listed
-                return listed
+                if listed not in binding.confirmed:
+                    with contextlib.suppress(Failure):
+                        if await self._probe(listed, PROBE_SECONDS) == binding.cluster:
+                            binding.confirmed.add(listed)
+                if listed in binding.confirmed:
+                    self._current = listed
+                    return listed
         self._forward_until = time.monotonic() + FORWARD_SECONDS
         return index
 
