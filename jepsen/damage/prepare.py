@@ -22,12 +22,12 @@ class Layout(NamedTuple):
 
 
 LAYOUTS = {
-    "image": Layout(45),
+    "image": Layout(47),
     "checkpoint": Layout(35, image=False),
     "large": Layout(5, image=False, large_sagas=24),  # more than the 8 MiB that a start verifies completely
-    "three": Layout(15, nodes=3),
-    "small": Layout(75, has_levels=False),
-    "small-three": Layout(25, nodes=3, has_levels=False),
+    "three": Layout(13, nodes=3),
+    "small": Layout(80, has_levels=False),
+    "small-three": Layout(20, nodes=3, has_levels=False),
 }
 
 

@@ -15,13 +15,13 @@ class Kind(NamedTuple):
 
 
 KINDS = {
-    "table": Kind("state/rocksdb/*.sst", 12, True),
-    "live.mdb": Kind("state/live.mdb", 10),
-    "log": Kind("log/data.mdb", 7),
-    "journal": Kind("log/journal*", 4),
-    "checkpoint": Kind("snapshots/*.checkpoint/*", 4, True),
-    "blob": Kind("state/rocksdb/*.blob", 3, True),
-    "MANIFEST": Kind("state/rocksdb/MANIFEST-*", 3, True),
+    "table": Kind("state/rocksdb/*.sst", 11, True),
+    "live.mdb": Kind("state/live.mdb", 12),
+    "log": Kind("log/data.mdb", 8),
+    "journal": Kind("log/journal*", 5),
+    "checkpoint": Kind("snapshots/*.checkpoint/*", 3, True),
+    "blob": Kind("state/rocksdb/*.blob", 2, True),
+    "MANIFEST": Kind("state/rocksdb/MANIFEST-*", 2, True),
     "backup": Kind("backup", 2),
     "image": Kind("snapshots/*.snap", 2),
     "CURRENT": Kind("state/rocksdb/CURRENT", 1),
