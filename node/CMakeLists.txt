@@ -242,6 +242,7 @@ add_library(assent_node STATIC
     replica/seal_watch.c
     replica/turns.c
     replica/upgrade.c
+    replica/verify.c
     security/certificates.c
     security/clients.c
     security/tls_sessions.c

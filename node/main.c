@@ -17,6 +17,7 @@
 #include "node/notify.h"
 #include "node/reload.h"
 #include "node/replica/backup.h"
+#include "node/replica/verify.h"
 
 extern char **environ;
 
@@ -216,6 +217,8 @@ int main(int argc, char **argv)
         return recover(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "restore") == 0)
         return backup_restore_main(argc - 1, argv + 1, environ);
+    if (argc > 1 && strcmp(argv[1], "verify") == 0)
+        return verify_run_command(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "manual") == 0) {
         config_manual(stdout);
         return EXIT_SUCCESS;

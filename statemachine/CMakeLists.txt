@@ -39,6 +39,7 @@ add_library(assent_statemachine STATIC
     clocks/version.c
     dispatch/repeat.c
     dispatch/statemachine.c
+    dispatch/summary.c
     freeze/freeze.c
     freeze/freeze_query.c
     freeze/freeze_wait.c
@@ -60,7 +61,9 @@ add_library(assent_statemachine STATIC
     store/store_cursor.c
     store/store_dump.c
     store/store_key.c
+    store/store_load.c
     store/store_open.c
+    store/totals.c
     store/values.c
     transactions/acknowledge.c
     transactions/branch.c

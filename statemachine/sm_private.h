@@ -3,6 +3,7 @@
 #define STATEMACHINE_SM_PRIVATE_H
 
 #include "statemachine/quota.h"
+#include "statemachine/samples.h"
 #include "statemachine/timer.h"
 #include "statemachine/usage.h"
 
@@ -11,6 +12,7 @@ struct sm {
     struct session_book *sessions;
     struct store_place place;
     uint64_t digest;
+    struct sm_sample samples[SM_SAMPLES];
     uint64_t cluster_tag;
     uint32_t level; /* feature level */
     struct names names;

@@ -420,16 +420,6 @@ void sm_hold(struct sm *sm);
 int sm_write_checkpoint(struct sm *sm, const char *path);
 int sm_restore_checkpoint(struct sm *sm, const char *path, char *err, size_t err_size);
 
-/* What an image says of itself. */
-struct sm_image {
-    uint64_t index;  /* last entry it includes */
-    int64_t time_us; /* of the last command */
-    uint64_t size, digest;
-};
-/* Check an image that begins `offset` bytes into a file and reaches to its end, against its own digest,
- * without a state machine.  NOT_FOUND, CORRUPT, UNSUPPORTED, IO, NOMEM with a sentence. */
-int sm_image_check(const char *path, uint64_t offset, struct sm_image *out, char *err, size_t err_size);
-
 /* Counts for metrics. */
 struct sm_metrics {
     uint64_t commands, refusals, replies_repeated, timers_fired;

@@ -265,7 +265,7 @@ void usage_insert(struct store_txn *txn, enum store_table table, struct assent_b
 {
     if (is_counted(table, key))
         charge_row(table, key, value, value.size, 1);
-    store_put(txn, table, key, value);
+    store_insert(txn, table, key, value);
 }
 
 bool usage_del(struct store_txn *txn, enum store_table table, struct assent_bytes key)

@@ -348,6 +348,7 @@ void config_help(FILE *out)
           "  assentd --id 1 --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,... [OPTION...]\n"
           "  assentd recover --help      recover from the permanent loss of a majority\n"
           "  assentd restore --help      create a data directory from a backup\n"
+          "  assentd verify FILE         check a backup and print what it contains\n"
           "  assentd manual              print the options as Markdown tables\n\n"
           "Each option can also be set in the environment (ASSENT_HTTP_IDLE_S for\n"
           "--http-idle-s) or in the YAML file of --config (http-idle-s: 30). Flags override\n"

@@ -21,6 +21,7 @@
 #include "raftlog/format/entry.h"
 #include "raftlog/format/wire.h"
 #include "statemachine/statemachine.h"
+#include "statemachine/summary.h"
 
 #define BACKUP_FORMAT   1
 #define EXIT_USAGE      64 /* sysexits: EX_USAGE */
@@ -105,13 +106,12 @@ static bool checksum(int fd, uint64_t offset, uint32_t *crc)
     return true;
 }
 
-/* What the file holds, verified.  0 or an assent_error with a sentence. */
-static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offset, char *err, size_t err_size)
+int backup_examine(const char *file, struct raftlog_snapshot *s, uint64_t *offset, struct sm_summary *image,
+                   char *err, size_t err_size)
 {
     uint8_t cover[BACKUP_COVER_BYTES];
     uint64_t cluster_id;
     uint32_t crc;
-    struct sm_image image;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     ssize_t got = fd < 0 ? -1 : pread(fd, cover, sizeof cover, 0);
     if (got < 0) {
@@ -134,14 +134,14 @@ static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
                  "%.300s is damaged or cut off: its checksum does not match; use another backup", file);
         return ASSENT_CORRUPT;
     }
-    int status = sm_image_check(file, *offset, &image, err, err_size);
+    int status = sm_summarize_image(file, *offset, image, err, err_size);
     if (status != ASSENT_OK)
         return status;
     if (!covered)
-        *s = (struct raftlog_snapshot){.index = image.index,
+        *s = (struct raftlog_snapshot){.index = image->index,
                                        .term = term_of_name(file),
-                                       .size = image.size,
-                                       .digest = image.digest,
+                                       .size = image->size,
+                                       .digest = image->digest,
                                        .crc = crc};
     if (s->term == 0) {
         snprintf(err, err_size,
@@ -150,11 +150,22 @@ static int examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
                  file);
         return ASSENT_INVALID;
     }
-    if (s->index != image.index || s->size != image.size || s->digest != image.digest) {
+    if (s->index != image->index || s->size != image->size || s->digest != image->digest) {
         snprintf(err, err_size, "%.300s: the cover is of another image", file);
         return ASSENT_CORRUPT;
     }
     return ASSENT_OK;
+}
+
+bool backup_check_completeness(const struct sm_summary *image, char *err, size_t err_size)
+{
+    if (image->transactions == image->counted_transactions)
+        return true;
+    snprintf(err, err_size,
+             "the backup is incomplete: it holds %llu transactions, but its counters say %llu; the node that "
+             "wrote it had a damaged file",
+             (unsigned long long)image->transactions, (unsigned long long)image->counted_transactions);
+    return false;
 }
 
 static bool is_same_file(DIR *dir, const char *name, const char *path)
@@ -231,6 +242,7 @@ static int restore_file(struct raftlog_restore *r, char *err, size_t err_size)
 {
     char scratch[PATH_MAX], image[PATH_MAX];
     struct stat info;
+    struct sm_summary summary;
     const char *file = r->file;
     int status = ASSENT_OK;
     snprintf(scratch, sizeof scratch, "%s/export", r->dir);
@@ -240,7 +252,9 @@ static int restore_file(struct raftlog_restore *r, char *err, size_t err_size)
         r->file = image;
     }
     if (status == ASSENT_OK)
-        status = examine(r->file, &r->snapshot, &r->offset, err, err_size);
+        status = backup_examine(r->file, &r->snapshot, &r->offset, &summary, err, err_size);
+    if (status == ASSENT_OK && !backup_check_completeness(&summary, err, err_size))
+        fprintf(stderr, "assentd: warning: %s\n", err); /* there may be no better one */
     if (status == ASSENT_OK)
         status = raftlog_restore(r, err, err_size);
     if (r->file != file)

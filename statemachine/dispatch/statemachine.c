@@ -19,6 +19,7 @@
 #include "statemachine/apply_transactions.h"
 #include "statemachine/repeat.h"
 #include "statemachine/restores.h"
+#include "statemachine/samples.h"
 #include "statemachine/session.h"
 #include "statemachine/sm_private.h"
 #include "statemachine/timer.h"
@@ -65,12 +66,28 @@ void sm_on_event(struct sm *sm, void (*callback)(void *data, const struct sm_eve
 
 /* ---- open, close, the place in the log */
 
+/* The state is that of every index after the newest sample, up to `index`. */
+static void take_samples(struct sm *sm, struct store_txn *txn, uint64_t index)
+{
+    const uint64_t sampled = sm->samples[0].index, digest = store_digest(txn) + store_hash_content(txn);
+    for (int k = 0; k < SM_SAMPLES && (index >> k << k) > sampled; k++)
+        sm->samples[k] = (struct sm_sample){index >> k << k, digest};
+}
+
+const struct sm_sample *sm_read_samples(const struct sm *sm)
+{
+    return sm->samples;
+}
+
 /* After open and restore: everything kept in memory comes from the store. */
 static void load(struct sm *sm)
 {
     struct store_txn *read = sm_read(sm);
     sm->place = store_place(read);
     sm->digest = store_digest(read);
+    memset(sm->samples, 0, sizeof sm->samples);
+    sm->samples[0].index = sm->place.index > 0 ? sm->place.index - 1 : 0;
+    take_samples(sm, read, sm->place.index);
     session_book_load(sm->sessions, &sm->place);
     sm->polls = hooks_polling_load(read);
     sm->level = feature_level_load(read);
@@ -338,10 +355,13 @@ void sm_apply(struct sm *sm, struct sm_command *cmds, uint32_t n, uint64_t index
     struct store_txn *txn = store_begin(sm->store);
     for (uint32_t i = 0; i < n; i++) {
         assert(cmds[i].index <= index && (i == 0 || cmds[i].index >= cmds[i - 1].index));
+        if (cmds[i].index > sm->samples[0].index + 1)
+            take_samples(sm, txn, cmds[i].index - 1);
         if (cmds[i].index > applied)
             apply_one(sm, txn, &cmds[i]);
         store_release_values(txn, 0);
     }
+    take_samples(sm, txn, index);
     timers_look(&sm->timers, sm, txn);
     sm->place.index = index;
     session_book_save(sm->sessions, txn, &sm->place);
@@ -467,14 +487,6 @@ int sm_dump(struct sm *sm, void *pin, const char *path, uint64_t *size, uint64_t
     if (code == ASSENT_OK)
         code = store_dump(pin, path, compress, size, digest, err, sizeof err);
     sm_unpin(sm, pin);
-    return code;
-}
-
-int sm_image_check(const char *path, uint64_t offset, struct sm_image *out, char *err, size_t err_size)
-{
-    struct store_image image;
-    int code = store_image_check(path, offset, &image, err, err_size);
-    *out = (struct sm_image){image.index, image.time_us, image.size, image.digest};
     return code;
 }
 

@@ -186,14 +186,6 @@ struct cache_entry *cache_seek_entry(struct keyspace *keyspace, struct assent_by
 
 /* ---- reads and writes ---- */
 
-struct value *cache_peek(struct cache *cache, unsigned keyspace, struct assent_bytes key)
-{
-    struct full_key full;
-    key = full_key_make(&full, keyspace, key);
-    const struct cache_entry *e = cache_find_entry(cache, key);
-    return e != NULL ? e->value : NULL;
-}
-
 struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key)
 {
     struct full_key full;
@@ -239,6 +231,11 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
         unlink_entry(cache, e);
         destroy_entry(cache, e);
     }
+}
+
+void cache_report_damage(const struct cache *cache, const char *why)
+{
+    rocks_report_damage(cache->rocks, why);
 }
 
 uint64_t cache_measure_changes(const struct cache *cache)

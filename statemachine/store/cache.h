@@ -10,9 +10,10 @@
 #include "statemachine/store/rocks.h"
 #include "statemachine/store/store.h"
 
-/* Numbers are stored and never reused.  All but the first are followed by one keyspace for each table. */
+/* Numbers are stored and never reused.  All but the first two are followed by one for each table. */
 enum {
-    KEYSPACE_TOTALS = 0,
+    KEYSPACE_COUNTERS = 0, /* these two: totals.h */
+    KEYSPACE_SUMS = 1,
     KEYSPACE_LIVE = 32,    /* the durable copy of the live state */
     KEYSPACE_HISTORY = 64, /* these three: history.c */
     KEYSPACE_SPILLED = 96,
@@ -31,11 +32,12 @@ void cache_close(struct cache *cache);
 
 /* The value is borrowed until the next call; NULL: there is none. */
 struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key);
-/* The same without reading RocksDB. */
-struct value *cache_peek(struct cache *cache, unsigned keyspace, struct assent_bytes key);
 /* Takes `value`; NULL deletes.  `may_exist` false: the key is known to have no value now. */
 void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, struct value *value,
                bool may_exist);
+
+/* What was read is inconsistent: see rocks_report_damage(). */
+void cache_report_damage(const struct cache *cache, const char *why) __attribute__((noreturn));
 
 uint64_t cache_measure_changes(const struct cache *cache);
 void cache_write_back(struct cache *cache);

@@ -38,6 +38,36 @@ struct packed_row {
     size_t start, end;
 };
 
+/* What a row adds to the totals. */
+struct measure {
+    size_t size; /* of the value */
+    uint64_t hash;
+};
+
+static const struct measure absent = {ABSENT, 0};
+
+/* A large row of a group counts by its size and prefix, so that deleting it reads no more than that. */
+static struct measure measure_row(enum store_table table, struct assent_bytes key, struct assent_bytes value,
+                                  size_t size)
+{
+    if (size > SMALL_BYTES_MAX && partition_classify_table(table) == PARTITION_GROUPED)
+        value.size = STORE_PREFIX_BYTES;
+    return (struct measure){size, totals_hash_row(totals_hash_key(table, key), value, size)};
+}
+
+static struct measure measure_value(enum store_table table, struct assent_bytes key,
+                                    const struct assent_bytes *value)
+{
+    return value != NULL ? measure_row(table, key, *value, value->size) : absent;
+}
+
+static struct measure measure_spilled_row(enum store_table table, struct assent_bytes key,
+                                          struct assent_bytes row)
+{
+    const size_t size = row_take_u32(&row);
+    return measure_row(table, key, row, size);
+}
+
 static struct assent_bytes cut_group(struct assent_bytes key)
 {
     const uint8_t *end = key.size > 0 ? memchr(key.base, 0, key.size) : NULL;
@@ -65,23 +95,38 @@ static bool is_spilled(const struct value *record)
 /* ---- packed records ---- */
 
 /* Move to the row at row->end.  False: the record ends there. */
-static bool read_next_row(const struct value *record, struct packed_row *row)
+static bool read_next_row(struct assent_bytes record, struct packed_row *row)
 {
     row->start = row->end;
-    if (record == NULL || row->start == record->size)
+    if (row->start == record.size)
         return false;
-    struct assent_bytes rest = {record->bytes + row->start, record->size - row->start};
+    struct assent_bytes rest = {record.base + row->start, record.size - row->start};
     const uint32_t sizes = row_take_u32(&rest);
     row->suffix = row_take(&rest, sizes >> 16);
     row->value = row_take(&rest, sizes & UINT16_MAX);
-    row->end = record->size - rest.size;
+    row->end = record.size - rest.size;
     return true;
+}
+
+static struct assent_bytes view_record(const struct location *at)
+{
+    static const uint8_t empty[] = {RECORD_PACKED};
+    return at->record != NULL ? value_bytes(at->record) : (struct assent_bytes){empty, sizeof empty};
+}
+
+static struct assent_bytes join_key(struct store_key *key, struct assent_bytes group,
+                                    const struct packed_row *row)
+{
+    key_init(key);
+    key_tail(key, group);
+    key_tail(key, row->suffix);
+    return key_bytes(key);
 }
 
 static bool find_packed_row(const struct location *at, struct packed_row *row)
 {
     *row = (struct packed_row){.end = 1};
-    while (read_next_row(at->record, row)) {
+    while (read_next_row(view_record(at), row)) {
         const int order = bytes_compare(row->suffix, at->suffix);
         if (order == 0)
             return true;
@@ -95,7 +140,7 @@ static bool find_packed_row(const struct location *at, struct packed_row *row)
 static size_t measure_record(const struct location *at, const struct packed_row *row,
                              const struct assent_bytes *value)
 {
-    const size_t others = (at->record != NULL ? at->record->size : 1) - (row->end - row->start);
+    const size_t others = view_record(at).size - (row->end - row->start);
     return value != NULL ? others + ROW_HEAD_BYTES + at->suffix.size + value->size : others;
 }
 
@@ -103,11 +148,9 @@ static size_t measure_record(const struct location *at, const struct packed_row 
 static void rewrite_record(struct history *h, const struct location *at, const struct packed_row *row,
                            const struct assent_bytes *value)
 {
-    static const uint8_t empty[] = {RECORD_PACKED};
-    const struct assent_bytes old =
-        at->record != NULL ? value_bytes(at->record) : (struct assent_bytes){empty, sizeof empty};
+    const struct assent_bytes old = view_record(at);
     const size_t size = measure_record(at, row, value);
-    struct value *record = size > sizeof empty ? value_create(&h->values, size) : NULL;
+    struct value *record = size > 1 ? value_create(&h->values, size) : NULL;
     if (record != NULL) {
         struct row_writer w = {record->bytes, 0, size};
         row_put(&w, old.base, row->start);
@@ -134,10 +177,10 @@ static void write_row_count(struct history *h, const struct location *at, uint64
     cache_set(h->cache, KEYSPACE_HISTORY + at->table, at->group, record, true);
 }
 
-static uint64_t read_row_count(const struct value *record)
+static uint64_t read_row_count(struct assent_bytes record)
 {
-    struct assent_bytes rest = {record->bytes + 1, record->size - 1};
-    return row_take_u64(&rest);
+    (void)row_take_u8(&record);
+    return row_take_u64(&record);
 }
 
 /* `value` NULL deletes the row. */
@@ -170,7 +213,8 @@ static struct assent_bytes read_spilled_row(struct history *h, enum store_table 
     if (size != NULL || value.size == whole)
         return value;
     struct value *large = cache_get(h->cache, KEYSPACE_LARGE + table, key);
-    assert(large != NULL && large->size == whole);
+    if (large == NULL || large->size != whole)
+        cache_report_damage(h->cache, "the value of a large row is missing");
     return values_hold(&h->values, large);
 }
 
@@ -179,100 +223,129 @@ static uint64_t spill_record(struct history *h, const struct location *at)
 {
     uint64_t rows = 0;
     struct store_key key;
-    for (struct packed_row row = {.end = 1}; read_next_row(at->record, &row); rows++) {
-        key_init(&key);
-        key_tail(&key, at->group);
-        key_tail(&key, row.suffix);
-        write_spilled_row(h, at->table, key_bytes(&key), &row.value, ABSENT);
-    }
+    for (struct packed_row row = {.end = 1}; read_next_row(view_record(at), &row); rows++)
+        write_spilled_row(h, at->table, join_key(&key, at->group, &row), &row.value, ABSENT);
     return rows;
 }
 
 /* ---- changes ---- */
 
-/* Put, or delete if `value` is NULL.  Returns the row's former size. */
-static size_t change_grouped_row(struct history *h, const struct location *at,
-                                 const struct assent_bytes *value)
+/* Put, or delete if `value` is NULL.  Returns the row's former measure. */
+static struct measure change_grouped_row(struct history *h, const struct location *at,
+                                         const struct assent_bytes *value)
 {
-    size_t old_size = ABSENT;
+    struct measure old = absent;
     uint64_t rows;
     if (is_spilled(at->record)) {
-        rows = read_row_count(at->record);
-        struct value *row = cache_get(h->cache, KEYSPACE_SPILLED + at->table, at->key);
+        rows = read_row_count(value_bytes(at->record));
+        const struct value *row = cache_get(h->cache, KEYSPACE_SPILLED + at->table, at->key);
         if (row != NULL)
-            (void)read_spilled_row(h, at->table, at->key, row, &old_size);
-        if (row == NULL && value == NULL)
-            return ABSENT;
+            old = measure_spilled_row(at->table, at->key, value_bytes(row));
+        else if (value == NULL)
+            return absent;
     } else {
         struct packed_row row;
         if (find_packed_row(at, &row))
-            old_size = row.value.size;
+            old = measure_value(at->table, at->key, &row.value);
         else if (value == NULL)
-            return ABSENT;
+            return absent;
         if (value == NULL ||
             (value->size <= SMALL_BYTES_MAX && measure_record(at, &row, value) <= PACKED_BYTES_MAX)) {
             rewrite_record(h, at, &row, value);
-            return old_size;
+            return old;
         }
         rows = spill_record(h, at);
     }
-    write_spilled_row(h, at->table, at->key, value, old_size);
-    write_row_count(h, at, rows + (value != NULL) - (old_size != ABSENT));
-    return old_size;
+    write_spilled_row(h, at->table, at->key, value, old.size);
+    write_row_count(h, at, rows + (value != NULL) - (old.size != ABSENT));
+    return old;
 }
 
-static void count_change(struct history *h, enum store_table table, struct assent_bytes key, size_t old_size,
-                         size_t new_size)
+static void count_change(struct totals *t, enum store_table table, struct assent_bytes key,
+                         struct measure before, struct measure after)
 {
-    struct history_totals *t = &h->totals;
-    const uint64_t gone = old_size != ABSENT ? key.size + old_size + ROW_OVERHEAD_BYTES : 0;
-    const uint64_t added = new_size != ABSENT ? key.size + new_size + ROW_OVERHEAD_BYTES : 0;
+    const uint64_t gone = before.size != ABSENT ? key.size + before.size + ROW_OVERHEAD_BYTES : 0;
+    const uint64_t added = after.size != ABSENT ? key.size + after.size + ROW_OVERHEAD_BYTES : 0;
     t->bytes = t->bytes + added - gone;
     t->deleted_bytes += gone > added ? gone - added : 0;
-    if (partition_classify_table(table) == PARTITION_GROUPED)
-        t->rows[table] = t->rows[table] + (added > 0) - (gone > 0);
+    if (gone > 0)
+        totals_remove_row(&t->history[table], before.hash);
+    if (added > 0)
+        totals_add_row(&t->history[table], after.hash);
 }
 
-/* Outside groups a put reads nothing, because index entries and timers are new.  If it overwrites a row that
- * is not cached, only `totals.bytes` gets too large. */
-void history_put(struct history *h, enum store_table table, struct assent_bytes key,
-                 struct assent_bytes value)
+/* Put, or delete if `value` is NULL.  `is_new`: neither the row nor its group exists, which saves a lookup.
+ * Returns whether the row existed. */
+static bool change_row(struct history *h, enum store_table table, struct assent_bytes key,
+                       const struct assent_bytes *value, bool is_new)
 {
+    const struct measure after = measure_value(table, key, value);
+    struct measure before = absent;
     if (partition_classify_table(table) == PARTITION_GROUPED) {
-        const struct location at = locate_row(h, table, key);
-        count_change(h, table, key, change_grouped_row(h, &at, &value), value.size);
-        return;
+        const struct location at = is_new ? split_key(table, key) : locate_row(h, table, key);
+        before = change_grouped_row(h, &at, value);
+    } else {
+        const struct value *old = is_new ? NULL : cache_get(h->cache, KEYSPACE_HISTORY + table, key);
+        if (old != NULL)
+            before = measure_row(table, key, value_bytes(old), old->size);
+        if (old != NULL || value != NULL)
+            cache_set(h->cache, KEYSPACE_HISTORY + table, key,
+                      value != NULL ? value_copy(&h->values, *value) : NULL, old != NULL);
     }
-    const struct value *old = cache_peek(h->cache, KEYSPACE_HISTORY + table, key);
-    count_change(h, table, key, old != NULL ? old->size : ABSENT, value.size);
-    cache_set(h->cache, KEYSPACE_HISTORY + table, key, value_copy(&h->values, value), true);
+    count_change(&h->totals, table, key, before, after);
+    return before.size != ABSENT;
+}
+
+void history_put(struct history *h, enum store_table table, struct assent_bytes key,
+                 struct assent_bytes value, bool is_new)
+{
+    (void)change_row(h, table, key, &value, is_new && partition_classify_table(table) != PARTITION_GROUPED);
 }
 
 void history_append(struct history *h, enum store_table table, struct assent_bytes previous,
                     struct assent_bytes key, struct assent_bytes value)
 {
-    const struct location at = split_key(table, key);
-    if (partition_classify_table(table) == PARTITION_GROUPED && !bytes_equal(cut_group(previous), at.group))
-        count_change(h, table, key, change_grouped_row(h, &at, &value), value.size);
-    else
-        history_put(h, table, key, value);
+    const bool grouped = partition_classify_table(table) == PARTITION_GROUPED;
+    (void)change_row(h, table, key, &value, !grouped || !bytes_equal(cut_group(previous), cut_group(key)));
 }
 
 bool history_delete(struct history *h, enum store_table table, struct assent_bytes key)
 {
-    size_t old_size = ABSENT;
-    if (partition_classify_table(table) == PARTITION_GROUPED) {
-        const struct location at = locate_row(h, table, key);
-        old_size = change_grouped_row(h, &at, NULL);
-    } else {
-        const struct value *old = cache_get(h->cache, KEYSPACE_HISTORY + table, key);
-        if (old != NULL) {
-            old_size = old->size;
-            cache_set(h->cache, KEYSPACE_HISTORY + table, key, NULL, true);
-        }
+    return change_row(h, table, key, NULL, false);
+}
+
+/* ---- scans ---- */
+
+uint64_t history_hash_row(enum store_table table, struct assent_bytes key, struct assent_bytes value)
+{
+    return measure_value(table, key, &value).hash;
+}
+
+uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent_bytes key,
+                              struct assent_bytes record)
+{
+    struct store_key joined;
+    const enum store_table table = (enum store_table)(keyspace % (KEYSPACE_SPILLED - KEYSPACE_HISTORY));
+    if (keyspace >= KEYSPACE_NR || table >= STORE_TABLE_NR)
+        return 1;
+    if (keyspace >= KEYSPACE_LARGE)
+        return 0 - history_hash_row(table, key, record);
+    if (keyspace >= KEYSPACE_SPILLED) {
+        const struct measure row = measure_spilled_row(table, key, record);
+        count_change(t, table, key, absent, row);
+        return (row.size > SMALL_BYTES_MAX ? row.hash : 0) - 1;
     }
-    count_change(h, table, key, old_size, ABSENT);
-    return old_size != ABSENT;
+    if (partition_classify_table(table) != PARTITION_GROUPED) {
+        count_change(t, table, key, absent, measure_value(table, key, &record));
+        return 0;
+    }
+    if (record.base[0] == RECORD_SPILLED)
+        return read_row_count(record);
+    for (struct packed_row row = {.end = 1}; read_next_row(record, &row);) {
+        const struct assent_bytes row_key = join_key(&joined, key, &row);
+        count_change(t, table, row_key, absent, measure_value(table, row_key, &row.value));
+    }
+    return 0;
 }
 
 /* ---- reads ---- */
@@ -305,7 +378,7 @@ static bool search_packed_record(struct history *h, const struct location *at, b
                                  struct store_key *key, struct assent_bytes *value)
 {
     struct packed_row found = {.end = 0};
-    for (struct packed_row row = {.end = 1}; read_next_row(at->record, &row);) {
+    for (struct packed_row row = {.end = 1}; read_next_row(view_record(at), &row);) {
         if (at->key.size > 0 && (bytes_compare(row.suffix, at->suffix) >= 0) != forward)
             continue;
         found = row;
@@ -314,9 +387,7 @@ static bool search_packed_record(struct history *h, const struct location *at, b
     }
     if (found.end == 0)
         return false;
-    key_init(key);
-    key_tail(key, at->group);
-    key_tail(key, found.suffix);
+    (void)join_key(key, at->group, &found);
     if (value != NULL) {
         (void)values_hold(&h->values, at->record);
         *value = found.value;
@@ -369,8 +440,8 @@ static bool find_grouped_row(struct history *h, enum store_table table, const st
     if (record == NULL)
         return false;
     const struct location at = {table, nothing, key_bytes(&group), nothing, record};
-    const bool found = search_group(h, &at, search->forward, key, value);
-    assert(found); /* no record is empty */
+    if (!search_group(h, &at, search->forward, key, value))
+        cache_report_damage(h->cache, "the rows of a large group are missing");
     return true;
 }
 

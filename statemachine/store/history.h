@@ -3,25 +3,20 @@
 #define STATEMACHINE_HISTORY_H
 
 #include "statemachine/store/cache.h"
-
-/* Stored with each batch. */
-struct history_totals {
-    uint64_t rows[STORE_TABLE_NR]; /* of grouped tables only */
-    uint64_t bytes;                /* of all rows, uncompressed */
-    uint64_t deleted_bytes;        /* since the last compaction that the store asked for */
-};
+#include "statemachine/store/totals.h"
 
 struct history {
     struct cache *cache;
     struct values values;
-    struct history_totals totals;
+    struct totals totals; /* of the live rows too */
 };
 
 /* `size` NULL: read the whole value; else as store_get_prefix(). */
 bool history_get(struct history *h, enum store_table table, struct assent_bytes key,
                  struct assent_bytes *value, size_t *size);
+/* `is_new`: as store_insert(). */
 void history_put(struct history *h, enum store_table table, struct assent_bytes key,
-                 struct assent_bytes value);
+                 struct assent_bytes value, bool is_new);
 /* The same for a key above all others of its table, which saves a lookup.  `previous` is the largest of
  * them, or empty. */
 void history_append(struct history *h, enum store_table table, struct assent_bytes previous,
@@ -30,6 +25,13 @@ bool history_delete(struct history *h, enum store_table table, struct assent_byt
 /* The result may lack search->prefix, and then no row has it.  `value` may be NULL. */
 bool history_find(struct history *h, enum store_table table, const struct cache_search *search,
                   struct store_key *key, struct assent_bytes *value);
+
+/* The hash that a row has in the totals, whether it is history or not. */
+uint64_t history_hash_row(enum store_table table, struct assent_bytes key, struct assent_bytes value);
+/* Add the rows that one key of RocksDB holds to the totals of a scan.  Some rows take several keys: the
+ * results for all keys add up to 0 if each of these is there. */
+uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent_bytes key,
+                              struct assent_bytes record);
 
 /* ---- partition.c: which rows are history ---- */
 

@@ -1,4 +1,11 @@
-/* The live state in LMDB; see live.h.  LMDB has no checksums, so each value is followed by one. */
+/* The live state in LMDB; see live.h.
+ *
+ * LMDB has no checksums and reads its file through a memory map, so a changed bit could alter a row, hide it,
+ * or lead to an earlier version of a page.  Each value therefore begins with a header:
+ *   - Two checksums cover the key and the whole row.
+ *   - A link, part of the hash of the next key, proves that no row is between the two.
+ * An earlier version of a page passes these checks.  It differs in rows that changed recently, so their
+ * headers are also kept in memory. */
 #include "statemachine/store/live.h"
 
 #include <errno.h>
@@ -10,7 +17,9 @@
 #include <unistd.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
 #include "statemachine/store/failure.h"
+#include "statemachine/store/row.h"
 
 /* LMDB cannot write beyond its map, and a replica that cannot write is lost.  The map is only address space,
  * so it is this much larger than the limit: transactions must end after new ones are refused. */
@@ -21,14 +30,46 @@
 #define MAP_BYTES_MAX (UINT64_C(1) << 46)
 #endif
 #define MAP_BYTES_MIN (UINT64_C(1) << 28)
+#define CHANGES_KEPT  8192
+#define NO_LINK       0
+
+struct header {
+    uint32_t key_checksum; /* covers the size of the value too */
+    uint32_t checksum, link;
+};
+
+struct row {
+    bool exists;
+    struct assent_bytes key, value;
+    struct header header;
+    uint64_t key_hash;
+};
 
 struct live {
     MDB_env *env;
     MDB_txn *txn;
-    MDB_dbi tables[STORE_TABLE_NR];
-    MDB_cursor *cursors[STORE_TABLE_NR]; /* the next row is often on the same page; NULL: not open */
+    struct table {
+        MDB_dbi dbi;
+        MDB_cursor *cursor; /* the next row is often on the same page; NULL: not open */
+        uint32_t first;     /* the link to the first row */
+    } tables[STORE_TABLE_NR];
+    struct change {
+        uint64_t key_hash, version;
+    } changes[CHANGES_KEPT]; /* the last one among the keys that share a slot */
     char path[PATH_MAX];
 };
+
+__attribute__((noreturn)) static void fail_damaged(void)
+{
+    store_give_up("a row of the live state does not match its checksum: the disk or the memory of this "
+                  "machine changed it; the next start loads the live state again");
+}
+
+static void on_assertion(MDB_env *env, const char *message)
+{
+    (void)env;
+    store_fail("live.mdb is damaged, and the next start loads it again", message);
+}
 
 static void check_status(int rc, const char *what)
 {
@@ -62,6 +103,8 @@ static int open_environment(struct live *live, uint64_t map_bytes)
     if (rc == 0)
         rc = mdb_env_set_mapsize(live->env, map_bytes);
     if (rc == 0)
+        rc = mdb_env_set_assert(live->env, on_assertion);
+    if (rc == 0)
         rc = mdb_env_set_maxdbs(live->env, STORE_TABLE_NR);
     if (rc == 0)
         rc = mdb_env_open(live->env, live->path, MDB_NOSUBDIR | MDB_NOSYNC | MDB_NOLOCK, 0600);
@@ -69,7 +112,7 @@ static int open_environment(struct live *live, uint64_t map_bytes)
         rc = mdb_txn_begin(live->env, NULL, 0, &live->txn);
     for (int i = 0; i < STORE_TABLE_NR && rc == 0; i++) {
         const char name[] = {(char)('A' + i), '\0'};
-        rc = mdb_dbi_open(live->txn, name, MDB_CREATE, &live->tables[i]);
+        rc = mdb_dbi_open(live->txn, name, MDB_CREATE, &live->tables[i].dbi);
     }
     return rc;
 }
@@ -106,28 +149,21 @@ void live_close(struct live *live)
 
 void live_commit(struct live *live)
 {
+    const size_t id = mdb_txn_id(live->txn);
     check_status(mdb_txn_commit(live->txn), "commit");
-    memset(live->cursors, 0, sizeof live->cursors);
+    for (int i = 0; i < STORE_TABLE_NR; i++)
+        live->tables[i].cursor = NULL;
     check_status(mdb_txn_begin(live->env, NULL, 0, &live->txn), "begin a write transaction");
-}
-
-static MDB_stat read_statistics(struct live *live, enum store_table table)
-{
-    MDB_stat stat;
-    check_status(mdb_stat(live->txn, live->tables[table], &stat), "count");
-    return stat;
-}
-
-uint64_t live_count(struct live *live, enum store_table table)
-{
-    return read_statistics(live, table).ms_entries;
+    if (mdb_txn_id(live->txn) - id > 1) /* LMDB has chosen the older of its two meta pages */
+        fail_damaged();
 }
 
 uint64_t live_measure_rows(struct live *live)
 {
     uint64_t bytes = 0;
     for (int i = 0; i < STORE_TABLE_NR; i++) {
-        const MDB_stat stat = read_statistics(live, (enum store_table)i);
+        MDB_stat stat;
+        check_status(mdb_stat(live->txn, live->tables[i].dbi, &stat), "count");
         bytes += (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
     }
     return bytes;
@@ -142,85 +178,198 @@ uint64_t live_measure_file(const struct live *live)
     return (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize;
 }
 
-/* ---- rows ---- */
+/* ---- verification ---- */
 
-static uint32_t compute_checksum(enum store_table table, struct assent_bytes key, struct assent_bytes value)
+static uint32_t compute_key_checksum(uint64_t key_hash, size_t value_size)
 {
-    return (uint32_t)store_hash(value, store_hash(key, (uint64_t)table + 1));
+    return (uint32_t)(key_hash + value_size);
 }
 
-static struct assent_bytes verify_row(enum store_table table, struct assent_bytes key, MDB_val stored)
+static uint32_t compute_link(const struct row *row)
 {
-    uint32_t checksum = 0;
-    const bool fits = stored.mv_size >= sizeof checksum;
-    const struct assent_bytes value = {stored.mv_data, fits ? stored.mv_size - sizeof checksum : 0};
-    if (fits)
-        memcpy(&checksum, value.base + value.size, sizeof checksum);
-    if (!fits || checksum != compute_checksum(table, key, value))
-        store_give_up("a row of the live state does not match its checksum: the disk or the memory of this "
-                      "machine changed it; the next start loads the live state again");
-    return value;
+    return row->exists ? (uint32_t)(row->key_hash >> 32) | 1 : NO_LINK;
 }
 
-static MDB_cursor *open_cursor(struct live *live, enum store_table table)
+static uint64_t compute_version(const struct row *row)
 {
-    if (live->cursors[table] == NULL)
-        check_status(mdb_cursor_open(live->txn, live->tables[table], &live->cursors[table]), "open a cursor");
-    return live->cursors[table];
+    return row->exists ? (uint64_t)row->header.checksum << 32 | row->header.link | UINT64_C(1) << 63 : 0;
 }
 
-static bool move_cursor(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op op)
+static void remember_change(struct live *live, const struct row *row)
 {
-    const int rc = mdb_cursor_get(cursor, key, value, op);
-    if (rc != MDB_NOTFOUND)
-        check_status(rc, "read a row");
-    return rc == 0;
+    live->changes[row->key_hash % CHANGES_KEPT] = (struct change){row->key_hash, compute_version(row)};
+}
+
+static void verify_version(const struct live *live, const struct row *row)
+{
+    const struct change *last = &live->changes[row->key_hash % CHANGES_KEPT];
+    if (last->key_hash == row->key_hash && last->version != compute_version(row))
+        fail_damaged();
+}
+
+/* Returns the hash of the row. */
+static uint64_t verify_value(const struct row *row)
+{
+    const uint64_t hash = totals_hash_row(row->key_hash, row->value, row->value.size);
+    if (row->header.checksum != (uint32_t)hash)
+        fail_damaged();
+    return hash;
+}
+
+/* No row is between these two, either of which may stand for an end of the table. */
+static void verify_link(const struct table *t, const struct row *previous, const struct row *next)
+{
+    if ((previous->exists ? previous->header.link : t->first) != compute_link(next))
+        fail_damaged();
+}
+
+/* ---- reads ---- */
+
+static struct table *open_table(struct live *live, enum store_table number)
+{
+    struct table *t = &live->tables[number];
+    if (t->cursor == NULL)
+        check_status(mdb_cursor_open(live->txn, t->dbi, &t->cursor), "open a cursor");
+    return t;
+}
+
+/* Move the cursor, and verify the row there except for its value.  MDB_SET_RANGE takes row->key. */
+static void move_cursor(const struct live *live, const struct table *t, MDB_cursor_op op, struct row *row)
+{
+    MDB_val key = wrap_bytes(row->key), data;
+    const int rc = mdb_cursor_get(t->cursor, &key, &data, op);
+    row->exists = rc != MDB_NOTFOUND;
+    if (!row->exists)
+        return;
+    check_status(rc, "read a row");
+    if (key.mv_size > STORE_KEY_MAX || data.mv_size < sizeof row->header)
+        fail_damaged();
+    row->key = (struct assent_bytes){key.mv_data, key.mv_size};
+    row->value = (struct assent_bytes){data.mv_data, data.mv_size};
+    memcpy(&row->header, row_take(&row->value, sizeof row->header).base, sizeof row->header);
+    row->key_hash = totals_hash_key((enum store_table)(t - live->tables), row->key);
+    if (row->header.key_checksum != compute_key_checksum(row->key_hash, row->value.size))
+        fail_damaged();
+    verify_version(live, row);
+}
+
+/* The cursor stands on `next`, or past the end.  Move it to the row before. */
+static void read_previous(const struct live *live, const struct table *t, const struct row *next,
+                          struct row *previous)
+{
+    previous->key = (struct assent_bytes){NULL, 0};
+    move_cursor(live, t, next->exists ? MDB_PREV : MDB_LAST, previous);
+    verify_link(t, previous, next);
+}
+
+/* Find the first row at or after `key`.  True: it has that key, and the cursor stands on it.  False: the cursor
+ * stands on `previous`, the row before. */
+static bool search_key(const struct live *live, const struct table *t, struct assent_bytes key,
+                       struct row *previous, struct row *next)
+{
+    next->key = key;
+    previous->exists = next->exists = false;
+    if (t->first == NO_LINK)
+        return false;
+    move_cursor(live, t, MDB_SET_RANGE, next);
+    const int order = next->exists ? bytes_compare(next->key, key) : 1;
+    if (order == 0)
+        return true;
+    read_previous(live, t, next, previous);
+    if (order < 0 || (previous->exists && bytes_compare(previous->key, key) >= 0))
+        fail_damaged();
+    return false;
 }
 
 bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value)
 {
-    MDB_val k = wrap_bytes(key), v;
-    if (!move_cursor(open_cursor(live, table), &k, &v, MDB_SET))
+    struct row previous, row;
+    if (!search_key(live, open_table(live, table), key, &previous, &row))
         return false;
-    *value = verify_row(table, key, v);
-    return true;
-}
-
-bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value)
-{
-    const uint32_t checksum = compute_checksum(table, key, value);
-    const uint64_t before = live_count(live, table);
-    MDB_val k = wrap_bytes(key), v = {.mv_size = value.size + sizeof checksum};
-    check_status(mdb_cursor_put(open_cursor(live, table), &k, &v, MDB_RESERVE), "put");
-    if (value.size > 0)
-        memcpy(v.mv_data, value.base, value.size);
-    memcpy((uint8_t *)v.mv_data + value.size, &checksum, sizeof checksum);
-    return live_count(live, table) == before;
-}
-
-bool live_delete(struct live *live, enum store_table table, struct assent_bytes key)
-{
-    MDB_val k = wrap_bytes(key), v;
-    MDB_cursor *cursor = open_cursor(live, table);
-    if (!move_cursor(cursor, &k, &v, MDB_SET))
-        return false;
-    check_status(mdb_cursor_del(cursor, 0), "delete");
+    (void)verify_value(&row);
+    *value = row.value;
     return true;
 }
 
 bool live_seek(struct live *live, enum store_table table, struct assent_bytes from, bool forward,
                struct assent_bytes *key, struct assent_bytes *value)
 {
-    MDB_val k = wrap_bytes(from), v;
-    MDB_cursor *cursor = open_cursor(live, table);
-    bool found = from.size > 0 && move_cursor(cursor, &k, &v, MDB_SET_RANGE);
-    if (!forward)
-        found = move_cursor(cursor, &k, &v, found ? MDB_PREV : MDB_LAST);
-    else if (from.size == 0)
-        found = move_cursor(cursor, &k, &v, MDB_FIRST);
-    if (!found)
+    struct row previous = {.exists = false}, next = {.exists = false};
+    const struct table *t = open_table(live, table);
+    if (from.size == 0 && forward) {
+        move_cursor(live, t, MDB_FIRST, &next);
+        verify_link(t, &previous, &next);
+    } else if ((from.size == 0 || search_key(live, t, from, &previous, &next)) && !forward) {
+        read_previous(live, t, &next, &previous);
+    }
+    const struct row *row = forward ? &next : &previous;
+    if (!row->exists)
         return false;
-    *key = (struct assent_bytes){k.mv_data, k.mv_size};
-    *value = verify_row(table, *key, v);
+    (void)verify_value(row);
+    *key = row->key;
+    *value = row->value;
+    return true;
+}
+
+/* ---- writes ---- */
+
+static void write_row(struct live *live, const struct table *t, const struct row *row, unsigned flags)
+{
+    MDB_val key = wrap_bytes(row->key), data = {.mv_size = sizeof row->header + row->value.size};
+    check_status(mdb_cursor_put(t->cursor, &key, &data, MDB_RESERVE | flags), "put");
+    struct row_writer w = {data.mv_data, 0, data.mv_size};
+    row_put(&w, &row->header, sizeof row->header);
+    row_put(&w, row->value.base, row->value.size);
+    remember_change(live, row);
+}
+
+/* The cursor stands on `previous`, whose bytes LMDB may move while it writes them. */
+static void write_link(struct live *live, struct table *t, struct row previous, uint32_t link)
+{
+    if (!previous.exists) {
+        t->first = link;
+        return;
+    }
+    uint8_t *copy = store_require_memory(malloc(previous.key.size + previous.value.size));
+    previous.key.base = memcpy(copy, previous.key.base, previous.key.size);
+    previous.value.base = memcpy(copy + previous.key.size, previous.value.base, previous.value.size);
+    previous.header.link = link;
+    write_row(live, t, &previous, MDB_CURRENT);
+    free(copy);
+}
+
+bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
+              struct row_sum *sum)
+{
+    struct row previous, next, row = {.exists = true, .key = key, .value = value};
+    struct table *t = open_table(live, table);
+    const bool existed = search_key(live, t, key, &previous, &next);
+    row.key_hash = existed ? next.key_hash : totals_hash_key(table, key);
+    const uint64_t hash = totals_hash_row(row.key_hash, value, value.size);
+    row.header = (struct header){compute_key_checksum(row.key_hash, value.size), (uint32_t)hash,
+                                 existed ? next.header.link : compute_link(&next)};
+    if (existed)
+        totals_remove_row(sum, verify_value(&next));
+    else
+        write_link(live, t, previous, compute_link(&row));
+    write_row(live, t, &row, existed ? MDB_CURRENT : 0);
+    totals_add_row(sum, hash);
+    return existed;
+}
+
+bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
+{
+    struct row previous, row;
+    struct table *t = open_table(live, table);
+    if (!search_key(live, t, key, &previous, &row))
+        return false;
+    totals_remove_row(sum, verify_value(&row));
+    read_previous(live, t, &row, &previous);
+    write_link(live, t, previous, row.header.link);
+    MDB_val k = wrap_bytes(key), v;
+    check_status(mdb_cursor_get(t->cursor, &k, &v, previous.exists ? MDB_NEXT : MDB_FIRST), "read a row");
+    check_status(mdb_cursor_del(t->cursor, 0), "delete");
+    row.exists = false;
+    remember_change(live, &row);
     return true;
 }

@@ -6,7 +6,7 @@
 #ifndef STATEMACHINE_LIVE_H
 #define STATEMACHINE_LIVE_H
 
-#include "statemachine/store/store.h"
+#include "statemachine/store/totals.h"
 
 struct live;
 
@@ -18,13 +18,14 @@ void live_close(struct live *live);
 void live_commit(struct live *live);
 
 bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value);
-/* These two return whether the row existed.  Their arguments must not be borrowed from this module. */
-bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value);
-bool live_delete(struct live *live, enum store_table table, struct assent_bytes key);
+/* These two update `sum`, and return whether the row existed.  Their arguments must not be borrowed from this
+ * module. */
+bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
+              struct row_sum *sum);
+bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum);
 /* The first row at or after `from`, or backwards the last one before it.  Empty: from the table's end. */
 bool live_seek(struct live *live, enum store_table table, struct assent_bytes from, bool forward,
                struct assent_bytes *key, struct assent_bytes *value);
-uint64_t live_count(struct live *live, enum store_table table);
 
 /* Bytes of the pages that hold rows, and of the file. */
 uint64_t live_measure_rows(struct live *live);

@@ -98,21 +98,26 @@ static void format_mark_path(const struct rocks *rocks, char path[PATH_MAX])
     snprintf(path, PATH_MAX, "%s/" DAMAGE_MARK, rocks->path);
 }
 
-static void check_error(const struct rocks *rocks, const char *what, const char *error)
+void rocks_report_damage(const struct rocks *rocks, const char *why)
 {
     char path[PATH_MAX], sentence[448];
-    if (error == NULL)
-        return;
-    if (classify_error(error) != ASSENT_CORRUPT)
-        store_fail(what, error);
     format_mark_path(rocks, path);
     const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0)
         close(fd);
     snprintf(sentence, sizeof sentence,
              "the state is damaged (%.280s); the next start builds the state anew from snapshot and log",
-             error);
+             why);
     store_give_up(sentence);
+}
+
+static void check_error(const struct rocks *rocks, const char *what, const char *error)
+{
+    if (error == NULL)
+        return;
+    if (classify_error(error) != ASSENT_CORRUPT)
+        store_fail(what, error);
+    rocks_report_damage(rocks, error);
 }
 
 static uint64_t read_property(const struct rocks *rocks, const char *name)

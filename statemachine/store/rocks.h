@@ -42,6 +42,9 @@ bool rocks_step(struct rocks_iterator *iterator, bool forward);
 struct assent_bytes rocks_read_key(const struct rocks_iterator *iterator);
 struct assent_bytes rocks_read_value(const struct rocks_iterator *iterator);
 
+/* The rows are inconsistent: end the process, and have the next open discard the database.  ANY THREAD. */
+void rocks_report_damage(const struct rocks *rocks, const char *why) __attribute__((noreturn));
+
 /* Add a change to the batch; `value` NULL deletes. */
 void rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value);
 void rocks_write(struct rocks *rocks);

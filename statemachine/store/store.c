@@ -30,18 +30,19 @@ static struct assent_bytes copy_key(struct store_key *copy, struct assent_bytes 
 }
 
 static void put_row(struct store *store, enum store_table table, struct assent_bytes key,
-                    struct assent_bytes value)
+                    struct assent_bytes value, bool is_new)
 {
     struct store_key copy;
     assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
     store->changes++;
     if (partition_is_history(table, key)) {
-        history_put(&store->history, table, key, value);
+        history_put(&store->history, table, key, value, is_new);
         return;
     }
     key = copy_key(&copy, key);
     struct value *row = value_copy(&store->history.values, value);
-    const bool existed = live_put(store->live, table, key, value_bytes(row));
+    const bool existed =
+        live_put(store->live, table, key, value_bytes(row), &store->history.totals.live[table]);
     cache_set(store->history.cache, KEYSPACE_LIVE + table, key, row, existed);
 }
 
@@ -53,7 +54,7 @@ static bool delete_row(struct store *store, enum store_table table, struct assen
     if (partition_is_history(table, key))
         return history_delete(&store->history, table, key);
     key = copy_key(&copy, key);
-    if (!live_delete(store->live, table, key))
+    if (!live_delete(store->live, table, key, &store->history.totals.live[table]))
         return false;
     cache_set(store->history.cache, KEYSPACE_LIVE + table, key, NULL, true);
     return true;
@@ -65,7 +66,7 @@ void store_append_row(struct store *store, enum store_table table, struct assent
     if (partition_is_history(table, key))
         history_append(&store->history, table, previous, key, value);
     else
-        put_row(store, table, key, value);
+        put_row(store, table, key, value, true);
     values_release(&store->history.values, 0);
 }
 
@@ -93,7 +94,7 @@ static void place_write(struct store_txn *txn)
     put_be64(row + 9, (uint64_t)txn->place.time_us);
     put_be64(row + 17, txn->digest);
     memcpy(row + 25, txn->place.extra, STORE_EXTRA_MAX);
-    put_row(txn->store, STORE_META, bytes_of(place_key), (struct assent_bytes){row, sizeof row});
+    put_row(txn->store, STORE_META, bytes_of(place_key), (struct assent_bytes){row, sizeof row}, false);
 }
 
 /* False: a row of another format. */
@@ -232,6 +233,26 @@ bool store_get_prefix(struct store_txn *txn, enum store_table table, struct asse
     return found;
 }
 
+struct row_sum store_sum_table(const struct store_txn *txn, enum store_table table)
+{
+    const struct totals *t = &txn->history->totals;
+    return (struct row_sum){t->live[table].rows + t->history[table].rows,
+                            t->live[table].hash + t->history[table].hash};
+}
+
+uint64_t store_count(struct store_txn *txn, enum store_table table)
+{
+    return store_sum_table(txn, table).rows;
+}
+
+uint64_t store_hash_content(const struct store_txn *txn)
+{
+    uint64_t hash = 0;
+    for (int i = STORE_SESSIONS + 1; i < STORE_TABLE_NR; i++)
+        hash += store_sum_table(txn, (enum store_table)i).hash;
+    return hash;
+}
+
 /* What is mixed into the digest besides key and value. */
 enum change { CHANGE_PUT = 1, CHANGE_DEL = 2, CHANGE_NOTE = 3 };
 
@@ -251,14 +272,22 @@ void store_put(struct store_txn *txn, enum store_table table, struct assent_byte
 {
     assert(txn->write);
     mix(txn, CHANGE_PUT, table, key, value);
-    put_row(txn->store, table, key, value);
+    put_row(txn->store, table, key, value, false);
+}
+
+void store_insert(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                  struct assent_bytes value)
+{
+    assert(txn->write);
+    mix(txn, CHANGE_PUT, table, key, value);
+    put_row(txn->store, table, key, value, true);
 }
 
 void store_put_noted(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                      struct assent_bytes value)
 {
     assert(txn->write);
-    put_row(txn->store, table, key, value);
+    put_row(txn->store, table, key, value, false);
     txn->store->writes[table]++;
 }
 

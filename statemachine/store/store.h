@@ -121,9 +121,12 @@ bool store_get_prefix(struct store_txn *txn, enum store_table table, struct asse
                       struct assent_bytes *prefix, size_t *size);
 void store_put(struct store_txn *txn, enum store_table table, struct assent_bytes key,
                struct assent_bytes value);
+/* The same for a key that cannot exist, which saves a lookup.  If it does exist, the totals become wrong and
+ * the next complete scan reports damage. */
+void store_insert(struct store_txn *txn, enum store_table table, struct assent_bytes key,
+                  struct assent_bytes value);
 /* False: it was not there. */
 bool store_del(struct store_txn *txn, enum store_table table, struct assent_bytes key);
-/* Reads all rows of REPLIES, TIMERS, TXN_INDEX, EVENT_INDEX and AUDIT; the others have a counter. */
 uint64_t store_count(struct store_txn *txn, enum store_table table);
 /* First key of a table; false: the table is empty. */
 bool store_first(struct store_txn *txn, enum store_table table, struct assent_bytes *key,
@@ -159,6 +162,9 @@ void store_cursor_close(struct store_cursor *c);
 /* The running digest over every put and delete since the beginning (or since the restored
  * snapshot's own value); stored with the applied index; equal on replicas at the same index. */
 uint64_t store_digest(struct store_txn *txn);
+/* A hash of the rows themselves, which also differs if a replica began with other rows.  It leaves out META
+ * and SESSIONS, which are up to date only at the end of a transaction. */
+uint64_t store_hash_content(const struct store_txn *txn);
 
 /* The place of the state in the log.  One row of META, written once per transaction and no part
  * of the digest, so that the digest does not depend on how commands were gathered
@@ -188,14 +194,23 @@ void store_note(struct store_txn *txn, enum store_table table, struct assent_byt
 int store_dump(struct store_txn *read, const char *path, bool compress, uint64_t *size, uint64_t *digest,
                char *err, size_t err_size);
 int store_restore(struct store *store, const char *path, char *err, size_t err_size);
+/* The encryption keys that rows name.  A node has no more than this. */
+#define STORE_SEAL_KEYS_MAX 64
+struct store_seal_keys {
+    uint32_t n, numbers[STORE_SEAL_KEYS_MAX];
+};
 /* What an image says of itself: the place it was taken at, its size and digest. */
 struct store_image {
     uint64_t index;
     int64_t time_us;
     uint64_t size, digest;
+    struct store_seal_keys seal_keys; /* only if its rows are visited */
 };
-/* See sm_image_check(). */
-int store_image_check(const char *path, uint64_t offset, struct store_image *out, char *err, size_t err_size);
+/* See sm_summarize_image().  Once the digest is verified, `visit` gets each row in order. */
+typedef void (*store_visit_fn)(void *data, enum store_table table, struct assent_bytes key,
+                               struct assent_bytes value);
+int store_image_check(const char *path, uint64_t offset, struct store_image *out, store_visit_fn visit,
+                      void *data, char *err, size_t err_size);
 
 /* A checkpoint is a directory of hard links to the store's files, so its cost does not grow with the state.
  * It is worthwhile once the state is large. */

@@ -150,23 +150,3 @@ bool store_first(struct store_txn *txn, enum store_table table, struct assent_by
     init_cursor(&x, txn, table, nothing);
     return move_cursor(&x, nothing, true, false, key, value);
 }
-
-uint64_t store_count(struct store_txn *txn, enum store_table table)
-{
-    struct store_cursor c;
-    struct assent_bytes key;
-    uint64_t rows = 0;
-    const enum partition partition = partition_classify_table(table);
-    if (partition == PARTITION_GROUPED)
-        return txn->history->totals.rows[table];
-    if (partition == PARTITION_LIVE && txn->snapshot == NULL)
-        return live_count(txn->store->live, table);
-    const uint32_t mark = store_mark_values(txn);
-    store_cursor_open(&c, txn, table);
-    for (bool more = store_cursor_seek(&c, (struct assent_bytes){NULL, 0}, &key, NULL); more; rows++) {
-        store_release_values(txn, mark);
-        more = store_cursor_next(&c, &key, NULL);
-    }
-    store_cursor_close(&c);
-    return rows;
-}

@@ -33,8 +33,6 @@
 /* So much of it is in the system's memory, where gigabytes that become free at once would hold up the disk:
  * many virtual machines hand them back by the thread that serves it. */
 #define CACHED_BYTES (8u * 1024 * 1024)
-/* A node has no more encryption keys than this. */
-#define SEAL_KEYS 64
 
 static void put_be(uint8_t *p, int width, uint64_t v)
 {
@@ -67,7 +65,7 @@ struct sink {
     XXH3_state_t *hash;
     ZSTD_CCtx *zstd; /* NULL: the body is plain */
     ZSTD_outBuffer output;
-    uint32_t seal_keys[SEAL_KEYS], seal_keys_n;
+    struct store_seal_keys seal_keys;
 };
 
 static void write_all(struct sink *s, const uint8_t *p, size_t size)
@@ -126,26 +124,27 @@ static void sink_flush(struct sink *s, bool last)
     s->used = 0;
 }
 
-/* `assentctl key status` of releases before format 3 searches the bytes of a backup for sealed texts.  If it
- * found none, it would tell the operator that no key is needed.  So a frame that decompression skips names
- * each key in use once. */
-static void note_seal_keys(struct sink *s, struct assent_bytes value)
+static void note_seal_keys(struct store_seal_keys *keys, struct assent_bytes value)
 {
     for (uint32_t key; command_find_seal(&value, &key) != NULL;) {
         uint32_t i = 0;
-        while (i < s->seal_keys_n && s->seal_keys[i] != key)
+        while (i < keys->n && keys->numbers[i] != key)
             i++;
-        if (i == s->seal_keys_n && i < SEAL_KEYS)
-            s->seal_keys[s->seal_keys_n++] = key;
+        if (i == keys->n && i < STORE_SEAL_KEYS_MAX)
+            keys->numbers[keys->n++] = key;
     }
 }
 
+/* `assentctl key status` of releases before format 3 searches the bytes of a backup for sealed texts.  If it
+ * found none, it would tell the operator that no key is needed.  So a frame that decompression skips names
+ * each key in use once. */
 static void write_seal_keys(struct sink *s)
 {
-    char text[SEAL_KEYS * sizeof SEALED_MARK "4294967295:"];
+    char text[STORE_SEAL_KEYS_MAX * sizeof SEALED_MARK "4294967295:"];
     uint32_t size = 0;
-    for (uint32_t i = 0; i < s->seal_keys_n; i++)
-        size += (uint32_t)snprintf(text + size, sizeof text - size, SEALED_MARK "%u:", s->seal_keys[i]);
+    for (uint32_t i = 0; i < s->seal_keys.n; i++)
+        size +=
+            (uint32_t)snprintf(text + size, sizeof text - size, SEALED_MARK "%u:", s->seal_keys.numbers[i]);
     const uint32_t head[] = {htole32(ZSTD_MAGIC_SKIPPABLE_START), htole32(size)};
     write_body(s, (const uint8_t *)head, sizeof head);
     write_body(s, (const uint8_t *)text, size);
@@ -168,11 +167,12 @@ static uint64_t sink_table(struct sink *s, struct store_txn *read, int table)
 {
     struct store_cursor c;
     struct assent_bytes key, value;
-    uint64_t rows = 0;
+    struct row_sum found = {0, 0};
+    char why[128];
     const uint32_t mark = store_mark_values(read);
     store_cursor_open(&c, read, (enum store_table)table);
     bool more = store_cursor_seek(&c, (struct assent_bytes){NULL, 0}, &key, &value);
-    for (; more && s->error == 0; more = store_cursor_next(&c, &key, &value), rows++) {
+    for (; more && s->error == 0; more = store_cursor_next(&c, &key, &value)) {
         uint8_t head[ROW_HEAD];
         assert(value.size <= STORE_VALUE_BYTES_MAX);
         head[0] = (uint8_t)(table + 1);
@@ -182,11 +182,15 @@ static uint64_t sink_table(struct sink *s, struct store_txn *read, int table)
         sink_put(s, key.base, key.size);
         sink_put(s, value.base, value.size);
         if (s->zstd != NULL)
-            note_seal_keys(s, value);
+            note_seal_keys(&s->seal_keys, value);
+        totals_add_row(&found, history_hash_row((enum store_table)table, key, value));
         store_release_values(read, mark);
     }
     store_cursor_close(&c);
-    return rows;
+    const struct row_sum expected = store_sum_table(read, (enum store_table)table);
+    if (s->error == 0 && !totals_check_scan((enum store_table)table, found, expected, why, sizeof why))
+        cache_report_damage(read->history->cache, why);
+    return found.rows;
 }
 
 static void sink_image(struct sink *s, struct store_txn *read)
@@ -200,7 +204,7 @@ static void sink_image(struct sink *s, struct store_txn *read)
             h->rows += sink_table(s, read, t);
     sink_put(s, (const uint8_t[]){0}, 1);
     sink_flush(s, true);
-    if (s->seal_keys_n > 0)
+    if (s->seal_keys.n > 0)
         write_seal_keys(s);
     h->digest = XXH3_64bits_digest(s->hash);
     image_header_encode(h, head);
@@ -267,6 +271,10 @@ struct source {
     size_t capacity, start, end;
     int table; /* of the last row */
     struct store_key key;
+    struct store *store; /* gets the rows; or NULL, and then `visit` does */
+    store_visit_fn visit;
+    void *data;
+    struct store_seal_keys seal_keys;
 };
 
 static int spoil(struct source *s, int code, const char *why)
@@ -308,7 +316,7 @@ static const uint8_t *take(struct source *s, size_t size)
 }
 
 /* One row into the store.  Returns its bytes; 0: the end mark or a failure. */
-static size_t load_row(struct source *s, struct store *store)
+static size_t load_row(struct source *s)
 {
     const uint8_t *p = take(s, 1);
     if (p == NULL || p[0] == 0)
@@ -333,18 +341,23 @@ static size_t load_row(struct source *s, struct store *store)
         spoil(s, ASSENT_CORRUPT, "rows are out of order");
         return 0;
     }
-    store_append_row(store, (enum store_table)table, key_bytes(&s->key), key, value);
+    if (s->store != NULL) {
+        store_append_row(s->store, (enum store_table)table, key_bytes(&s->key), key, value);
+        store_write_partial_batch(s->store);
+    } else {
+        note_seal_keys(&s->seal_keys, value);
+        s->visit(s->data, (enum store_table)table, key, value);
+    }
     s->table = table;
     key_init(&s->key);
     key_tail(&s->key, key);
     return ROW_HEAD + key_size + value_size;
 }
 
-static int load_body(struct source *s, struct store *store, const struct image_header *h)
+static int load_body(struct source *s, const struct image_header *h)
 {
     uint64_t rows = 0, cached = 0;
-    for (size_t n; s->image.code == ASSENT_OK && (n = load_row(s, store)) > 0; rows++) {
-        store_write_partial_batch(store);
+    for (size_t n; s->image.code == ASSENT_OK && (n = load_row(s)) > 0; rows++) {
         cached += n;
         if (cached >= CACHED_BYTES) {
             cached = 0;
@@ -398,7 +411,8 @@ int store_restore(struct store *store, const char *path, char *err, size_t err_s
     assert(!store->writing);
     if (source_open(&s, path, 0) == ASSENT_OK) {
         store_wipe(store);
-        if (load_body(&s, store, h) == ASSENT_OK && check_place(&s, store, h) == ASSENT_OK) {
+        s.store = store;
+        if (load_body(&s, h) == ASSENT_OK && check_place(&s, store, h) == ASSENT_OK) {
             store_write_batch(store); /* from now on it is a state */
             const int code = store_sync(store);
             if (code != ASSENT_OK)
@@ -410,14 +424,20 @@ int store_restore(struct store *store, const char *path, char *err, size_t err_s
     return source_close(&s, path, err, err_size);
 }
 
-int store_image_check(const char *path, uint64_t offset, struct store_image *out, char *err, size_t err_size)
+int store_image_check(const char *path, uint64_t offset, struct store_image *out, store_visit_fn visit,
+                      void *data, char *err, size_t err_size)
 {
     struct source s;
     const struct image_header *h = &s.image.header;
-    (void)source_open(&s, path, offset);
+    if (source_open(&s, path, offset) == ASSENT_OK) {
+        s.visit = visit;
+        s.data = data;
+        (void)load_body(&s, h);
+    }
     *out = (struct store_image){.index = h->index,
                                 .time_us = h->time_us,
                                 .size = image_header_size(h) + h->stored_size,
-                                .digest = h->digest};
+                                .digest = h->digest,
+                                .seal_keys = s.seal_keys};
     return source_close(&s, path, err, err_size);
 }

@@ -3,6 +3,7 @@
  * RocksDB is the only thing that survives the process.  Each batch holds the changed rows of both history and
  * the live state, and the applied index, so whatever a crash leaves is the state at one index.  Open copies
  * the live rows to LMDB. */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,11 +12,7 @@
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
-#include "statemachine/store/row.h"
 #include "statemachine/store/store_private.h"
-
-#define TOTALS_FORMAT 1 /* of all of the database; what another format kept is built anew */
-#define TOTALS_BYTES  (1 + sizeof(struct history_totals))
 
 /* Shares of the memory option, as divisors.  RocksDB takes the rest. */
 #define CLEAN_SHARE 128  /* unchanged entries of the cache */
@@ -29,8 +26,6 @@
 #define LARGE_SHARE 4
 /* Less wasted disk space than this share is not worth a compaction. */
 #define WASTE_SHARE 8
-/* Open verifies all of a database up to this size. */
-#define VERIFIED_BYTES_MAX (UINT64_C(8) << 20)
 /* Changes to the same few rows never fill a batch or a memtable.  These limits bound LMDB's dirty pages, and
  * the log that a start after a crash replays. */
 #define BATCH_CHANGES_MAX 50000
@@ -38,21 +33,16 @@
 /* Each compaction moves the deleted keys one level down. */
 #define ROCKSDB_LEVELS 7
 
-static const struct assent_bytes totals_key = {(const uint8_t *)"totals", 6};
-
 /* ---- batches ---- */
 
 void store_write_batch(struct store *s)
 {
-    const struct history_totals *t = &s->history.totals;
-    struct value *row = value_create(&s->history.values, TOTALS_BYTES);
-    struct row_writer w = {row->bytes, 0, row->size};
-    row_put_u8(&w, TOTALS_FORMAT);
-    row_put_u64(&w, t->bytes);
-    row_put_u64(&w, t->deleted_bytes);
-    for (int i = 0; i < STORE_TABLE_NR; i++)
-        row_put_u64(&w, t->rows[i]);
-    cache_set(s->history.cache, KEYSPACE_TOTALS, totals_key, row, true);
+    struct value *counters = value_create(&s->history.values, TOTALS_COUNTERS_BYTES);
+    struct value *sums = value_create(&s->history.values, TOTALS_SUMS_BYTES);
+    totals_encode_counters(&s->history.totals, counters->bytes);
+    totals_encode_sums(&s->history.totals, s->writer.place.index, s->writer.digest, sums->bytes);
+    cache_set(s->history.cache, KEYSPACE_COUNTERS, bytes_of("totals"), counters, true);
+    cache_set(s->history.cache, KEYSPACE_SUMS, bytes_of("totals"), sums, true);
     cache_write_back(s->history.cache);
     live_commit(s->live);
     s->unsettled = false;
@@ -150,41 +140,6 @@ bool store_is_large(const struct store *s)
 
 /* ---- open and close ---- */
 
-struct loader {
-    struct store *store;
-    uint64_t uncommitted_bytes;
-    bool any, complete, known;
-};
-
-static bool decode_totals(struct assent_bytes row, struct history_totals *t)
-{
-    if (row.size != TOTALS_BYTES || row_take_u8(&row) != TOTALS_FORMAT)
-        return false;
-    t->bytes = row_take_u64(&row);
-    t->deleted_bytes = row_take_u64(&row);
-    for (int i = 0; i < STORE_TABLE_NR; i++)
-        t->rows[i] = row_take_u64(&row);
-    return true;
-}
-
-static void load_row(void *data, struct assent_bytes key, struct assent_bytes value)
-{
-    struct loader *l = data;
-    const unsigned keyspace = row_take_u8(&key);
-    l->any = true;
-    if (keyspace == KEYSPACE_TOTALS) {
-        l->complete = true;
-        l->known = decode_totals(value, &l->store->history.totals);
-    } else if (l->known && keyspace >= KEYSPACE_LIVE && keyspace < KEYSPACE_LIVE + STORE_TABLE_NR) {
-        (void)live_put(l->store->live, (enum store_table)(keyspace - KEYSPACE_LIVE), key, value);
-        l->uncommitted_bytes += key.size + value.size;
-        if (l->uncommitted_bytes >= l->store->memory_bytes / HELD_SHARE) {
-            l->uncommitted_bytes = 0;
-            live_commit(l->store->live);
-        }
-    }
-}
-
 static void close_parts(struct store *s)
 {
     values_release(&s->history.values, 0);
@@ -207,9 +162,7 @@ static int report_errno(const struct store *s, int error, const char *what, char
 /* Open what the directory holds, and say in `*found` whether it is usable.  `verify`: read all of it. */
 static int open_parts(struct store *s, bool verify, enum store_found *found, char *err, size_t err_size)
 {
-    static const uint8_t history[] = {KEYSPACE_HISTORY};
-    struct loader l = {.store = s};
-    s->history.totals = (struct history_totals){.bytes = 0};
+    s->history.totals = (struct totals){.bytes = 0};
     s->writer = (struct store_txn){.store = s, .history = &s->history, .write = true};
     s->unsettled = s->behind = false;
     int code = rocks_open(&s->rocks, s->dir, s->memory_bytes, err, err_size);
@@ -217,16 +170,10 @@ static int open_parts(struct store *s, bool verify, enum store_found *found, cha
         code = live_open(&s->live, s->dir, &s->limit_bytes, err, err_size);
     if (code == ASSENT_OK) {
         s->history.cache = cache_open(s->rocks, NULL, &s->history.values, s->memory_bytes / CLEAN_SHARE);
-        const bool all = verify || rocks_measure_files(s->rocks) <= VERIFIED_BYTES_MAX;
-        code =
-            rocks_visit(s->rocks, (struct assent_bytes){history, all ? 0 : 1}, load_row, &l, err, err_size);
+        code = store_load(s, verify, found, err, err_size);
     }
     if (code != ASSENT_OK)
         *found = STORE_FOUND_DAMAGED;
-    else if (!l.complete)
-        *found = l.any || rocks_measure_files(s->rocks) > 0 ? STORE_FOUND_UNCLOSED : STORE_FOUND_NOTHING;
-    else
-        *found = l.known && store_place_read(&s->writer) ? STORE_FOUND_WHOLE : STORE_FOUND_OLDER;
     return code == ASSENT_CORRUPT ? ASSENT_OK : code;
 }
 

@@ -2,6 +2,7 @@
  *
  *   store_open.c    open, close, replace; checkpoints       store_dump.c    images
  *   store.c         transactions, rows, digest              store_cursor.c  cursors
+ *   store_load.c    the scan at open                        totals.h        what scans must find
  *   live.h          the live state, in LMDB                 history.h       the other rows
  *   cache.h         changes on their way to RocksDB         rocks.h         RocksDB */
 #ifndef STATEMACHINE_STORE_PRIVATE_H
@@ -50,9 +51,16 @@ struct store {
 /* store.c */
 /* Fill place and digest from META.  False: a row this version does not know. */
 bool store_place_read(struct store_txn *txn);
+/* What a complete scan of a table must find. */
+struct row_sum store_sum_table(const struct store_txn *txn, enum store_table table);
 /* Add a row of an image, without changing the digest.  `previous`: see history_append(). */
 void store_append_row(struct store *store, enum store_table table, struct assent_bytes previous,
                       struct assent_bytes key, struct assent_bytes value);
+
+/* store_load.c */
+/* Fill LMDB and the totals from RocksDB, and say whether it holds a state.  `verify`: read all of it.
+ * CORRUPT, IO. */
+int store_load(struct store *store, bool verify, enum store_found *found, char *err, size_t err_size);
 
 /* store_open.c */
 /* Write all changes as one batch, with the totals that mark the database as a complete state. */

@@ -278,7 +278,7 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     if (to != 0) {
         status_key(&k, ns, to);
         key_place(&k, t->created_us, name);
-        store_put(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
+        store_insert(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
         count_add(store, ns, t->mode, to, 1);
     }
     if (t->business_key.size == 0 || (from != 0 && to != 0))
@@ -286,7 +286,7 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     business_key(&k, ns, t->business_key);
     key_place(&k, t->created_us, name);
     if (to != 0)
-        store_put(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
+        store_insert(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
     else
         store_del(store, STORE_TXN_INDEX, key_bytes(&k));
 }

@@ -138,7 +138,7 @@ def main(arguments: List[str]) -> int:
         elif (stored := path.read_text(encoding="utf-8")) != text:
             faults += list(difflib.unified_diff(stored.splitlines(), text.splitlines(), lineterm="", n=0))[2:]
             faults.append(f"docs/reference/{name}.md is out of date: run `make reference`")
-    for command in ((assentd,), (assentd, "recover"), (assentd, "restore"), (assentctl,)):
+    for command in ((assentd,), (assentd, "recover"), (assentd, "restore"), (assentd, "verify"), (assentctl,)):
         faults += [f"wider than 80 columns: {line}" for line in output(*command, "--help").splitlines() if len(line) > 80]
     faults += [f"wider than 80 columns: {line}" for line in output(assentctl, "help", "--all").splitlines() if len(line) > 80]
     print("\n".join(faults) or f"{len(pages)} pages are current")

@@ -113,6 +113,7 @@ def restore_the_cluster(cluster, pg):
             {"branch": "b", "confirmUrl": "", "cancelUrl": ""}]}, namespace)
     with Page("backup-restore.md", cluster, pg) as page:
         page.run()
+        page.run()
         cluster.call("POST", "/transaction/commit", {"xid": "order-17"}, "shop")
         await_archived(cluster)
         page.run(*cluster.nodes)

@@ -12,6 +12,7 @@
 
 #include "sm_harness.h"
 #include "statemachine/store/store.h"
+#include "statemachine/summary.h"
 
 #define HEADER_SIZE 64
 #define FORMAT_BYTE 11
@@ -70,6 +71,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         abort();
     close(fd);
     free(own);
+    struct sm_summary summary;
+    (void)sm_summarize_image(path, 0, &summary, err, sizeof err);
     int code = store_restore(store, path, err, sizeof err);
     struct store_txn *read = store_begin_read(store);
     /* Refused after the checks: nothing of it is left. */

@@ -10,6 +10,7 @@
 #include "faults.h"
 #include "raftlog/format/batch.h"
 #include "sim_store.h"
+#include "statemachine/samples.h"
 #include "world.h"
 
 #define EPOCH_US     INT64_C(1700000000000000) /* virtual time 0 */
@@ -296,7 +297,7 @@ static void app_open(void *data, uint32_t id, uint64_t applied, bool kept)
         cluster_fail(w->cluster, "node %u opened its state at %llu, the log goes on behind %llu", id,
                      (unsigned long long)sm_applied_index(n->sm), (unsigned long long)applied);
     if (applied > 0)
-        oracle_applied(w, id, applied, sm_digest(n->sm));
+        oracle_applied(w, id, applied, sm_read_samples(n->sm)->digest);
     sm_on_event(n->sm, on_event, n);
     n->boot++;
     n->role = RAFTLOG_FOLLOWER;
@@ -391,7 +392,7 @@ static void apply_entry(struct sim_node *n, const struct entry *e)
         stamp_follow(&n->stamp, b.time_us, monotonic_us(n));
     sm_apply(n->sm, cmds, b.n, e->index);
     n->applied = e->index;
-    oracle_applied(n->world, n->id, e->index, sm_digest(n->sm));
+    oracle_applied(n->world, n->id, e->index, sm_read_samples(n->sm)->digest);
     hand_back(n, e, cmds, b.n);
 }
 
@@ -440,7 +441,7 @@ static void app_restore(void *data, uint32_t id, uint64_t index)
                      (unsigned long long)index, err);
     n->applied = index;
     stamp_follow(&n->stamp, sm_time_us(n->sm), monotonic_us(n));
-    oracle_applied(w, id, index, sm_digest(n->sm));
+    oracle_applied(w, id, index, sm_read_samples(n->sm)->digest);
     if (n->waiting != NULL && n->waiting->index <= index)
         proposals_end(n, ASSENT_UNKNOWN_OUTCOME);
 }

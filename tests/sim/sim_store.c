@@ -242,7 +242,6 @@ void sim_store_reset(void)
 
 struct live {
     struct tree *tables[STORE_TABLE_NR];
-    uint64_t counts[STORE_TABLE_NR];
 };
 
 int live_open(struct live **out, const char *dir, uint64_t *limit_bytes, char *err, size_t err_size)
@@ -272,20 +271,30 @@ bool live_get(struct live *live, enum store_table table, struct assent_bytes key
     return t != NULL;
 }
 
-bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value)
+static uint64_t hash_row(enum store_table table, struct assent_bytes key, struct assent_bytes value)
 {
-    const bool existed = find(live->tables[table], key) != NULL;
+    return totals_hash_row(totals_hash_key(table, key), value, value.size);
+}
+
+bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
+              struct row_sum *sum)
+{
+    const struct tree *old = find(live->tables[table], key);
+    const bool existed = old != NULL;
+    if (existed)
+        totals_remove_row(sum, hash_row(table, key, value_of(old)));
+    totals_add_row(sum, hash_row(table, key, value));
     live->tables[table] = insert(live->tables[table], leaf(key, value));
-    live->counts[table] += !existed;
     return existed;
 }
 
-bool live_delete(struct live *live, enum store_table table, struct assent_bytes key)
+bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
 {
-    if (find(live->tables[table], key) == NULL)
+    const struct tree *old = find(live->tables[table], key);
+    if (old == NULL)
         return false;
+    totals_remove_row(sum, hash_row(table, key, value_of(old)));
     live->tables[table] = without(live->tables[table], key);
-    live->counts[table]--;
     return true;
 }
 
@@ -299,11 +308,6 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
     *key = key_of(t);
     *value = value_of(t);
     return true;
-}
-
-uint64_t live_count(struct live *live, enum store_table table)
-{
-    return live->counts[table];
 }
 
 uint64_t live_measure_rows(struct live *live)
@@ -429,6 +433,12 @@ struct assent_bytes rocks_read_key(const struct rocks_iterator *it)
 struct assent_bytes rocks_read_value(const struct rocks_iterator *it)
 {
     return value_of(it->at);
+}
+
+void rocks_report_damage(const struct rocks *rocks, const char *why)
+{
+    (void)rocks;
+    store_give_up(why);
 }
 
 /* Nothing reads or crashes between the changes of a batch. */

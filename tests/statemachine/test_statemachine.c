@@ -12,6 +12,7 @@
 
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
+#include "statemachine/samples.h"
 
 /* ---- one machine ---- */
 
@@ -605,6 +606,19 @@ static void replica_turn(struct replica *r, enum turn turn)
     }
 }
 
+/* The replica that applies one entry at a time runs first, and gives the digest of each index. */
+static void check_samples(const struct sm *sm, enum turn turn)
+{
+    static uint64_t digests[ENTRIES + 1];
+    const struct sm_sample *samples = sm_read_samples(sm);
+    if (turn == ONE_BY_ONE)
+        digests[samples[0].index] = samples[0].digest;
+    for (int k = 0; k < SM_SAMPLES && (samples[k].index != 0 || k == 0); k++) {
+        assert_int_equal(samples[k].index, sm_applied_index(sm) >> k << k);
+        assert_int_equal(samples[k].digest, digests[samples[k].index]);
+    }
+}
+
 static void replica_live(struct replica *r, struct history *h, enum turn turn, uint64_t rng)
 {
     uint64_t size;
@@ -624,9 +638,11 @@ static void replica_live(struct replica *r, struct history *h, enum turn turn, u
         for (uint32_t i = 0; i < n; i++)
             codec_raw(&r->results, c[i].result);
         entry = last + 1;
+        check_samples(r->sm, turn);
         if (!turned && entry > ENTRIES / 2) {
             turned = true;
             replica_turn(r, turn);
+            check_samples(r->sm, turn);
         }
     }
     assert_int_equal(sm_dump(r->sm, sm_pin(r->sm), r->image, &size, &r->digest), ASSENT_OK);
