@@ -233,11 +233,13 @@ add_library(assent_node STATIC
     leader/tso_service.c
     replica/backup.c
     replica/cluster.c
+    replica/comparison.c
     replica/context.c
     replica/counters.c
     replica/event_watch.c
     replica/events.c
     replica/node_time.c
+    replica/rebuild.c
     replica/room.c
     replica/seal_watch.c
     replica/turns.c

@@ -25,6 +25,7 @@
 #include "node/leader/orphans.h"
 #include "node/leader/tso_service.h"
 #include "node/node.h"
+#include "node/replica/comparison.h"
 #include "node/security/access/access.h"
 #include "node/security/clients.h"
 #include "node/telemetry/alert.h"
@@ -211,6 +212,11 @@ static void put_state(struct node *node, struct text *out)
           node->state_damaged);
     gauge(out, "state_digest_low", "Low 32 bits of the running digest; equal on nodes at one applied index.",
           sm_digest(node->sm) & UINT32_MAX);
+    gauge(out, "state_confirmed_index",
+          "Newest index at which a majority of the voters had this node's digest.",
+          node->comparison->confirmed_index);
+    gauge(out, "state_disputed", "1 while the digests of the nodes differ and none has a majority.",
+          node->comparison->disputed);
     head(out, "apply_command_total", "counter", "Commands by type.");
     for (uint32_t i = 0; i < sizeof m.command_count / sizeof m.command_count[0]; i++) {
         const struct schema *schema = m.command_count[i] > 0 ? command_schema(i) : NULL;

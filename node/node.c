@@ -41,7 +41,9 @@
 #include "node/metrics.h"
 #include "node/node_app.h"
 #include "node/node_private.h"
+#include "node/replica/comparison.h"
 #include "node/replica/node_time.h"
+#include "node/replica/rebuild.h"
 #include "node/seal/seal.h"
 #include "node/security/access/access.h"
 #include "node/security/certificates.h"
@@ -69,6 +71,7 @@ struct parts {
     struct orphans orphans;
     struct archive_writer archive_writer;
     struct outcomes outcomes;
+    struct comparison comparison;
 };
 
 static void make_parts(struct node *node)
@@ -88,6 +91,7 @@ static void make_parts(struct node *node)
     node->orphans = &parts->orphans;
     node->archive_writer = &parts->archive_writer;
     node->outcomes = &parts->outcomes;
+    node->comparison = &parts->comparison;
 }
 
 /* ---- adverts ---- */
@@ -207,6 +211,15 @@ static void tell_rebuild(struct node *node)
                   "from=\"snapshot and log\" reason=\"%s\"", reason);
 }
 
+static int report_rebuild_error(const struct node *node, int error, char *err, size_t err_size)
+{
+    if (error == 0)
+        return ASSENT_OK;
+    snprintf(err, err_size, "cannot rebuild the diverged replica in %.300s: %s", node->config->data,
+             strerror(error));
+    return ASSENT_IO;
+}
+
 /* A THREAD OF ITS OWN, because it could not take its priority back. */
 static void *start_store_threads(void *data)
 {
@@ -257,7 +270,7 @@ static bool can_link_state(const struct node *node)
     return linked;
 }
 
-static int open_log(struct node *node, char *err, size_t err_size)
+static int open_log(struct node *node, bool diverged, char *err, size_t err_size)
 {
     const struct config *c = node->config;
     struct raftlog_config config;
@@ -269,7 +282,7 @@ static int open_log(struct node *node, char *err, size_t err_size)
     config.cluster_name = c->cluster_name;
     config.servers = c->servers;
     config.servers_n = c->servers_n;
-    config.join = c->join;
+    config.join = c->join || diverged;
     config.bootstrap_wait_ms = c->bootstrap_wait_s * 1000;
     config.heartbeat_ms = (uint32_t)c->heartbeat_ms;
     config.election_ms = (uint32_t)c->election_ms;
@@ -377,6 +390,7 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     orphans_init(node->orphans, node);
     archive_writer_init(node->archive_writer, node);
     upgrade_init(&node->upgrade, node);
+    comparison_start(node->comparison, node);
 }
 
 static const struct request_door *const grpc_doors[] = {&dtm_grpc_door, NULL};
@@ -386,7 +400,10 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
     init(node, loop, config);
     err[0] = 0;
     secrets_look(config, &node->logger);
+    bool diverged = false;
     int status = lock_directory(node, err, err_size);
+    if (status == ASSENT_OK)
+        status = report_rebuild_error(node, rebuild_begin(config->data, &diverged), err, err_size);
     if (status == ASSENT_OK && config->tls_cert_file != NULL)
         status = certificates_open(&node->certificates, node, err, err_size);
     if (status == ASSENT_OK)
@@ -424,7 +441,13 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
         status = dtm_registry_open(&node->dtm_registry, node, grpc_address_at(node->grpc, 0), &caller, err,
                                    err_size);
     if (status == ASSENT_OK)
-        status = open_log(node, err, err_size);
+        status = open_log(node, diverged, err, err_size);
+    if (status == ASSENT_OK && diverged) {
+        node->state_damaged = true;
+        log_write(&node->logger, LOG_WARNING, "state_rebuilt", "from=\"the leader\" reason=\"%s\"",
+                  "the state differed from that of the majority; its files stay in the folders 'diverged'");
+        status = report_rebuild_error(node, rebuild_finish(config->data), err, err_size);
+    }
     if (status == ASSENT_OK)
         status = http_serve(node->http, err, err_size);
     if (status != ASSENT_OK) {

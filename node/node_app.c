@@ -15,6 +15,7 @@
 #include "node/leader/binder.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
+#include "node/replica/comparison.h"
 #include "node/replica/node_time.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
@@ -193,7 +194,8 @@ static void app_role(void *data, enum raftlog_role role, uint64_t term, uint64_t
 static void app_post(void *data, uint64_t from, struct assent_bytes message)
 {
     struct node *node = data;
-    forward_receive(node->forward, from, message);
+    if (!comparison_receive(node->comparison, from, message))
+        forward_receive(node->forward, from, message);
 }
 
 static void app_event(void *data, int level, const char *event, const char *details)

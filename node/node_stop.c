@@ -24,6 +24,7 @@
 #include "node/leader/resource_call.h"
 #include "node/leader/tso_service.h"
 #include "node/node_private.h"
+#include "node/replica/comparison.h"
 #include "node/seal/seal.h"
 #include "node/security/access/access.h"
 #include "node/security/certificates.h"
@@ -169,6 +170,7 @@ static void close_handles(struct node *node)
     arguments_close(&node->http_requests->arguments);
     tso_service_close(node->tso);
     upgrade_close(&node->upgrade);
+    comparison_close(node->comparison);
     seal_watch_close(&node->seal_watch);
     access_stop(node->access);
     turns_close(&node->turns);

@@ -364,6 +364,14 @@ groups:
           description: >-
             The node has rebuilt it. The disk is likely to corrupt data again: replace it.
           runbook: docs/how-to/alerts.md#assentstatedamaged
+      - alert: AssentStatesDiffer
+        expr: max by (job, namespace) (assent_state_disputed) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The states of the nodes differ, and none has a majority.
+          description: >-
+            At least one node gives wrong responses. Start every member, so that a majority can decide. Empty no directory yet.
+          runbook: docs/how-to/alerts.md#assentstatesdiffer
 
   - name: assent-archive
     rules:

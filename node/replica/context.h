@@ -38,6 +38,7 @@ struct archive_writer;
 struct spans;
 struct certificates;
 struct clients;
+struct comparison;
 struct brokers;
 struct databases;
 struct dtm;
@@ -113,7 +114,7 @@ struct node {
     LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
     LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these twelve are never NULL */
+    struct requests *requests; /* these thirteen are never NULL */
     struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
@@ -125,6 +126,7 @@ struct node {
     struct orphans *orphans;
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
+    struct comparison *comparison;
     bool can_link_state; /* into the directory of snapshots */
     struct upgrade upgrade;
     struct cluster_identity cluster; /* empty until it is known; read it with cluster_get_identity() */

@@ -338,6 +338,15 @@ tests:
       - {expr: *firing, eval_time: 5m}
       - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentStateDamaged"}', value: 1}]}
       - {expr: *firing, eval_time: 24m}
+  - name: the states differ
+    interval: 1m
+    input_series:
+      - {series: 'assent_state_disputed{job="assent", instance="a"}', values: 0x5 1x5 0x12}
+      - {series: 'assent_state_disputed{job="assent", instance="b"}', values: 0x5 1x5 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentStatesDiffer"}', value: 1}]}
+      - {expr: *firing, eval_time: 24m}
   - name: the archive lags
     interval: 1m
     input_series:

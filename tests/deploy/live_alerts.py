@@ -353,6 +353,19 @@ def cause_corrupt_state():
         watch.expect_cleared("AssentStateDamaged")
 
 
+def cause_disputed_state():
+    with Cluster(BUILD, 3) as cluster:
+        watch, (_, wrong, third) = Prometheus(cluster), cluster.nodes
+        write_entries(wrong, 10)
+        third.stop()
+        wrong.diverge()
+        watch.expect_firing("AssentStatesDiffer", shows="none has a majority")
+        third.start()
+        assert wrong.wait() == 70
+        cluster.start()
+        watch.expect_cleared("AssentStatesDiffer")
+
+
 def cause_lost_archive():
     cluster = Cluster(BUILD)
     set_clock(clock := preload(cluster, "clock_shift", "CLOCK_SHIFT_FILE"), 0)

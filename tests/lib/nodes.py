@@ -73,6 +73,20 @@ class Node:
     def restore(self, backup, *more):
         subprocess.run([self.program, "restore", backup, *self.identify(), *more], check=True, stdout=subprocess.DEVNULL)
 
+    def adopt_state(self, source):
+        """Stops a node of another cluster, and gives its state to this stopped one."""
+        source.stop()
+        shutil.rmtree(self.data / "state/rocksdb")
+        shutil.copytree(source.data / "state/rocksdb", self.data / "state/rocksdb")
+
+    def diverge(self):
+        """Restarts the node with the state of another cluster, to which it applies the rest of its own log."""
+        self.stop()
+        with Cluster(self.cluster.build) as other:
+            other.call("POST", "/lamport/tick", {"clock": "foreign"})
+            self.adopt_state(other.nodes[0])
+        self.start()
+
     def wait(self):
         """Returns the exit status."""
         status, self.process = self.process.wait(PATIENCE_S), None

@@ -11,6 +11,7 @@
 #include "node/archive/writer.h"
 #include "node/base/log_recent.h"
 #include "node/replica/cluster.h"
+#include "node/replica/comparison.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -117,6 +118,7 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
         s->memory_full ? "the log is full: new entries are refused" : NULL,
         state[node->room.level],
         node->state_damaged ? "the stored state was corrupt and has been rebuilt" : NULL,
+        node->comparison->disputed ? "the states of the nodes differ, and none has a majority" : NULL,
         archive.failing ? "the archive cannot be written: the state grows" : NULL,
         !archive.failing && archive.lag_ms > ARCHIVE_BEHIND_MS ? "the archive is more than a minute behind"
                                                                : NULL,

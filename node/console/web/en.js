@@ -730,6 +730,7 @@ export const en = {
     "warning.state.full": "the state is full: new transactions are refused",
     "warning.state.overfull": "the state is overfull: only deletions are accepted",
     "warning.state.rebuilt": "the stored state was corrupt and has been rebuilt",
+    "warning.state.disputed": "the states of the nodes differ, and none has a majority",
     "warning.archive.failing": "the archive cannot be written: the state grows",
     "warning.archive.lag": "the archive is more than a minute behind",
     "warning.archive.gap": "the archive has lost records",

@@ -713,6 +713,7 @@ export const zh = {
     "warning.state.full": "状态存储已满：拒绝新的事务",
     "warning.state.overfull": "状态存储严重超限：只接受删除操作",
     "warning.state.rebuilt": "存储的状态曾损坏，现已重建",
+    "warning.state.disputed": "各节点的状态不一致，且没有任何一种状态获得多数",
     "warning.archive.failing": "归档无法写入：状态存储持续增长",
     "warning.archive.lag": "归档延迟超过一分钟",
     "warning.archive.gap": "归档丢失了记录",
