@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.net.URI;
+import java.net.URLDecoder;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -22,6 +23,8 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.UUID;
 import java.util.function.Supplier;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
@@ -33,6 +36,7 @@ import javax.net.ssl.TrustManagerFactory;
 public final class AssentClient {
     /** The longest wait of one request, which stays below the timeout of an attempt. */
     private static final long WAIT_MS_MAX = 2500;
+    private static final Pattern XID_IN_PATH = Pattern.compile("/(?:transaction/(?:status/)?|freeze/)([^/?]+)");
 
     private final Transport transport;
     private final String namespace;
@@ -41,7 +45,7 @@ public final class AssentClient {
         namespace = b.namespace;
         Supplier<String> token = b.token;
         Supplier<Map<String, String>> trace = b.trace;
-        transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, () -> {
+        transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, b.clusterIdentity, () -> {
             Map<String, String> headers = new HashMap<>(trace.get());
             if (!namespace.isEmpty()) {
                 headers.put("X-Assent-Namespace", namespace);
@@ -73,6 +77,14 @@ public final class AssentClient {
         return namespace;
     }
 
+    /**
+     * The identity of the client's cluster; null until all its nodes run version 0.4 or later. The first call may
+     * have to ask the nodes.
+     */
+    public String clusterIdentity() {
+        return transport.fetchIdentity();
+    }
+
     /** Starts the description of a saga. The same xid with the same steps runs only once. */
     public Saga saga(String xid) {
         return new Saga(this, Objects.requireNonNull(xid, "xid"));
@@ -101,18 +113,32 @@ public final class AssentClient {
 
     /** Reads any route below {@code /api/v1}; {@code path} is percent-encoded and may have a query. */
     public JsonNode get(String path) {
-        return transport.send("GET", path, null, null, null);
+        return transport.send("GET", path, null, null, false, findXid(path));
     }
 
     /** Posts to any route below {@code /api/v1}, with all attempts under one new idempotency key. */
     public JsonNode post(String path, Map<String, ?> fields) {
-        return post(path, fields, UUID.randomUUID().toString());
+        return post(path, fields, UUID.randomUUID().toString(), false);
     }
 
     /** Posts under the caller's key. Pass null only for requests that are idempotent by themselves. */
     public JsonNode post(String path, Map<String, ?> fields, String idempotencyKey) {
+        return post(path, fields, idempotencyKey, true);
+    }
+
+    private JsonNode post(String path, Map<String, ?> fields, String key, boolean isCallersKey) {
         String xid = fields.get("xid") instanceof String text ? text : null;
-        return transport.send("POST", path, Json.write(fields), idempotencyKey, xid);
+        return transport.send("POST", path, Json.write(fields), key, isCallersKey, xid);
+    }
+
+    /** The xid that a read names, or null. */
+    private static String findXid(String path) {
+        Matcher found = XID_IN_PATH.matcher(path);
+        try {
+            return found.lookingAt() ? URLDecoder.decode(found.group(1).replace("+", "%2B"), StandardCharsets.UTF_8) : null;
+        } catch (IllegalArgumentException e) { // the request fails for the same reason
+            return null;
+        }
     }
 
     /** Posts, then waits until the transaction has ended, needs an operator, or {@code wait} has passed. */
@@ -162,6 +188,7 @@ public final class AssentClient {
     public static final class Builder {
         private final String nodes;
         private String namespace = "";
+        private String clusterIdentity;
         private Supplier<String> token;
         private Supplier<Map<String, String>> trace = Map::of;
         private SSLContext tls;
@@ -178,6 +205,16 @@ public final class AssentClient {
                         "namespace: expected Unicode text without control characters, and without spaces at its ends");
             }
             namespace = name;
+            return this;
+        }
+
+        /** The only cluster to use, as {@code assentctl status} shows it. Null or empty: the client learns it. */
+        public Builder clusterIdentity(String identity) {
+            clusterIdentity = identity == null || identity.isEmpty() ? null : identity;
+            if (clusterIdentity != null && !Cluster.isValidIdentity(identity)) {
+                throw new IllegalArgumentException("cluster identity: expected the 16 hexadecimal digits that "
+                        + "`assentctl status` shows, in YAML between quotes, not '" + identity + "'");
+            }
             return this;
         }
 

@@ -12,6 +12,7 @@ import org.apache.hc.core5.http.ContentType;
 import org.apache.hc.core5.http.Header;
 import org.apache.hc.core5.http.HttpException;
 import org.apache.hc.core5.http.HttpHost;
+import org.apache.hc.core5.http.HttpResponse;
 import org.apache.hc.core5.http.config.Http1Config;
 import org.apache.hc.core5.http.impl.bootstrap.HttpRequester;
 import org.apache.hc.core5.http.impl.bootstrap.RequesterBootstrap;
@@ -74,7 +75,7 @@ final class Connections {
         }
     }
 
-    record Response(int status, String location, byte[] body) {
+    record Response(int status, String location, Cluster cluster, byte[] body) {
     }
 
     /** {@code tls} is null for the JVM's default context. */
@@ -95,8 +96,9 @@ final class Connections {
             while (true) { // each pass closes one connection of the pool, and a new one is never stale
                 try {
                     return requester.execute(request.host, request, CONNECT_TIMEOUT, HttpCoreContext.create(), response -> {
-                        Header location = response.getFirstHeader("Location");
-                        return new Response(response.getCode(), location == null ? "" : location.getValue(),
+                        return new Response(response.getCode(), readHeader(response, "Location"),
+                                new Cluster(readHeader(response, Cluster.IDENTITY_HEADER),
+                                        readHeader(response, Cluster.GENERATION_HEADER)),
                                 response.getEntity() == null ? new byte[0] : EntityUtils.toByteArray(response.getEntity()));
                     });
                 } catch (StaleException e) {
@@ -108,6 +110,11 @@ final class Connections {
         } finally {
             request.ended.complete(null);
         }
+    }
+
+    private static String readHeader(HttpResponse response, String name) {
+        Header header = response.getFirstHeader(name);
+        return header == null ? "" : header.getValue();
     }
 
     private static final class StaleException extends IOException {

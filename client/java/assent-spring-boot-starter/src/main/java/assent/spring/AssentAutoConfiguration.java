@@ -44,6 +44,7 @@ public class AssentAutoConfiguration {
             throw new IllegalArgumentException("assent.nodes: set it to the cluster's nodes, as in a:8080,b:8080,c:8080");
         }
         AssentClient.Builder builder = AssentClient.builder(String.join(",", properties.nodes()))
+                .clusterIdentity(properties.clusterIdentity())
                 .namespace(properties.namespace())
                 .timeout(properties.requestTimeout());
         if (properties.tokenFile() != null) {

@@ -29,6 +29,7 @@ import org.springframework.core.env.SystemEnvironmentPropertySource;
 record AssentProperties(
         @DefaultValue List<String> nodes,
         @DefaultValue("") String namespace,
+        String clusterIdentity,
         String token,
         String tokenFile,
         String caFile,
