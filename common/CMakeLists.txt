@@ -1,7 +1,7 @@
 # What libassent and assentd share.
 
-# The error table and the clock algebra: libc only.
-add_library(assent_pure STATIC error.c clock.c)
+# The error table, the clock algebra and a client's choice of its cluster: libc only.
+add_library(assent_pure STATIC error.c clock.c cluster_survey.c)
 target_link_libraries(assent_pure PUBLIC assent_headers)
 
 # Durations, sizes, times and booleans as people type them.

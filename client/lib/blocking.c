@@ -27,9 +27,10 @@ struct assent_client {
     uv_loop_t loop;
     uv_async_t wake;
     struct assent_async *async;
-    uv_mutex_t mutex; /* guards the three below */
+    uv_mutex_t mutex; /* guards what follows */
     struct posted *first, *last;
     bool closing;
+    char cluster_identity[CLUSTER_DIGITS + 1]; /* only the loop's thread writes it */
 };
 
 static void end(struct posted *p)
@@ -42,9 +43,28 @@ static void end(struct posted *p)
     free(p);
 }
 
+static void publish_identity(struct assent_client *client)
+{
+    const char *identity = client->async->survey.own.identity;
+    if (strcmp(identity, client->cluster_identity) == 0)
+        return;
+    uv_mutex_lock(&client->mutex);
+    memcpy(client->cluster_identity, identity, sizeof client->cluster_identity);
+    uv_mutex_unlock(&client->mutex);
+}
+
+void assent_cluster_identity(struct assent_client *client, char identity[ASSENT_CLUSTER_IDENTITY_BYTES + 1])
+{
+    static_assert(ASSENT_CLUSTER_IDENTITY_BYTES == CLUSTER_DIGITS, "the public size is that on the wire");
+    uv_mutex_lock(&client->mutex);
+    memcpy(identity, client->cluster_identity, sizeof client->cluster_identity);
+    uv_mutex_unlock(&client->mutex);
+}
+
 static void answered(void *data, const struct assent_reply *reply)
 {
     struct posted *p = data;
+    publish_identity(p->client);
     p->code = reply->code;
     p->first = reply->first;
     if (p->reply != NULL && !reply_copy(p->reply, reply, p->client->async->body)) {

@@ -137,8 +137,24 @@ static int call_start(struct assent_async *c, const struct call *template, struc
     return ASSENT_OK;
 }
 
+static void record_xid(struct assent_async *c, const struct call *call, const struct assent_reply *reply)
+{
+    if (call->kind != CALL_COMMAND || !call->has_xid ||
+        (reply->code != ASSENT_OK && reply->code != ASSENT_SESSION_EXPIRED &&
+         assent_error_retry(reply->code) != ASSENT_RETRY_SAME_ID))
+        return;
+    if (call->xid_hash != 0) {
+        history_record_xid(&c->history, call->xid_hash);
+        return;
+    }
+    const struct assent_bytes made = assent_value_bytes(assent_value_get(reply->data, "xid"));
+    if (made.size > 0)
+        history_record_xid(&c->history, history_hash_xid(call->ns, made));
+}
+
 void client_finish(struct assent_async *c, struct call *call, const struct assent_reply *reply)
 {
+    record_xid(c, call, reply);
     ring_remove(&call->ring);
     heap_remove(c, call, c->pending);
     c->pending--;
@@ -217,9 +233,22 @@ static int deadline_code(const struct assent_async *c, const struct call *call)
     return call->last_code != 0 ? call->last_code : c->link.why;
 }
 
+static void refuse_earlier_work(struct assent_async *c, struct call *call)
+{
+    struct assent_reply reply;
+    reply_from_code(&reply, ASSENT_FOREIGN);
+    reply.detail = "the xid may belong to another cluster, which the one at these endpoints has replaced";
+    c->body = (struct assent_bytes){NULL, 0};
+    client_finish(c, call, &reply);
+}
+
 static void expire(struct assent_async *c, uint64_t now_ms)
 {
     while (c->pending > 0 && c->heap[0]->deadline_ms <= now_ms) {
+        if (c->heap[0]->is_refused) {
+            refuse_earlier_work(c, c->heap[0]);
+            continue;
+        }
         c->stats.timeouts++;
         client_fail(c, c->heap[0], deadline_code(c, c->heap[0]));
     }
@@ -239,6 +268,52 @@ static void session_drop(struct assent_async *c)
             call->sequence = 0;
         }
     }
+}
+
+void client_abandon_calls(struct assent_async *c, int code)
+{
+    struct ring *const queues[] = {&c->commands, &c->queries, &c->stamps};
+    struct ring ending;
+    ring_init(&ending);
+    for (size_t i = 0; i < sizeof queues / sizeof queues[0];
+         i++) { /* first, because callbacks may call again */
+        for (struct ring *m = queues[i]->next, *next; m != queues[i]; m = next) {
+            next = m->next;
+            if (code == ASSENT_OK && !call_of(m)->uncertain)
+                continue;
+            ring_remove(m);
+            ring_append(&ending, m);
+        }
+    }
+    while (!ring_empty(&ending)) {
+        struct call *call = call_of(ending.next);
+        client_fail(c, call, call->uncertain ? ASSENT_UNKNOWN_OUTCOME : code);
+    }
+}
+
+void client_leave_cluster(struct assent_async *c)
+{
+    client_abandon_calls(c, ASSENT_OK);
+    session_drop(c);
+}
+
+/* The timer ends it: what a callback starts during the pump would wait for the loop's next event. */
+static void schedule_refusal(struct assent_async *c, struct call *call)
+{
+    ring_remove(&call->ring);
+    call->is_refused = true;
+    call->deadline_ms = 0;
+    heap_up(c, call);
+}
+
+/* Would it continue, repeat or resolve a transaction of an earlier cluster? */
+static bool is_earlier_work(const struct assent_async *c, const struct call *call)
+{
+    if (c->history.earlier_count == 0 || call->xid_hash == 0)
+        return false;
+    const bool resolves = call->kind == CALL_COMMAND && call->type == COMMAND_TXN_RESOLVE;
+    return history_is_earlier(&c->history, call->xid_hash) ||
+           (resolves && !history_is_current(&c->history, call->xid_hash));
 }
 
 static void session_ask(struct assent_async *c, struct codec_writer *w)
@@ -331,7 +406,9 @@ static void write_queries(struct assent_async *c, struct codec_writer *w, bool s
         next = m->next;
         if (codec_written(w).size >= BATCH_BYTES)
             break;
-        if (!stale_only || call_of(m)->stale)
+        if (is_earlier_work(c, call_of(m)))
+            schedule_refusal(c, call_of(m));
+        else if (!stale_only || call_of(m)->stale)
             write_call(c, call_of(m), w);
     }
 }
@@ -340,9 +417,12 @@ static void write_commands(struct assent_async *c, struct codec_writer *w)
 {
     while (!ring_empty(&c->commands) && codec_written(w).size < BATCH_BYTES) {
         struct call *call = call_of(c->commands.next);
-        if (!session_place(c, call, w))
+        if (is_earlier_work(c, call))
+            schedule_refusal(c, call);
+        else if (session_place(c, call, w))
+            write_call(c, call, w);
+        else
             break;
-        write_call(c, call, w);
     }
 }
 
@@ -359,6 +439,7 @@ void client_pump(struct assent_async *c)
         if (ready) {
             tso_send(c, w); /* first: they are short and somebody counts the microseconds */
             write_commands(c, w);
+            link_ask_identity(c, w);
         }
         write_queries(c, w, !ready);
         if (codec_written(w).size == 0 && !codec_writer_failed(w))
@@ -416,7 +497,11 @@ static void call_answered(struct assent_async *c, struct call *call, struct asse
             c->session.used_ms = client_now(c);
         }
     }
-    client_finish(c, call, reply);
+    if (reply->code == ASSENT_TXN_NOT_FOUND && call->xid_hash != 0 && history_has_forgotten(&c->history) &&
+        !history_is_current(&c->history, call->xid_hash))
+        refuse_earlier_work(c, call);
+    else
+        client_finish(c, call, reply);
 }
 
 static void frame_result(struct assent_async *c, uint32_t slot, uint64_t id, const struct codec_node *list)
@@ -501,6 +586,7 @@ static void maybe_gone(struct assent_async *c)
     free(c->slots);
     free(c->free_slots);
     free(c->heap);
+    history_close(&c->history);
     options_close(c);
     free(c);
     if (closed != NULL)
@@ -695,6 +781,10 @@ int assent_async_call(struct assent_async *c, const struct assent_request *reque
     const int rc = request_error(request);
     if (rc != ASSENT_OK)
         return rc;
+    struct assent_bytes xid;
+    call.has_xid = request_find_xid(request, &xid);
+    if (call.has_xid && xid.size > 0)
+        call.xid_hash = history_hash_xid(call.ns, xid);
     codec_writer_reset(&c->scratch);
     call.args_n = request_encode(request, &c->scratch);
     if (codec_writer_failed(&c->scratch))

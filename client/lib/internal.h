@@ -6,8 +6,10 @@
 #include <uv.h>
 
 #include "assent/client.h"
+#include "client/lib/history.h"
 #include "client/lib/retry.h"
 #include "client/lib/transport.h"
+#include "common/cluster_survey.h"
 #include "common/codec/commands/all.h"
 #include "common/codec/fallible.h"
 
@@ -73,6 +75,8 @@ void request_json(struct assent_request *r, uint32_t i, const char *value);
 void request_vector(struct assent_request *r, uint32_t i, const struct assent_vector *v);
 /* Why one of the functions above has failed, here or in a nested object; ASSENT_OK: none has. */
 int request_error(const struct assent_request *r);
+/* The field "xid"; empty if it is not set.  False: the request has no such field. */
+bool request_find_xid(const struct assent_request *r, struct assent_bytes *xid);
 /* Append the values up to the last one set; returns how many. */
 uint32_t request_encode(const struct assent_request *r, struct codec_writer *w);
 
@@ -108,6 +112,9 @@ struct call {
     size_t args_size;
     char ns[NAMESPACE_BYTES_MAX + 1];
     bool stale;
+    bool has_xid;              /* as a field, even if the cluster generates it */
+    uint64_t xid_hash;         /* 0: none is given */
+    bool is_refused;           /* as work of an earlier cluster; it is in no ring */
     bool on_wire;              /* sent on the present connection, unanswered */
     bool uncertain;            /* an earlier sending may have been carried out */
     int last_code;             /* why it waits again; 0: not tried */
@@ -162,13 +169,17 @@ struct tso_frame {
  *     |           |   v              v                v
  *     '---------- PAUSED <-----------+----------------'   failed, or left for another node
  *
+ *   SURVEYING    in place of CONNECTING, when the cluster is not known or in question (survey.c)
+ *   IDENTIFYING  after GREETING: the node is asked for its cluster
  *   READY     this node leads, and calls are sent to it
  *   WATCHING  no leader is known: only queries that may be old are sent
  *   PAUSED    no connection until `event_ms` */
 enum link_state {
     LINK_IDLE,
+    LINK_SURVEYING,
     LINK_CONNECTING,
     LINK_GREETING,
+    LINK_IDENTIFYING,
     LINK_READY,
     LINK_WATCHING,
     LINK_PAUSED,
@@ -188,7 +199,18 @@ struct link {
     bool leave;                        /* leave the node as soon as all frames of this read are handled */
     int why;                           /* the code for a call that was never sent, when its time is up */
     int trouble_code;                  /* what `trouble` tells more about */
-    char trouble[256];
+    char trouble[CLUSTER_MESSAGE_BYTES];
+    uint64_t ask_ms;    /* when to ask a node without an identity again; UINT64_MAX: never */
+    bool needs_survey;  /* a node of another cluster has responded */
+    bool first_release; /* the next HELLO says version 1 */
+    bool leads;         /* from WELCOME, until the node is identified */
+    char named_leader[RETRY_ADDRESS_BYTES]; /* likewise */
+};
+
+/* One endpoint in a survey. */
+struct probe {
+    struct assent_async *client;
+    struct transport *transport; /* NULL: it has ended */
 };
 
 struct assent_async {
@@ -201,7 +223,7 @@ struct assent_async {
     void (*closed)(void *data);
     void *closed_data;
     struct assent_options options; /* texts are copies: in the two below, and of its own memory */
-    char *texts[4];                /* ca_file, cert_file, key_file, token */
+    char *texts[5];                /* ca_file, cert_file, key_file, token, cluster_identity */
     struct tls_identity *tls;      /* as it was read last; NULL: plain text */
     char name[ASSENT_NAME_BYTES_MAX + 1];
     char ns[NAMESPACE_BYTES_MAX + 1];
@@ -222,6 +244,10 @@ struct assent_async {
     struct retry_backoff backoff, patience;
     struct session session;
     struct link link;
+    struct cluster_survey survey;
+    struct probe probes[ASSENT_ENDPOINTS_MAX];
+    uint32_t probes_open;
+    struct history history;
     struct codec_writer scratch;
     struct assent_bytes body; /* of the RESULT being delivered, for reply_copy() */
     char detail[512];
@@ -255,6 +281,10 @@ void client_requeue_all(struct assent_async *c);
 /* Whether anything on the wire waits for an answer. */
 bool client_expects(const struct assent_async *c);
 void client_transport_gone(struct assent_async *c);
+/* Without a connection: end the commands that may have run, and with `code` other than ASSENT_OK all calls. */
+void client_abandon_calls(struct assent_async *c, int code);
+/* Without a connection: the session and all repetitions belong to a cluster that is gone. */
+void client_leave_cluster(struct assent_async *c);
 
 void tso_send(struct assent_async *c, struct codec_writer *w);
 void tso_answer(struct assent_async *c, uint32_t frame, uint64_t id, uint64_t first, uint32_t count);
@@ -272,6 +302,17 @@ void link_proved(struct assent_async *c);
 /* Keep what is known of a failure, for the calls that end by its code; empty: nothing. */
 void link_trouble(struct assent_async *c, int code, struct assent_bytes text);
 void link_close(struct assent_async *c);
+/* A cluster gets its identity at an upgrade, which may happen while the connection lasts. */
+void link_ask_identity(struct assent_async *c, struct codec_writer *w);
+void link_write_hello(struct assent_async *c, struct codec_writer *w, uint64_t version);
+/* Is this FAILED frame the first release's refusal of a newer HELLO? */
+bool link_is_first_release(const struct codec_node *list);
+/* Every probe has ended, or their time has. */
+void link_end_survey(struct assent_async *c);
+
+/* False: it cannot be made; see errno, and call survey_stop(). */
+bool survey_start(struct assent_async *c);
+void survey_stop(struct assent_async *c);
 
 /* ---- options (options.c) ---- */
 

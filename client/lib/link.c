@@ -13,6 +13,8 @@
 
 /* How long a node that we leave may still answer calls it has received, in ms. */
 #define LEAVE_MS 100
+/* How often a busy client asks a cluster without an identity whether it has one now. */
+#define ASK_IDENTITY_MS 5000
 
 static void link_move(struct assent_async *c, enum link_state state, uint64_t event_ms)
 {
@@ -38,6 +40,7 @@ static void link_drop(struct assent_async *c)
         transport_close(l->transport);
         l->transport = NULL;
     }
+    survey_stop(c);
     l->leave = l->pinged = false;
 }
 
@@ -68,22 +71,28 @@ static void link_failed(struct assent_async *c, int why)
     if (l->state == LINK_READY || l->state == LINK_WATCHING)
         c->stats.connections_lost++;
     l->why = why;
+    l->first_release = false;
     l->leader[0] = '\0'; /* whoever named it may have been wrong */
     link_again(c, false);
+}
+
+void link_write_hello(struct assent_async *c, struct codec_writer *w, uint64_t version)
+{
+    size_t mark = frame_open(w, FRAME_HELLO, client_next_id(c, ID_SLOT_PLAIN), 3);
+    codec_cstr(w, "assent");
+    codec_uint(w, version);
+    codec_cstr(w, c->name);
+    frame_close(w, mark);
 }
 
 static void write_hello(struct assent_async *c)
 {
     struct codec_writer *w = transport_writer(c->link.transport);
-    size_t mark = frame_open(w, FRAME_HELLO, client_next_id(c, ID_SLOT_PLAIN), 3);
-    codec_cstr(w, "assent");
-    codec_uint(w, FRAME_VERSION_OLDEST);
-    codec_cstr(w, c->name);
-    frame_close(w, mark);
+    link_write_hello(c, w, c->link.first_release ? FRAME_VERSION_OLDEST : FRAME_VERSION);
     if (c->options.token == NULL)
         return;
     /* When it does not count, each call is refused with the reason. */
-    mark = frame_open(w, FRAME_LOGIN, client_next_id(c, ID_SLOT_PLAIN), 1);
+    size_t mark = frame_open(w, FRAME_LOGIN, client_next_id(c, ID_SLOT_PLAIN), 1);
     codec_cstr(w, c->options.token);
     frame_close(w, mark);
 }
@@ -140,25 +149,57 @@ static void link_leave(struct assent_async *c)
     link_again(c, !known);
 }
 
-static void welcome(struct assent_async *c, const struct codec_node *list)
+static struct assent_bytes text_bytes(const char *text)
+{
+    return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
+}
+
+static void warn(void *data, const char *message)
+{
+    const struct assent_async *c = data;
+    if (c->options.warn != NULL)
+        c->options.warn(c->options.warn_data, message);
+    else
+        (void)fprintf(stderr, "libassent: %s\n", message);
+}
+
+/* False: there is no cluster to use, and the link has failed. */
+static bool choose_cluster(struct assent_async *c)
+{
+    struct cluster_survey *s = &c->survey;
+    const struct cluster_identity before = s->own;
+    char message[CLUSTER_MESSAGE_BYTES];
+    const enum cluster_choice choice = cluster_conclude_survey(s, message, warn, c);
+    c->link.needs_survey = false;
+    if (choice == CLUSTER_CHOSEN) {
+        if (before.identity[0] != '\0' && !cluster_is_same(&before, &s->own))
+            client_leave_cluster(c);
+        history_enter_cluster(&c->history, s->own.identity);
+        return true;
+    }
+    if (message[0] != '\0')
+        link_trouble(c, ASSENT_FOREIGN, text_bytes(message));
+    if (choice == CLUSTER_REFUSED)
+        client_abandon_calls(c, ASSENT_FOREIGN);
+    link_failed(c, message[0] != '\0' ? ASSENT_FOREIGN : c->link.why);
+    return false;
+}
+
+/* The node is of our cluster: use it, or go where it says. */
+static void use_node(struct assent_async *c)
 {
     struct link *l = &c->link;
-    const uint64_t version = codec_as_uint(codec_at(list, 2));
-    if (version < FRAME_VERSION_OLDEST || version > FRAME_VERSION) {
-        link_failed(c, ASSENT_PROTOCOL);
-        return;
-    }
     c->stats.connections++;
     l->trouble_code = ASSENT_OK;
     l->heard_ms = client_now(c);
-    if (codec_as_bool(codec_at(list, 6))) {
+    if (l->leads) {
         l->why = ASSENT_NO_LEADER; /* for a node that leads now and then falls silent */
         memcpy(l->leader, l->address, sizeof l->leader);
         link_move(c, LINK_READY, UINT64_MAX);
         client_wake(c);
         return;
     }
-    link_redirect(c, codec_as_bytes(codec_at(list, 5)));
+    link_redirect(c, text_bytes(l->named_leader));
     if (l->leader[0] != '\0') {
         link_leave(c);
         return;
@@ -168,9 +209,95 @@ static void welcome(struct assent_async *c, const struct codec_node *list)
     client_wake(c);
 }
 
+/* From now on the node refuses our calls unless it belongs to our cluster. */
+static void send_identity(struct assent_async *c)
+{
+    c->link.state = LINK_IDENTIFYING; /* under the limit of the connection attempt */
+    frame_write_cluster(transport_writer(c->link.transport), client_next_id(c, ID_SLOT_PLAIN),
+                        &c->survey.own);
+    if (!transport_flush(c->link.transport))
+        link_failed(c, ASSENT_UNREACHABLE);
+}
+
+static void check_identity(struct assent_async *c, const struct cluster_identity *found)
+{
+    struct link *l = &c->link;
+    if (cluster_is_unknown(found)) {
+        link_failed(c, ASSENT_NO_LEADER);
+    } else if (c->survey.is_bound && cluster_is_same(found, &c->survey.own)) {
+        use_node(c);
+    } else if (c->endpoints_n > 1 || !is_here(c, text_bytes(c->endpoints[0]))) {
+        l->needs_survey = true;
+        link_failed(c, ASSENT_FOREIGN);
+    } else { /* this connection is the survey */
+        c->survey.found[0] = *found;
+        if (!choose_cluster(c))
+            return;
+        if (l->state == LINK_IDENTIFYING)
+            send_identity(c);
+        else
+            use_node(c);
+    }
+}
+
+static void welcome(struct assent_async *c, const struct codec_node *list)
+{
+    struct link *l = &c->link;
+    const uint64_t version = codec_as_uint(codec_at(list, 2));
+    const struct assent_bytes leader = codec_as_bytes(codec_at(list, 5));
+    if (version < FRAME_VERSION_OLDEST || version > FRAME_VERSION) {
+        link_failed(c, ASSENT_PROTOCOL);
+        return;
+    }
+    l->first_release = false;
+    l->ask_ms = version >= FRAME_VERSION_CLUSTER ? client_now(c) + ASK_IDENTITY_MS : UINT64_MAX;
+    l->leads = codec_as_bool(codec_at(list, 6));
+    l->named_leader[0] = '\0';
+    if (leader.size > 0 && leader.size < sizeof l->named_leader)
+        (void)snprintf(l->named_leader, sizeof l->named_leader, "%.*s", (int)leader.size,
+                       (const char *)leader.base);
+    if (version >= FRAME_VERSION_CLUSTER)
+        send_identity(c);
+    else
+        check_identity(c, &(struct cluster_identity){"", ""});
+}
+
+void link_ask_identity(struct assent_async *c, struct codec_writer *w)
+{
+    if (c->survey.own.identity[0] != '\0' || client_now(c) < c->link.ask_ms)
+        return;
+    c->link.ask_ms = client_now(c) + ASK_IDENTITY_MS;
+    frame_write_cluster(w, client_next_id(c, ID_SLOT_PLAIN), &c->survey.own);
+}
+
+static void accept_upgrade(struct assent_async *c, const struct codec_node *list)
+{
+    struct cluster_identity found;
+    if (c->survey.own.identity[0] != '\0' || !frame_read_cluster(list, &found) || cluster_is_unknown(&found))
+        return;
+    c->survey.own = found;
+    history_enter_cluster(&c->history, found.identity);
+}
+
+bool link_is_first_release(const struct codec_node *list)
+{
+    static const char refusal[] = "this node speaks version 1 ";
+    const struct assent_bytes text = codec_as_bytes(codec_at(list, 3));
+    return text.size >= sizeof refusal - 1 && memcmp(text.base, refusal, sizeof refusal - 1) == 0;
+}
+
 /* The node answers HELLO by a code and a sentence. */
 static void refused(struct assent_async *c, const struct codec_node *list)
 {
+    struct link *l = &c->link;
+    if (!l->first_release && link_is_first_release(list)) {
+        l->first_release = true;
+        memcpy(l->leader, l->address, sizeof l->leader);
+        link_drop(c);
+        link_move(c, LINK_PAUSED, client_now(c));
+        client_wake(c);
+        return;
+    }
     const int code = (int)codec_as_uint(codec_at(list, 2));
     link_trouble(c, code, codec_as_bytes(codec_at(list, 3)));
     link_failed(c, code);
@@ -192,6 +319,14 @@ static void frame_cb(void *data, enum frame_kind kind, uint64_t id, const struct
             lost_cb(c, true);
         return;
     }
+    if (l->state == LINK_IDENTIFYING) {
+        struct cluster_identity found;
+        if (kind == FRAME_CLUSTER && frame_read_cluster(list, &found))
+            check_identity(c, &found);
+        else if (kind != FRAME_PONG && kind != FRAME_FAILED) /* these respond to LOGIN */
+            lost_cb(c, true);
+        return;
+    }
     switch (kind) {
     case FRAME_RESULT:
     case FRAME_FAILED:
@@ -201,6 +336,9 @@ static void frame_cb(void *data, enum frame_kind kind, uint64_t id, const struct
     case FRAME_PONG:
         if (!codec_as_bool(codec_at(list, 3)) && l->state == LINK_READY)
             link_redirect(c, codec_as_bytes(codec_at(list, 2)));
+        break;
+    case FRAME_CLUSTER:
+        accept_upgrade(c, list);
         break;
     default: /* a node never sends these, or not twice */
         lost_cb(c, true);
@@ -226,9 +364,24 @@ static void gone_cb(void *data)
     client_transport_gone(data);
 }
 
+static void start_survey(struct assent_async *c)
+{
+    /* Its own cluster gets more time to respond before a client leaves it. */
+    const uint64_t limit_ms = (uint64_t)c->options.connect_timeout_ms * (c->survey.is_bound ? 2 : 1);
+    link_move(c, LINK_SURVEYING, client_now(c) + limit_ms);
+    if (!survey_start(c))
+        link_failed(c, errno == ENOMEM ? ASSENT_NOMEM : ASSENT_UNREACHABLE);
+}
+
 static void link_connect(struct assent_async *c)
 {
     struct link *l = &c->link;
+    if (c->options.ca_file != NULL || c->options.cert_file != NULL)
+        (void)options_read(c); /* certificates may have been exchanged */
+    if (l->needs_survey || (!c->survey.is_bound && c->endpoints_n > 1)) {
+        start_survey(c);
+        return;
+    }
     const char *address = l->leader[0] != '\0' ? l->leader : c->endpoints[l->cursor++ % c->endpoints_n];
     memmove(l->address, address, strlen(address) + 1);
     const struct transport_events events = {.data = c,
@@ -239,8 +392,6 @@ static void link_connect(struct assent_async *c)
                                             .drained = drained_cb,
                                             .gone = gone_cb};
     link_move(c, LINK_CONNECTING, client_now(c) + c->options.connect_timeout_ms);
-    if (c->options.ca_file != NULL || c->options.cert_file != NULL)
-        (void)options_read(c); /* certificates may have been exchanged */
     errno = 0;
     l->transport = transport_open(c->loop, l->address, c->tls, &events);
     if (l->transport == NULL) {
@@ -249,6 +400,19 @@ static void link_connect(struct assent_async *c)
     }
     c->transports++;
     transport_hold(l->transport, c->pending > 0);
+}
+
+void link_end_survey(struct assent_async *c)
+{
+    struct link *l = &c->link;
+    survey_stop(c);
+    if (!choose_cluster(c))
+        return;
+    while (!cluster_is_same(&c->survey.found[l->cursor % c->endpoints_n], &c->survey.own))
+        l->cursor++;
+    l->why = ASSENT_NO_LEADER;
+    link_connect(c);
+    client_wake(c); /* sets the timer */
 }
 
 void link_want(struct assent_async *c)
@@ -288,8 +452,13 @@ void link_timer(struct assent_async *c, uint64_t now_ms)
     struct link *l = &c->link;
     bool due = now_ms >= l->event_ms;
     switch (l->state) {
+    case LINK_SURVEYING:
+        if (due)
+            link_end_survey(c);
+        break;
     case LINK_CONNECTING:
     case LINK_GREETING:
+    case LINK_IDENTIFYING:
         if (due)
             link_failed(c, ASSENT_UNREACHABLE);
         break;

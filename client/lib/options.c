@@ -35,6 +35,7 @@ static const struct {
     {offsetof(struct assent_options, cert_file), "ASSENT_CERT_FILE"},
     {offsetof(struct assent_options, key_file), "ASSENT_KEY_FILE"},
     {offsetof(struct assent_options, token), "ASSENT_TOKEN"},
+    {offsetof(struct assent_options, cluster_identity), "ASSENT_CLUSTER_IDENTITY"},
 };
 #define TEXTS (sizeof texts / sizeof texts[0])
 static_assert(TEXTS == sizeof((struct assent_async *)0)->texts / sizeof(char *), "each text has a copy");
@@ -51,7 +52,7 @@ void assent_options_environment_sized(struct assent_options *options, size_t siz
         if (value == NULL || *value == '\0' || texts[i].offset + sizeof value > size)
             continue;
         /* The first is `ca_file`.  Where it is missing, the rest belongs to another cluster. */
-        if (i == 0 || options->ca_file != NULL)
+        if (i == 0 || options->ca_file != NULL || text_of(options, i) == &options->cluster_identity)
             *text_of(options, i) = value;
     }
 }
@@ -92,6 +93,10 @@ int options_check(struct assent_async *c, const struct assent_options *options)
         !good_numbers(options) || !good_credentials(options))
         return ASSENT_INVALID;
     c->options = *options;
+    if (options->cluster_identity != NULL && options->cluster_identity[0] == '\0')
+        c->options.cluster_identity = NULL;
+    if (c->options.cluster_identity != NULL && !cluster_is_valid_identity(c->options.cluster_identity))
+        return ASSENT_INVALID;
     c->endpoints_n = (uint32_t)n;
     (void)snprintf(c->name, sizeof c->name, "%s", name);
     c->options.endpoints = NULL; /* the caller's memory */
@@ -103,6 +108,10 @@ int options_check(struct assent_async *c, const struct assent_options *options)
         if (*text != NULL && (*text = c->texts[i] = strdup(*text)) == NULL)
             return ASSENT_NOMEM;
     }
+    c->survey.configured = c->options.cluster_identity;
+    c->survey.n = c->endpoints_n;
+    for (uint32_t i = 0; i < c->endpoints_n; i++)
+        c->survey.endpoints[i] = c->endpoints[i];
     return ASSENT_OK;
 }
 

@@ -262,6 +262,22 @@ int request_error(const struct assent_request *r)
     return rc;
 }
 
+bool request_find_xid(const struct assent_request *r, struct assent_bytes *xid)
+{
+    for (uint32_t i = 0; i < r->fields_n; i++) {
+        const struct request_field *f = &r->values[i];
+        if (r->fields[i].kind != FIELD_TEXT || strcmp(r->fields[i].name, "xid") != 0)
+            continue;
+        *xid = (struct assent_bytes){NULL, 0};
+        if (f->size > 0) { /* msgpack: fixstr, or str 8, 16 or 32 */
+            const size_t header = f->bytes[0] < 0xd9 ? 1 : 1 + ((size_t)1 << (f->bytes[0] - 0xd9));
+            *xid = (struct assent_bytes){f->bytes + header, f->size - header};
+        }
+        return true;
+    }
+    return false;
+}
+
 /* ---- encoding ---- */
 
 /* Positions up to the last field that is set: a node of an older version refuses those it does

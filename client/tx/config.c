@@ -59,6 +59,11 @@ static const char *take_line(struct tx_manager *m, char *line)
         bool good = copy(m->app, sizeof m->app, word(&rest)) && m->app[strspn(m->app, LETTERS)] == '\0';
         return good ? NULL : "a name has 1 to 16 of A-Z a-z 0-9 _ -";
     }
+    if (strcmp(key, "cluster-identity") == 0) {
+        bool good =
+            copy(m->cluster_identity, sizeof m->cluster_identity, rest) && cluster_is_valid_identity(rest);
+        return good ? NULL : "a cluster identity is 16 lowercase hexadecimal digits: see `assentctl status`";
+    }
     for (int i = 0; i < TX_FILES; i++)
         if (strcmp(key, files[i]) == 0)
             return copy(m->files[i], sizeof m->files[i], rest) ? NULL : "a path has 1 to 255 bytes";

@@ -112,6 +112,7 @@ static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
         options.token = given(token);
         options.endpoints = m->nodes;
         options.name = m->app;
+        options.cluster_identity = m->cluster_identity;
         int rc = assent_open(&m->client, &options);
         good = rc == ASSENT_OK;
         if (!good)

@@ -16,6 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "assent/client.h"
 #include "assent/xa.h"
 #include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
@@ -51,6 +52,7 @@ struct assent_xa {
     enum assent_xa_wait wait;
     uint32_t timeout_ms;
     uint64_t tag; /* 0: not asked for yet */
+    char cluster[ASSENT_CLUSTER_IDENTITY_BYTES + 1]; /* from which the tag is */
     char xid[40];
     char guard[ASSENT_GUARD_TABLE_MAX + 1];
     bool guard_required, told; /* told: the cluster knows the transaction */
@@ -123,14 +125,37 @@ const char *assent_xa_detail(const struct assent_xa *xa)
 
 /* ---- begin, join ---- */
 
+static int fetch_tag(struct assent_xa *xa, const char *resource)
+{
+    assent_cluster_identity(xa->client, xa->cluster);
+    const int rc = assent_xa_coordinator_tag(xa->client, resource, &xa->tag, xa->detail);
+    if (xa->cluster[0] == '\0')
+        assent_cluster_identity(xa->client, xa->cluster);
+    return rc;
+}
+
+/* If an emptied cluster has replaced the one that gave the tag, forget what that one has said. */
+static bool detect_replacement(struct assent_xa *xa)
+{
+    char cluster[sizeof xa->cluster];
+    assent_cluster_identity(xa->client, cluster);
+    const bool replaced = xa->cluster[0] != '\0' && strcmp(cluster, xa->cluster) != 0;
+    memcpy(xa->cluster, cluster, sizeof cluster);
+    for (uint32_t i = 0; replaced && i < ASSENT_XA_BRANCHES_MAX; i++)
+        xa->members[i].db.kept.checked[0] = '\0';
+    xa->tag = replaced ? 0 : xa->tag;
+    return replaced;
+}
+
 int assent_xa_begin(struct assent_xa *xa)
 {
     uint64_t random[2];
     xa->detail[0] = '\0';
     if (xa->status != IDLE)
         return refuse(xa, ASSENT_INVALID, "the transaction before it has not ended");
+    (void)detect_replacement(xa);
     if (xa->tag == 0) {
-        int rc = assent_xa_coordinator_tag(xa->client, NULL, &xa->tag, xa->detail);
+        int rc = fetch_tag(xa, NULL);
         if (rc != ASSENT_OK && rc != ASSENT_FORBIDDEN) /* then the first join asks */
             return rc;
         xa->detail[0] = '\0';
@@ -166,7 +191,7 @@ static int name_member(struct assent_xa *xa, struct member *m, const char *resou
     branch = branch != NULL ? branch : number;
     if (!resource_ok(resource))
         return refuse(xa, ASSENT_INVALID, "this cannot be the name of a resource");
-    int rc = xa->tag == 0 ? assent_xa_coordinator_tag(xa->client, resource, &xa->tag, xa->detail) : ASSENT_OK;
+    int rc = xa->tag == 0 ? fetch_tag(xa, resource) : ASSENT_OK;
     if (rc != ASSENT_OK)
         return rc;
     rc = assent_guard_call_init(&m->db.call, "xa", xa->xid, branch, "prepare");
@@ -472,6 +497,9 @@ static int two_phases(struct assent_xa *xa)
         rc = ready(xa, XA_ACT_PREPARE);
     if (rc == ASSENT_OK)
         rc = tell(xa);
+    if (rc == ASSENT_OK && detect_replacement(xa)) /* it would look for other prepared ids */
+        rc =
+            refuse(xa, ASSENT_FOREIGN, "another cluster has replaced the one in which the transaction began");
     if (rc == ASSENT_OK)
         rc = act(xa, AT_WORK, XA_ACT_PREPARE, PREPARED);
     return rc == ASSENT_OK ? decide(xa) : undo(xa, rc);

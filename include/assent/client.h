@@ -19,6 +19,8 @@
  *                           try may succeed.
  *   ASSENT_BUSY, NO_LEADER, UNREACHABLE, NOMEM and others marked ASSENT_RETRY_LATER
  *                           Nothing happened.
+ *   ASSENT_FOREIGN          Nothing happened: the endpoints belong to different clusters, or to another
+ *                           one than the call does.
  *   ASSENT_TIMEOUT          A query or a timestamp request got no answer in time.
  *   ASSENT_UNKNOWN_OUTCOME  Time or memory ran out while a command was in progress: it may or
  *                           may not have run.  If you named what you create (xid, event id), ask
@@ -118,6 +120,13 @@ struct assent_options {
     /* Whose transactions, freezes, topics and business types the calls mean (docs/reference/namespaces.md,
      * "Namespaces"): 1 to 47 bytes.  NULL or "" means the default namespace. */
     const char *ns;
+    /* The only cluster to use, as `assentctl status` shows it (docs/reference/cluster-identity.md).
+     * NULL or "", the default: the library learns it from the endpoints. */
+    const char *cluster_identity;
+    /* Called on the loop's thread when an endpoint belongs to another cluster, or the cluster was restored or
+     * replaced.  It must not call the library.  NULL, the default: the message goes to stderr. */
+    void (*warn)(void *data, const char *message);
+    void *warn_data;
 };
 
 /* Set every field to its default.  `endpoints` becomes NULL and has to be set. */
@@ -131,8 +140,8 @@ void assent_options_init_sized(struct assent_options *options, size_t size);
 #define assent_options_init(options) assent_options_init_sized(options, sizeof *(options))
 
 /* Set what is in the environment of ASSENT_CA_FILE, ASSENT_CERT_FILE, ASSENT_KEY_FILE and
- * ASSENT_TOKEN, the variables of assentctl; without the first, the others do nothing.  The
- * texts are the environment's. */
+ * ASSENT_TOKEN, the variables of assentctl; without the first, the others do nothing.  It also
+ * reads ASSENT_CLUSTER_IDENTITY.  The texts are the environment's. */
 void assent_options_environment_sized(struct assent_options *options, size_t size);
 #define assent_options_environment(options) assent_options_environment_sized(options, sizeof *(options))
 
@@ -156,6 +165,11 @@ int assent_open_sized(struct assent_client **client, const struct assent_options
  * ASSENT_UNKNOWN_OUTCOME.  No thread may begin a new call.  NULL is allowed and
  * does nothing. */
 void assent_close(struct assent_client *client);
+
+/* Copy the identity of the cluster that gave the client its latest response.  It is empty before the first
+ * one, and until all nodes run version 0.4 or later.  The function does not wait. */
+#define ASSENT_CLUSTER_IDENTITY_BYTES 16
+void assent_cluster_identity(struct assent_client *client, char identity[ASSENT_CLUSTER_IDENTITY_BYTES + 1]);
 
 /* ---- requests, replies and values: the generic call ---- */
 

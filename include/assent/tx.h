@@ -22,6 +22,9 @@
  *     resource  ledger   /opt/vendor/lib/libxa.so:vendor_xa  DB=ledger,USER=shop
  *
  *   nodes     the cluster's native addresses, as in assent/client.h
+ *   cluster-identity
+ *             optional: the only cluster to use, as `assentctl status` shows it.  Without it, a
+ *             process that starts at an emptied cluster rolls back what the earlier one had committed
  *   name      of the application: 1 to 16 of A-Z a-z 0-9 _ -.  All processes that work with the same
  *             resource managers have the same name, and no other application has it
  *   resource  a name, which program has its switch, and the rest of the line as its open string.

@@ -413,6 +413,7 @@ static void bad_configurations_are_named(void **state)
         {"nodes a:1\nname a/b", "line 2: a name has 1 to 16"},
         {"name seventeen-letters", "line 1: a name has 1 to 16"},
         {"\n\nnode a:1", "line 3: expected nodes, name or resource"},
+        {"cluster-identity production", "line 1: a cluster identity is 16"},
         {"resource", "line 1: a resource needs a name"},
         {"resource x", "line 1: a resource needs its kind"},
         {"resource x oracle DB=x", "line 1: the kind of a resource is"},

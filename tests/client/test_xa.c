@@ -415,6 +415,20 @@ static void a_rollback_of_the_cluster_is_followed(void **state)
     assert_free();
 }
 
+static void a_transaction_does_not_move_to_an_emptied_cluster(void **state)
+{
+    (void)state;
+    cluster.identity = "1111111111111111";
+    move_money();
+    cluster.identity = "2222222222222222";
+    assert_int_equal(assent_xa_commit(xa), ASSENT_FOREIGN);
+    assert_int_equal(cluster.asked, 0);
+    assert_free();
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_balances(990, 1010);
+}
+
 static void leader_is_faster(const char *xid)
 {
     char sql[256];
@@ -736,6 +750,7 @@ int main(int argc, char **argv)
         CLAIM(what_the_cluster_could_not_finish_is_never_prepared),
         CLAIM(without_an_answer_the_cluster_is_asked_again),
         CLAIM(a_rollback_of_the_cluster_is_followed),
+        CLAIM(a_transaction_does_not_move_to_an_emptied_cluster),
         CLAIM(a_branch_that_the_leader_has_committed_is_no_error),
         CLAIM(who_waits_for_the_decision_leaves_postgresql_to_the_leader),
         CLAIM(a_session_that_dies_in_prepare_rolls_everything_back),

@@ -4,10 +4,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "assent/error.h"
+#include "assent/client.h"
 #include "client/xa/coordinator.h"
 
 struct xa_cluster cluster;
+
+void assent_cluster_identity(struct assent_client *client, char identity[ASSENT_CLUSTER_IDENTITY_BYTES + 1])
+{
+    (void)client;
+    snprintf(identity, ASSENT_CLUSTER_IDENTITY_BYTES + 1, "%s",
+             cluster.identity != NULL ? cluster.identity : "");
+}
 
 int assent_xa_coordinator_tag(struct assent_client *client, const char *resource, uint64_t *tag,
                               char detail[XA_DETAIL_BYTES])

@@ -16,6 +16,7 @@ struct xa_cluster {
     int begin;                          /* code of the next begins */
     int commits[4];                     /* codes of the next commits, in order; ASSENT_OK behind them */
     void (*at_commit)(const char *xid); /* runs before a commit is answered; may be NULL */
+    const char *identity;               /* NULL: the cluster has none */
     /* what was seen */
     int begins, asked, rollbacks, applied_asks, finished;
     bool own; /* the last commit said that the library finishes the branches */

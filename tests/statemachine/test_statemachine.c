@@ -12,6 +12,7 @@
 
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
+#include "statemachine/lineage.h"
 #include "statemachine/samples.h"
 
 /* ---- one machine ---- */
@@ -223,6 +224,28 @@ static void names_never_come_back(void **state)
         }
     }
     assert_true(sm_named(h->sm, 6, 2) && !sm_named(h->sm, 6, 3) && !sm_named(h->sm, 5, 2));
+}
+
+/* The upgrade of this state would have made the draw 10 the identity, so its restores must do so too. */
+static void a_backup_from_before_the_upgrade_restores_the_identity(void **state)
+{
+    struct sm_harness *h = *state;
+    assert_int_equal(sm_load_lineage(h->sm, 5, 1).status, SM_LINEAGE_PENDING);
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, "{'level':14,'draw':10,'cluster':5,'incarnation':1}"),
+                     ASSENT_OK);
+    assert_int_equal(sm_load_lineage(h->sm, 5, 1).status, SM_LINEAGE_NONE);
+    for (unsigned cluster = 6; cluster < 8; cluster++) {
+        char args[96];
+        assert_int_equal(sm_load_lineage(h->sm, cluster, 2).status, SM_LINEAGE_PENDING);
+        snprintf(args, sizeof args, "{'level':15,'draw':%u,'cluster':%u,'incarnation':2}", 20 + cluster,
+                 cluster);
+        assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, args), ASSENT_OK);
+        sm_reincarnate(h);
+        const struct sm_lineage lineage = sm_load_lineage(h->sm, cluster, 2);
+        assert_int_equal(lineage.status, SM_LINEAGE_KNOWN);
+        assert_int_equal(lineage.identity, 10);
+        assert_int_equal(lineage.generation, 20 + cluster);
+    }
 }
 
 static void a_pin_holds_while_commands_go_on(void **state)
@@ -716,6 +739,7 @@ int main(void)
         TEST(images_are_compressed_from_their_level_on),
         TEST(the_feature_level_only_rises),
         TEST(names_never_come_back),
+        TEST(a_backup_from_before_the_upgrade_restores_the_identity),
         TEST(the_largest_arguments_break_nothing),
         cmocka_unit_test(replicas_agree_however_the_log_is_cut),
     };

@@ -345,6 +345,26 @@ static void a_newer_client_is_met_at_our_version(void **state)
     disconnect(&n);
 }
 
+static void a_connection_for_another_cluster_is_refused(void **state)
+{
+    (void)state;
+    struct native n;
+    struct cluster_identity own;
+    connect_native(&n, 0);
+    frame_write_cluster(&n.w, 2, &(struct cluster_identity){"0123456789abcdef", ""});
+    put_command(&n, 3, COMMAND_LAMPORT_TICK, "foreign");
+    flush(&n);
+    assert_true(next(&n) && n.kind == FRAME_CLUSTER && frame_read_cluster(n.list, &own));
+    assert_true(next(&n) && n.kind == FRAME_FAILED);
+    assert_int_equal(codec_as_uint(codec_at(n.list, 2)), ASSENT_FOREIGN);
+    frame_write_cluster(&n.w, 4, &own);
+    put_command(&n, 5, COMMAND_LAMPORT_TICK, "foreign");
+    flush(&n);
+    assert_true(next(&n) && next(&n) && n.kind == FRAME_RESULT);
+    assert_int_equal(codec_as_uint(codec_get(codec_at(codec_at(n.list, 4), 1), "value")), 1);
+    disconnect(&n);
+}
+
 static void connections_are_limited(void **state)
 {
     (void)state;
@@ -577,6 +597,7 @@ int main(void)
         cmocka_unit_test(what_is_no_frame_ends_the_connection),
         cmocka_unit_test(other_versions_are_refused),
         cmocka_unit_test(a_newer_client_is_met_at_our_version),
+        cmocka_unit_test(a_connection_for_another_cluster_is_refused),
         cmocka_unit_test(connections_are_limited),
         cmocka_unit_test(answers_to_a_gone_client_are_dropped),
         cmocka_unit_test(a_lost_command_is_an_unknown_outcome),
