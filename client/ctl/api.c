@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
 #include "common/codec/text.h"
 #include "common/curl_pem.h"
@@ -94,7 +95,7 @@ static void judge(long status, const char *text, size_t size, struct answer *a)
 }
 
 /* Why there was no answer.  Whoever forgets the authority sees this first. */
-static const char *reason(CURLcode rc)
+const char *api_describe_failure(CURLcode rc)
 {
     return rc == CURLE_PEER_FAILED_VERIFICATION ? "the certificate does not match the host name, or is not "
                                                   "signed by a CA in --ca-file or ASSENT_CA_FILE"
@@ -110,7 +111,7 @@ bool api_judge(CURL *curl, CURLcode rc, const char *text, size_t size, struct an
         judge(status, text, size, a);
     else
         say(a, request > 0 ? EXIT_UNKNOWN : EXIT_UNREACHABLE, request > 0 ? "UNKNOWN_OUTCOME" : "UNREACHABLE",
-            reason(rc));
+            api_describe_failure(rc));
     return rc != CURLE_OK && request > 0;
 }
 
@@ -157,6 +158,7 @@ static void attempt(const struct ctl *ctl, CURL *curl, const char *endpoint, con
         (void)snprintf(ns, sizeof ns, "X-Assent-Namespace: %s", t->ns);
         headers = curl_slist_append(headers, ns);
     }
+    headers = cluster_add_headers(headers);
     curl_easy_reset(curl);
     api_aim(ctl, curl, endpoint, t->path);
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, t->method);
@@ -170,6 +172,12 @@ static void attempt(const struct ctl *ctl, CURL *curl, const char *endpoint, con
     CURLcode rc = curl_easy_perform(curl);
     *sent = api_judge(curl, rc, reply.bytes, reply.size, a);
     a->text = reply.bytes;
+    const struct cluster_identity *own = cluster_get_own();
+    if (a->code == EXIT_DONE && own != NULL && own->identity[0] != '\0' && !cluster_is_own_response(curl)) {
+        api_close(a); /* an old node ignores the identity in a request */
+        say(a, strcmp(t->method, "GET") == 0 ? EXIT_UNREACHABLE : EXIT_UNKNOWN, "FOREIGN",
+            "a node of another cluster has responded");
+    }
     struct curl_header *place;
     bool placed = curl_easy_header(curl, "X-Assent-Index", 0, CURLH_HEADER, -1, &place) == CURLHE_OK;
     a->index = placed ? strtoull(place->value, NULL, 10) : 0;
@@ -217,6 +225,16 @@ static bool probe_endpoint(const struct ctl *ctl, CURL *curl, const char *endpoi
     return strcmp(a->error, "UNREACHABLE") != 0;
 }
 
+/* May a request go to this endpoint?  If not, `a` says why. */
+static bool admit_endpoint(const struct ctl *ctl, CURL *curl, uint32_t index, int64_t timeout_ms,
+                           struct answer *a)
+{
+    if (cluster_get_own() != NULL && !probe_endpoint(ctl, curl, ctl->endpoints[index], timeout_ms, a))
+        return false;
+    return cluster_is_own_response(curl) ||
+           (cluster_survey_endpoints(ctl, timeout_ms, false, a) && cluster_has_endpoint(ctl, index, a));
+}
+
 void api_call(const struct ctl *ctl, const char *method, const char *path, const char *body, bool once,
               struct answer *out)
 {
@@ -232,6 +250,7 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
     struct answer busy = {.code = EXIT_DONE}; /* what the last node said that answers and cannot help */
     *out = (struct answer){.code = EXIT_UNREACHABLE};
     bool unknown = false;
+    struct cluster_identity ran_in = {"", ""};
     for (uint32_t i = 0; curl != NULL; i++) {
         int64_t left = until - ctl_now_ms();
         if (left <= 0)
@@ -239,11 +258,21 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
         bool sent;
         const uint32_t chosen = (first + i) % ctl->endpoints_n;
         const int64_t probe_ms = MIN(left, (int64_t)PROBE_MS * (1 + i / ctl->endpoints_n));
-        if (ctl->endpoints_n == 1 || probe_endpoint(ctl, curl, ctl->endpoints[chosen], probe_ms, out)) {
+        const bool is_known = ctl->endpoints_n == 1 && i == 0 && cluster_get_own() != NULL;
+        if (is_known || admit_endpoint(ctl, curl, chosen, probe_ms, out)) {
+            if (unknown && ran_in.identity[0] != '\0' && !cluster_is_same(&ran_in, cluster_get_own())) {
+                say(out, EXIT_UNKNOWN, "UNKNOWN_OUTCOME", "the cluster was restored since the first attempt");
+                break;
+            }
+            ran_in = *cluster_get_own();
             t.timeout_ms = (uint32_t)MAX(until - ctl_now_ms(), 1);
             attempt(ctl, curl, ctl->endpoints[chosen], &t, out, &sent);
+            if (out->code == EXIT_REFUSED && strcmp(out->error, "FOREIGN") == 0 &&
+                !cluster_is_own_response(curl))
+                out->code = EXIT_UNREACHABLE;
         }
-        bool again = out->code == EXIT_UNREACHABLE || (out->code == EXIT_UNKNOWN && !once);
+        const bool foreign = strcmp(out->error, "FOREIGN") == 0;
+        bool again = out->code == EXIT_UNREACHABLE || (out->code == EXIT_UNKNOWN && !once && !foreign);
         unknown |= out->code == EXIT_UNKNOWN && !get;
         if (!again) {
             first = chosen;
@@ -270,7 +299,7 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
         (void)snprintf(why, sizeof why, "%s", out->message);
         api_nobody(ctl, why, out);
     }
-    if (out->code == EXIT_UNREACHABLE && unknown)
+    if ((out->code == EXIT_UNREACHABLE || strcmp(out->error, "FOREIGN") == 0) && unknown)
         out->code = EXIT_UNKNOWN; /* an earlier try may have been carried out */
 }
 

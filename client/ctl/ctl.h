@@ -33,6 +33,7 @@ struct ctl {
     const char *ca_file, *cert_file, *key_file;
     bool unverified;   /* any certificate of a node is accepted; only without a token */
     const char *token; /* who calls; NULL: nobody says */
+    const char *cluster_identity; /* the only cluster to use; NULL: that of the endpoints */
 };
 
 /* ---- api.c ---- */
@@ -70,6 +71,8 @@ void api_get(const struct ctl *ctl, const char *endpoint, const char *path, uint
 /* What came of a transfer: fills code, error, message and, borrowing `text`, what is to be
  * shown.  True: the request was sent and nobody knows what became of it. */
 bool api_judge(CURL *curl, CURLcode rc, const char *text, size_t size, struct answer *a);
+/* Why a transfer got no response. */
+const char *api_describe_failure(CURLcode rc);
 void api_close(struct answer *a);
 /* Append `text` to `out` with everything but unreserved characters as %XX.  False: it does not
  * fit. */

@@ -11,8 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/ctl/cluster.h"
+
 #define LINE_BYTES_MAX (1u << 20) /* an event is far smaller */
 #define SILENCE_S      45L        /* a node says something every 15 s unless it is configured otherwise */
+#define SURVEY_MS      1000       /* in the first round over the nodes; each round adds as much */
 #define PAUSE_MS       200        /* after a round in which no node answered */
 
 /* An event is complete.  After an end another node is asked; what has a type of no word is not for us. */
@@ -107,7 +110,7 @@ static void ask(struct follow *f, struct answer *a)
         headers = curl_slist_append(headers, last);
     if (f->ctl->ns[0] != '\0')
         headers = curl_slist_append(headers, ns);
-    f->connected = false;
+    headers = cluster_add_headers(headers);
     f->size = 0;
     curl_easy_reset(f->curl);
     api_aim(f->ctl, f->curl, f->node, f->path);
@@ -134,9 +137,20 @@ static enum exit_code follow_nodes(struct follow *f)
     struct answer a = {.code = EXIT_DONE};
     char why[sizeof a.message] = "";
     int64_t until = ctl_now_ms() + f->ctl->timeout_ms;
-    for (uint32_t i = 0; ctl_now_ms() < until; i++) {
-        f->node = f->ctl->endpoints[i % f->ctl->endpoints_n];
-        ask(f, &a);
+    for (uint32_t i = 0, failures = 0; ctl_now_ms() < until; i++) {
+        const int64_t survey_ms = (int64_t)SURVEY_MS * (1 + failures / f->ctl->endpoints_n);
+        f->connected = false;
+        if (cluster_survey_endpoints(f->ctl, survey_ms, true, &a)) {
+            while (!cluster_has_endpoint(f->ctl, i % f->ctl->endpoints_n, &a))
+                i++;
+            f->node = f->ctl->endpoints[i % f->ctl->endpoints_n];
+            ask(f, &a);
+            if (strcmp(a.error, "FOREIGN") == 0) /* it has changed since the survey */
+                a.code = EXIT_UNREACHABLE;
+        } else {
+            f->stopped = !f->turn(f->data);
+        }
+        failures = f->connected ? 0 : failures + 1;
         if (f->stopped) {
             api_close(&a);
             return EXIT_DONE;
@@ -148,7 +162,7 @@ static enum exit_code follow_nodes(struct follow *f)
         else
             (void)snprintf(why, sizeof why, "%s", a.message);
         api_close(&a);
-        if ((i + 1) % f->ctl->endpoints_n == 0)
+        if (failures > 0 || (i + 1) % f->ctl->endpoints_n == 0)
             ctl_pause(PAUSE_MS);
     }
     api_nobody(f->ctl, why, &a);

@@ -193,6 +193,8 @@ static void put_all(const struct all *all)
                  "  --cert-file FILE   client certificate for mutual TLS (ASSENT_CERT_FILE)\n"
                  "  --key-file FILE    its private key (ASSENT_KEY_FILE)\n"
                  "  --token-file FILE  access token (ASSENT_TOKEN, or the one stored by 'login')\n"
+                 "  --cluster-identity ID\n"
+                 "                     the only cluster to use (ASSENT_CLUSTER_IDENTITY)\n"
                  "  --namespace NAME   namespace to work in (ASSENT_NAMESPACE)\n"
                  "  --timeout SECONDS  how long to retry (default 10)\n"
                  "  --json             print results as JSON\n\n"

@@ -8,6 +8,7 @@
 #include "client/ctl/ctl.h"
 #include "client/ctl/dtm_import.h"
 #include "client/ctl/participant/participant.h"
+#include "common/cluster_identity.h"
 #include "common/value.h"
 #include "common/version.h"
 
@@ -149,6 +150,7 @@ int main(int argc, char **argv)
 {
     struct ctl ctl = {.timeout_ms = 10000,
                       .ns = variable("ASSENT_NAMESPACE"),
+                      .cluster_identity = variable("ASSENT_CLUSTER_IDENTITY"),
                       .ca_file = variable("ASSENT_CA_FILE"),
                       .cert_file = variable("ASSENT_CERT_FILE"),
                       .key_file = variable("ASSENT_KEY_FILE")};
@@ -167,6 +169,8 @@ int main(int argc, char **argv)
             return EXIT_DONE;
         } else if ((value = ctl_option(argc, argv, &at, "--endpoints")) != NULL) {
             endpoints = value;
+        } else if ((value = ctl_option(argc, argv, &at, "--cluster-identity")) != NULL) {
+            ctl.cluster_identity = value;
         } else if ((value = ctl_option(argc, argv, &at, "--namespace")) != NULL) {
             ctl.ns = value;
         } else if ((value = ctl_option(argc, argv, &at, "--ca-file")) != NULL) {
@@ -190,6 +194,9 @@ int main(int argc, char **argv)
                    ? EXIT_DONE
                    : usage_error("a namespace has at most %d bytes in one line", NAMESPACE_BYTES_MAX);
     }
+    if (code == EXIT_DONE && ctl.cluster_identity != NULL && !cluster_is_valid_identity(ctl.cluster_identity))
+        code = usage_error("a cluster identity is %d lowercase hexadecimal digits, not '%s'", CLUSTER_DIGITS,
+                           ctl.cluster_identity);
     if (code == EXIT_DONE)
         code = set_endpoints(&ctl, endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT);
     if (code == EXIT_DONE)

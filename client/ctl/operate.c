@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
 #include "client/ctl/local/process.h"
 
@@ -112,6 +113,8 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, bool any, json_t 
         return false;
     }
     api_aim(ctl, curl, endpoint, path);
+    struct curl_slist *headers = cluster_add_headers(NULL);
+    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt(curl, CURLOPT_FAILONERROR, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, 2000L);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L); /* as long as it goes on, however large it is */
@@ -120,13 +123,17 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, bool any, json_t 
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, d);
     CURLcode rc = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &d->status);
+    const bool foreign = rc == CURLE_OK && !cluster_is_own_response(curl);
     curl_easy_cleanup(curl);
-    if (any && rc == CURLE_OK)
+    curl_slist_free_all(headers);
+    if (any && rc == CURLE_OK && !foreign)
         adopt_cover(d, about);
     const uint64_t size = (uint64_t)json_integer_value(json_object_get(about, "size"));
     const char *crc = json_string_value(json_object_get(about, "crc"));
     if (d->error != 0) {
         (void)snprintf(why, why_size, "the file cannot be written: %s", strerror(d->error));
+    } else if (foreign) {
+        (void)snprintf(why, why_size, "%s belongs to another cluster", endpoint);
     } else if (rc != CURLE_OK) {
         (void)snprintf(why, why_size, "%s: %s", endpoint,
                        d->status == 404 ? "it has no such snapshot (any more)" : curl_easy_strerror(rc));
@@ -416,6 +423,11 @@ static enum exit_code replace(const struct ctl *ctl, struct replacement *r)
     for (; ctl_now_ms() < until; ctl_pause(PAUSE_MS)) {
         struct answer view, a = {.code = EXIT_DONE};
         status_view(ctl, &view);
+        if (strcmp(view.error, "FOREIGN") == 0) {
+            const enum exit_code refused = show_failure(ctl, &view);
+            api_close(&view);
+            return refused;
+        }
         if (view.code != EXIT_DONE || json_integer_value(json_object_get(view.data, "leaderId")) == 0) {
             (void)snprintf(why, sizeof why, "no leader is known");
             api_close(&view);

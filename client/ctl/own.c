@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
 #include "common/value.h"
 
@@ -53,6 +54,9 @@ enum exit_code ready_main(const struct ctl *ctl, int argc, char **argv)
     const bool probe = live || (argc == 1 && strcmp(argv[0], "--probe") == 0);
     if (argc > 0 && !probe)
         return usage_error("'ready' takes only --probe or --live; --endpoints names the nodes");
+    struct answer disagreement = {.code = EXIT_DONE};
+    if (!probe && !cluster_check_endpoints(ctl, &disagreement))
+        return show_failure(ctl, &disagreement);
     for (uint32_t i = 0; i < ctl->endpoints_n; i++) {
         struct answer a;
         if (probe)
@@ -181,6 +185,9 @@ enum exit_code step_down_main(const struct ctl *ctl, int argc, char **argv)
         return usage_error("'member step-down' takes only --wait-for-majority, and one node in --endpoints");
     if (wait != NULL && (!value_parse_number(wait, "s", &seconds) || seconds > 86400))
         return usage_error("--wait-for-majority takes 0 to 86400 seconds, not '%s'", wait);
+    struct answer foreign = {.code = EXIT_DONE};
+    if (!cluster_check_endpoints(ctl, &foreign))
+        return show_failure(ctl, &foreign);
     if (wait != NULL && !wait_for_majority(ctl, seconds)) {
         show_error("stopping %s would leave the cluster without a majority", ctl->endpoints[0]);
         return EXIT_REFUSED;

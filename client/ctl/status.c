@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
 
 #define PATH   "/api/v1/cluster"
@@ -52,6 +53,9 @@ void status_view(const struct ctl *ctl, struct answer *best)
 {
     uint32_t timeout_ms = ctl->timeout_ms < ASK_MS ? ctl->timeout_ms : ASK_MS;
     char why[sizeof best->message] = "";
+    *best = (struct answer){.code = EXIT_UNREACHABLE};
+    if (!cluster_check_endpoints(ctl, best))
+        return;
     *best = (struct answer){.code = EXIT_UNREACHABLE};
     for (uint32_t i = 0; i < ctl->endpoints_n && !leads(best); i++) {
         struct answer a;
@@ -163,10 +167,12 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
         char level[48] = ""; /* a node of the first release does not say it */
         if (number(a.data, "featureLevel") > 0)
             (void)snprintf(level, sizeof level, "  feature level %lld", number(a.data, "featureLevel"));
+        const char *identity = json_string_value(json_object_get(a.data, "clusterIdentity"));
         if (head)
-            show_line("cluster %s  term %lld  index %lld  leader %lld  (as node %lld sees it)%s",
+            show_line("cluster %s  term %lld  index %lld  leader %lld  (as node %lld sees it)%s%s%s",
                       json_string_value(json_object_get(a.data, "clusterId")), number(a.data, "term"),
-                      number(a.data, "index"), leader, number(a.data, "nodeId"), level);
+                      number(a.data, "index"), leader, number(a.data, "nodeId"), level,
+                      identity != NULL ? "  identity " : "", identity != NULL ? identity : "");
         show_value(json_object_get(a.data, "nodes"), columns);
     }
     size_t i;
