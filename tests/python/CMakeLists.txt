@@ -2,10 +2,12 @@
 add_test(NAME python_environment COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/environment.sh ${CMAKE_BINARY_DIR})
 set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS python FIXTURES_SETUP python)
 
-add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} --ignore test_stacks.py)
+add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} --ignore test_stacks.py
+    --ignore test_interruptions.py)
 set_tests_properties(python_library PROPERTIES TIMEOUT 900 COST 130 LABELS python FIXTURES_REQUIRED python)
 
-add_test(NAME python_stacks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} test_stacks.py)
+add_test(NAME python_stacks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} test_stacks.py
+    test_interruptions.py)
 set_tests_properties(python_stacks PROPERTIES TIMEOUT 1200 COST 100 LABELS "python;integration" FIXTURES_REQUIRED python)
 
 # The tutorial's pip installs the pinned versions, from the packages that python_environment has kept.

@@ -4,13 +4,15 @@
       '--------'---------------'-----------------'---------- rollback ----'
 
 A branch of XA or AT is *fenced*: until `verify()`, the server refuses a commit by the application.
+An exception that interrupts one of our statements closes the connection, whose state is then unknown.
 No driver is imported before one of its connections is seen.
 """
 
 import contextlib
+import functools
 import re
 import secrets
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, ClassVar
 
 from ._blocking import is_blocking, resolve, shield
@@ -22,6 +24,7 @@ GUARD_TABLE = "assent_branch"
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
 ER_SP_DOES_NOT_EXIST = 1305
+ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
@@ -32,12 +35,34 @@ WRITE_HEAD = re.compile(
 )
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
+NO_ROLLBACK = "rollback() was refused inside the block, so the transaction cannot commit: raise an exception instead"
+# Their exceptions report the end of a statement.  Any other may have left it half sent, or its response unread.
+REPORTING_PACKAGES = {"assent", "asyncpg", "django", "MySQLdb", "psycopg", "psycopg2", "pymysql", "sqlalchemy", "sqlite3"}
 
 
 def check_table_name(table: str) -> str:
     if not re.fullmatch(r"([A-Za-z_]\w*\.)?[A-Za-z_]\w*", table, re.ASCII):
         raise ValueError(f"{table!r} is not the name of a table: write NAME or SCHEMA.NAME")
     return table
+
+
+def is_interruption(error: BaseException) -> bool:
+    """A cancellation, a timeout, or the exception of a signal handler."""
+    return not any(package in REPORTING_PACKAGES for package, _ in list_classes(error))
+
+
+class DiscardOnInterruption:
+    """A context around statements."""
+
+    def __init__(self, database: "Database") -> None:
+        self._database = database
+
+    async def __aenter__(self) -> None:
+        pass
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if error is not None and is_interruption(error):
+            await self._database.discard()
 
 
 class Database:
@@ -63,10 +88,30 @@ class Database:
         self.is_prepared = False
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
+        self.is_rollback_only = False
+        self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         """Run a statement with `?` for each value, and return its first row."""
+        async with DiscardOnInterruption(self):
+            return await self._execute(sql, *values)
+
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         raise NotImplementedError
+
+    def _replace_method(self, name: str, replacement: Callable[..., Any]) -> None:
+        """Until `_restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
+        if hasattr(self.connection, name) and hasattr(self.connection, "__dict__"):
+            attributes = vars(self.connection)
+            self._replaced.append((name, attributes.get(name)))
+            attributes[name] = functools.partial(replacement, getattr(self.connection, name))
+
+    def _restore_methods(self) -> None:
+        while self._replaced:
+            name, method = self._replaced.pop()
+            del vars(self.connection)[name]  # mysqlclient refuses to delete an attribute
+            if method is not None:
+                vars(self.connection)[name] = method
 
     async def has_transaction(self) -> bool:
         """By the server's account."""
@@ -96,14 +141,27 @@ class Database:
     async def _close(self) -> None:
         await resolve(self.connection.close())
 
+    async def discard(self) -> None:
+        """Close the connection at once: the application may catch the exception and use it again."""
+        self._is_busy = True
+        with shield(), contextlib.suppress(Exception):
+            await self._close()
+
+    def _record_rollback(self, roll_back: Callable[[], object]) -> object:
+        self.is_rollback_only = True
+        return roll_back()
+
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         """With `prepared_id`, begin an XA branch."""
         self.is_fenced, self.prepared_id = is_fenced, prepared_id
         self.is_begun = True
         self._is_busy = True
-        # If the transaction ends early, the application's next statements must not commit by themselves.
-        self._had_autocommit = await self._set_autocommit(False)
-        await self._start()
+        async with DiscardOnInterruption(self):
+            # If the transaction ends early, the application's next statements must not commit by themselves.
+            self._had_autocommit = await self._set_autocommit(False)
+            await self._start()
+        if is_fenced:
+            self._replace_method("rollback", self._record_rollback)
 
     async def mark(self) -> None:
         """Call it before the application's work in a branch."""
@@ -115,6 +173,8 @@ class Database:
         After an error that the application caught, PostgreSQL reports success for a commit or prepare that
         rolls back.  The mark does not survive that, nor MySQL's rollback after a deadlock.
         """
+        if self.is_rollback_only:
+            raise Error("CONFLICT", NO_ROLLBACK)
         try:
             await self.execute(self.UNMARK)
         except Exception as error:
@@ -123,6 +183,10 @@ class Database:
             raise Error("CONFLICT", ENDED) from error
 
     async def prepare(self) -> None:
+        async with DiscardOnInterruption(self):
+            await self._prepare()
+
+    async def _prepare(self) -> None:
         raise NotImplementedError
 
     async def enter_at(self, prepared_id: str) -> None:
@@ -132,7 +196,8 @@ class Database:
         """Fail if a rollback would not undo the branch, unless the server's commit does that."""
 
     async def commit(self) -> None:
-        await self._end("commit")
+        async with DiscardOnInterruption(self):
+            await self._end("commit")
         self._is_busy = self.is_prepared = False
 
     async def rollback(self) -> None:
@@ -140,11 +205,13 @@ class Database:
         if self._is_busy or self.is_prepared:
             self._is_busy = True
             with shield(), contextlib.suppress(Exception):
-                await self._end("rollback")
+                async with DiscardOnInterruption(self):
+                    await self._end("rollback")
                 self._is_busy = self.is_prepared = False
 
     async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
         """Call `reset` and restore the connection, or close it and return False.  Never raises an Exception."""
+        self._restore_methods()
         try:
             with shield(), contextlib.suppress(Exception):
                 if not self._is_busy and not self.is_closed():
@@ -157,8 +224,7 @@ class Database:
         finally:
             is_usable = not self._is_busy and not self.is_closed()
             if not is_usable:
-                with shield(), contextlib.suppress(Exception):
-                    await self._close()
+                await self.discard()
         return is_usable
 
     async def create_guard_table(self, table: str) -> None:
@@ -202,7 +268,7 @@ class Psycopg(PostgreSql):
     # Follows a statement that ends the transaction, if the driver insists on ending one itself.
     REOPEN: ClassVar[str] = ""
 
-    async def execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         import psycopg
 
         # Independent of the connection's cursor and row factories; a pooler may not have prepared statements.
@@ -235,11 +301,15 @@ class Psycopg(PostgreSql):
         if self.is_fenced:  # psycopg now refuses commit() and rollback(); otherwise the first statement begins
             await resolve(self.connection.tpc_begin(self.prepared_id or "assent"))
 
-    async def prepare(self) -> None:
+    async def _forget_branch(self) -> None:
+        """Roll back, and end the driver's record of a fenced transaction."""
+        await resolve(self.connection.tpc_rollback())
+
+    async def _prepare(self) -> None:
         # A failed tpc_prepare(), for example by a serialization failure, would leave the connection unusable.
         await self.execute(f"prepare transaction '{self.prepared_id}'{self.REOPEN}")
         self.is_prepared = True
-        await resolve(self.connection.tpc_rollback())  # of nothing
+        await self._forget_branch()
         self._is_busy = False
 
     async def _end(self, verb: str) -> None:
@@ -248,7 +318,7 @@ class Psycopg(PostgreSql):
         elif self.is_fenced:
             if verb == "commit":
                 await self.execute(f"commit{self.REOPEN}")
-            await resolve(self.connection.tpc_rollback())
+            await self._forget_branch()
         else:
             await resolve(getattr(self.connection, verb)())
 
@@ -257,8 +327,9 @@ class Psycopg2(Psycopg):
     """It sends BEGIN by its own record of the transaction, which a COMMIT or ROLLBACK in SQL does not change."""
 
     REOPEN = "; begin"
+    _read_only: bool | None = None  # the application's setting
 
-    async def execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         import psycopg2.extensions
 
         with self.connection.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
@@ -272,12 +343,24 @@ class Psycopg2(Psycopg):
         self.connection.rollback()  # resets that record; the server has no transaction
         return await super()._set_autocommit(on)
 
+    async def _start(self) -> None:
+        # After tpc_begin(), a refused rollback() would go unnoticed, since this class takes no attributes.  Instead
+        # it rolls back, and the transactions that follow it cannot write.
+        if self.is_fenced:
+            self._read_only, self.connection.readonly = self.connection.readonly, True
+            if not self._read_only:
+                await self.execute("set transaction read write")
+
+    async def _forget_branch(self) -> None:
+        self.connection.rollback()
+        self.connection.readonly = self._read_only
+
 
 class Asyncpg(PostgreSql):
     # With start(), commit() and rollback().  A transaction() of the application within it is a savepoint.
     transaction: Any = None
 
-    async def execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         if not values:
             await self.connection.execute(sql)
             return None
@@ -303,7 +386,7 @@ class Asyncpg(PostgreSql):
         self.transaction = self.transaction or self.connection.transaction()
         await self.transaction.start()
 
-    async def prepare(self) -> None:
+    async def _prepare(self) -> None:
         await self.execute(f"prepare transaction '{self.prepared_id}'; begin")
         self.is_prepared = True
         await self._end_transaction("rollback")  # of nothing
@@ -338,9 +421,8 @@ class MySql(Database):
     KINDS = ("mariadb", "mysql")
     _xid = ""
     _writes: set[str] | None = None  # the matches of WRITE_HEAD in an AT branch
-    _own_query: object = None  # what an instrumentation had put in the place of the connection's method
 
-    async def execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
         literals = (f"_utf8mb4 X'{value.encode().hex()}'" if isinstance(value, str) else int(value) for value in values)
         cursor = await resolve(self.connection.cursor())
@@ -381,8 +463,32 @@ class MySql(Database):
         elif self.is_fenced:  # in an XA transaction, the server refuses every statement that would commit
             self._xid = f"'local-{secrets.token_hex(16)}'"
         await self.execute(f"xa start {self._xid}" if self._xid else "begin")
+        if self._xid:
+            self._replace_method("query", self._send_async if self.is_async else self._send)
 
-    async def prepare(self) -> None:
+    def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+        """All three drivers send every statement with `query()`."""
+        with self._observe_statement(sql):
+            return query(sql, *args, **options)
+
+    async def _send_async(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+        with self._observe_statement(sql):
+            return await query(sql, *args, **options)
+
+    @contextlib.contextmanager
+    def _observe_statement(self, sql: str | bytes) -> Iterator[None]:
+        start = sql[:4096]
+        text = start if isinstance(start, str) else start.decode(errors="replace")
+        if self._writes is not None and (head := WRITE_HEAD.match(text)):
+            self._writes.add(head[1])
+        try:
+            yield
+        except Exception as error:
+            # The server refuses COMMIT, ROLLBACK and DDL with the same error.
+            self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,) and "rollback" in text.lower()
+            raise
+
+    async def _prepare(self) -> None:
         await self.execute(f"xa end {self._xid}")
         await self.execute(f"xa prepare {self._xid}")
         self.is_prepared = True  # and still busy: while this session lives, MariaDB lets no other finish the branch
@@ -404,41 +510,16 @@ class MySql(Database):
             if error.args[:1] == (ER_SP_DOES_NOT_EXIST,):
                 raise Error("INVALID", NOT_ENROLLED) from error
             raise
-        self._watch_statements()
-
-    def _watch_statements(self) -> None:
-        """The server cannot tell which tables a transaction has written.  All three drivers send with `query()`."""
-        writes: set[str] = set()
-        send = self.connection.query
-
-        def query(sql: str | bytes, *args: Any, **options: Any) -> Any:
-            start = sql[:4096]
-            if head := WRITE_HEAD.match(start if isinstance(start, str) else start.decode(errors="replace")):
-                writes.add(head[1])
-            return send(sql, *args, **options)
-
-        self._writes, self._own_query = writes, vars(self.connection).get("query")
-        self.connection.query = query
-
-    def _stop_watching(self) -> set[str]:
-        writes, self._writes = self._writes, None
-        if writes is not None:
-            del vars(self.connection)["query"]  # mysqlclient refuses to delete an attribute
-            if self._own_query is not None:
-                self.connection.query = self._own_query
-        return writes or set()
+        self._writes = set()
 
     async def check_at(self) -> None:
+        writes, self._writes = self._writes, None
         try:
-            await self.execute("call assent_at_check(?)", "\n;".join(sorted(self._stop_watching())))
+            await self.execute("call assent_at_check(?)", "\n;".join(sorted(writes or ())))
         except Exception as error:
             # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
             if error.args[:1] not in ((ER_SP_DOES_NOT_EXIST,), (ER_PROCACCESS_DENIED_ERROR,)):
                 raise
-
-    async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
-        self._stop_watching()
-        return await super().release(reset)
 
     async def create_guard_table(self, table: str) -> None:
         # Binary and without padding: "A" and "a", "x" and "x " are different ids.
@@ -458,7 +539,7 @@ class Sqlite(Database):
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
     NOW = "current_timestamp"
 
-    async def execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _execute(self, sql: str, *values: str | int) -> Row | None:
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.row_factory = None
             return next(iter(cursor.execute(sql, values).fetchall()), None)

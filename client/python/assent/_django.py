@@ -7,7 +7,7 @@ from django.conf import settings
 from django.db import connections, transaction
 
 from ._blocking import is_blocking
-from ._database import ENDED, wrap_connection
+from ._database import ENDED, DiscardOnInterruption, wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
 
@@ -36,7 +36,8 @@ class DjangoLocal(Local):
         if is_fenced and self._is_in_test:
             raise ValueError("a branch of XA or AT cannot be part of a TestCase's transaction: use TransactionTestCase")
         atomic = transaction.atomic(self.handle.alias)
-        atomic.__enter__()
+        async with DiscardOnInterruption(self.database):
+            atomic.__enter__()
         self._atomic = atomic
         if is_fenced:
             await super().begin(is_fenced, prepared_id)
@@ -67,7 +68,8 @@ class DjangoLocal(Local):
         if self.database.is_fenced:
             await super().commit()
         else:
-            self._exit_atomic(commits=True)
+            async with DiscardOnInterruption(self.database):
+                self._exit_atomic(commits=True)
 
     async def release(self) -> None:
         if not await self.database.release():
@@ -75,7 +77,8 @@ class DjangoLocal(Local):
                 self.handle.close()
         if self._atomic is not None:
             with contextlib.suppress(Exception):  # Django has then closed the connection, and failed to open another
-                self._exit_atomic(commits=False)
+                async with DiscardOnInterruption(self.database):
+                    self._exit_atomic(commits=False)
 
     async def conclude(self, is_committed: bool) -> None:
         for _, hook, is_robust in self._hooks if is_committed else ():

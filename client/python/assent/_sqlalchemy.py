@@ -135,7 +135,7 @@ class ConnectionLocal(Local):
 
     async def release(self) -> None:
         self._listeners.close()
-        if not self.database.is_begun:
+        if not self.database.is_begun and not self.database.is_closed():
             return
         is_usable = False
         try:

@@ -1,0 +1,151 @@
+"""An exception at every point where a block waits for a database or the cluster, on every stack.
+
+With asyncio the task is cancelled at its n-th suspension.  Otherwise the n-th statement of the library is followed by the
+exception of a signal handler.  The connection must then be closed or clean, and the rows must match the outcome.
+"""
+import asyncio
+import contextlib
+import secrets
+import types
+
+import pytest
+import stacks
+from processes import until
+from stacks import enter, resolve
+from test_guard import make_request
+
+import assent
+from assent import _database
+
+POINTS_MAX = 300
+
+
+class Alarm(Exception):
+    """As Celery's SoftTimeLimitExceeded, it is no BaseException."""
+
+
+class Interrupter:
+    def __init__(self, point, is_async):
+        self.left, self.is_async = point, is_async
+
+    def is_due(self):
+        self.left -= 1
+        return self.left == -1
+
+    @types.coroutine
+    def cancel_at_suspension(self, coroutine):
+        step, value = coroutine.send, None
+        while True:
+            try:
+                waited = step(value)
+            except StopIteration:
+                return
+            if waited is not None and self.is_due():  # a bare yield waits for no server
+                asyncio.current_task().cancel()
+            try:
+                step, value = coroutine.send, (yield waited)
+            except BaseException as error:
+                step, value = coroutine.throw, error
+
+    async def run(self, coroutine, monkeypatch):
+        """Returns whether the point was reached."""
+        def follow_with_alarm(original):
+            async def patched(*arguments):
+                result = await original(*arguments)
+                if self.is_due():
+                    raise Alarm
+                return result
+            return patched
+
+        async def run_cancellably():
+            await self.cancel_at_suspension(coroutine)
+
+        with monkeypatch.context() as patch, contextlib.suppress(Alarm, asyncio.CancelledError):
+            if self.is_async:
+                await asyncio.create_task(run_cancellably())
+            else:
+                for kind in _database.Psycopg, _database.Psycopg2, _database.MySql, _database.Sqlite:
+                    for name in {"_execute", "_start", "_end"} & set(vars(kind)):
+                        patch.setattr(kind, name, follow_with_alarm(vars(kind)[name]))
+                await coroutine
+        return self.left < 0
+
+
+async def reopen_if_closed(layer):
+    """As a pool does.  A framework replaces its connection by itself."""
+    if type(layer) is stacks.Driver and _database.wrap_connection(layer.handle).is_closed():
+        await layer.close()
+        await layer.open()
+    elif isinstance(layer, stacks.Connection):
+        await layer.end("rollback")
+
+
+async def commit_without_assent(layer, account):
+    sql = f"insert into account values ('{account}', 0)"
+    if layer.driver == "asyncpg" and type(layer) is stacks.Driver:
+        async with layer.handle.transaction():
+            await layer.execute(sql)
+    else:
+        await layer.execute(sql)
+        await layer.end("commit")
+    assert layer.server.run(f"select 1 from account where id = '{account}'"), "a later commit is lost"
+
+
+ROWS = [(stack, mode) for stack in stacks.list_stacks() for mode in ("guard", "XA", "AT")
+        if stack.server != "mysql" and (mode == "guard" or stack.server != "sqlite")
+        and (mode != "AT" or stack.layer is stacks.Driver)]
+
+
+@pytest.mark.parametrize("stack, mode", ROWS, ids=str)
+def test_an_interruption_leaves_no_transaction_behind(request, assent_node, assent_client, resources, stack, mode, monkeypatch):
+    server, is_async = request.getfixturevalue(stack.server), stacks.is_async(stack.driver)
+    guard, accounts = (assent.AsyncGuard if is_async else assent.Guard)(key=None), []
+
+    async def credit(layer, client, account):
+        if mode == "guard":
+            async with enter(guard.enter(layer.handle, make_request("action", account, "5"))) as call:
+                if call.first:
+                    await layer.add(account, 25)
+        else:
+            async with enter(client.transaction(mode, xid=account, wait=0)) as tx:
+                await resolve(tx.join(stack.server, layer.handle))
+                await layer.add(account, 25)
+
+    async def test(layer):
+        options = {"namespace": assent_client._transport.namespace, "timeout": 90}
+        async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, **options)) as client:
+            for point in range(POINTS_MAX):
+                accounts.append(account := secrets.token_hex(8))
+                await commit_without_assent(layer, account)
+                try:
+                    if not await Interrupter(point, is_async).run(credit(layer, client, account), monkeypatch):
+                        return
+                except Exception as error:  # the library may report the loss of the connection instead
+                    assert not isinstance(error, AssertionError | AttributeError | TypeError | ValueError)
+                await reopen_if_closed(layer)
+                if mode == "guard":  # the coordinator repeats the call
+                    await credit(layer, client, account)
+                else:
+                    with contextlib.suppress(assent.Error):  # as its timeout would
+                        assent_client.request("POST", "transaction/rollback", {"xid": account})
+        raise AssertionError("the block has no last point")
+
+    def read_expected_balance(account):
+        if mode == "guard":
+            return 25
+        try:
+            state = assent_client.state(account, wait=120)
+        except assent.Error as error:
+            assert error.code == "TXN_NOT_FOUND"
+            return 0
+        if state.status == "ACTIVE":  # its begin has arrived after the rollback
+            return 0
+        assert not state.outcome
+        return {"COMMITTED": 25, "ROLLED_BACK": 0}[state.status]
+
+    stack.run(server, test)
+    expected = {account: read_expected_balance(account) for account in accounts}
+    stored = dict(server.run("select id, balance from account"))
+    assert len(accounts) > 3 and {account: stored[account] for account in accounts} == expected
+    assert mode == "guard" or set(expected.values()) == {0, 25}
+    until(lambda: mode == "guard" or not server.list_prepared(), "no branch is prepared")
