@@ -18,7 +18,8 @@ import importlib.metadata, pathlib, assent
 def test_it(assent_client):
     folder = pathlib.Path(assent.__file__).parent
     assert folder.parent.name == "installed" and (folder / "py.typed").exists()
-    assert importlib.metadata.version("assent-client") == "VERSION"
+    assert importlib.metadata.version("assent-client") == assent.__version__ == "VERSION"
+    assert "tx.join" in importlib.metadata.metadata("assent-client")["Description"]
     assert assent_client.saga([assent.Step("")], wait=60).status == "COMMITTED"
 """
 

@@ -14,6 +14,7 @@ import django.urls
 import fastapi
 import httpx
 import pytest
+import requests
 import servers
 import sqlalchemy
 import stacks
@@ -28,10 +29,13 @@ from test_frameworks import serve_asgi, serve_wsgi
 import assent
 import assent.fastapi
 import assent.httpx
-from assent import _joined, _propagation
+import assent.requests
+from assent import _lock_waits, _propagation
 
 KEY = "k" * 32
 HEADER = "Assent-Transaction"
+REQUIRED = ["/required/**"]
+WRITING_QUERY = "with created as (insert into account values ('outside', 0) returning 1) select * from created"
 KINDS = ["fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql", "django-wsgi", "django-asgi"]
 
 
@@ -58,7 +62,7 @@ class Service:
         app = fastapi.FastAPI()
         client = assent.AsyncClient(self.nodes, namespace="shop") if driver == "asyncpg" else self.client
         app.add_middleware(assent.fastapi.JoinMiddleware, engines={self.server.name: self.engine}, client=client,
-                           key=["o" * 32, KEY])
+                           key=["o" * 32, KEY], required=REQUIRED)
 
         def open_session():
             with orm.Session(self.engine) as session, session.begin():  # commits after the handler's response
@@ -74,7 +78,19 @@ class Service:
                 await session.commit()
                 return await resolve(self.run_hook(session))
 
-        app.post("/credit")(credit_async if driver == "asyncpg" else credit)
+        async def credit_in_loop(id: str, amount: int):
+            with orm.Session(self.engine) as session:
+                session.get(Account, id).balance += amount
+                session.commit()
+
+        for path in "/credit", "/required/credit":
+            app.post(path)(credit_async if driver == "asyncpg" else credit)
+
+        @app.post("/add")
+        def add_without_reading(id: str, session=fastapi.Depends(open_session)):
+            session.execute(sqlalchemy.update(Account).filter_by(id=id).values(balance=Account.balance + 1))
+
+        app.post("/in-loop")(credit_in_loop)
         with serve_asgi(app) as url:
             yield url
 
@@ -92,8 +108,10 @@ class Service:
                 settings = {"ENGINE": f"django.db.backends.{backend}", "HOST": "127.0.0.1", "PORT": server.port,
                             "USER": server.user, "NAME": server.database, "ATOMIC_REQUESTS": alias == "joined"}
                 patch.setitem(connections.settings, alias, connections.configure_settings({"default": settings})["default"])
-            for name, value in {"ROOT_URLCONF": (django.urls.path("credit", credit),), "ASSENT_CLIENT": self.client,
+            routes = (django.urls.re_path("^(?:required/)?credit$", credit),)
+            for name, value in {"ROOT_URLCONF": routes, "ASSENT_CLIENT": self.client,
                                 "MIDDLEWARE": ["assent.django.JoinMiddleware"], "ASSENT_PROPAGATION_KEY": KEY,
+                                "ASSENT_REQUIRED": REQUIRED,
                                 "ASSENT_DATABASES": {self.server.name: "joined"}}.items():
                 patch.setattr(django.conf.settings, name, value, raising=False)
             with (serve_asgi(django.core.asgi.get_asgi_application(), root_path="/bank") if interface == "asgi" else
@@ -140,8 +158,8 @@ class Caller:
             servers.execute(self.connection, f"update account set balance = balance - 25 where id = '{self.account}'")
             yield self.tx
 
-    def credit(self, amount=25, http=None, **options):
-        return (http or self.http).post("/credit", params={"id": self.account, "amount": amount, "note": "é +/%"}, **options)
+    def credit(self, amount=25, http=None, path="/credit", **options):
+        return (http or self.http).post(path, params={"id": self.account, "amount": amount, "note": "é +/%"}, **options)
 
     def repeat(self, request=None):
         with httpx.Client(trust_env=False, verify=False, timeout=90) as plain:
@@ -150,8 +168,9 @@ class Caller:
     def read_balances(self):
         return self.service.other.balance(self.account), self.service.server.balance(self.account)
 
-    def check_rollback(self, credited=100):
-        assert self.client.state(self.tx.xid, wait=90).status == "ROLLED_BACK"
+    def check_rollback(self, credited=100, outcome=""):
+        state = self.client.state(self.tx.xid, wait=90)
+        assert (state.status, state.outcome) == ("ROLLED_BACK", outcome)
         until(lambda: not self.service.server.list_prepared(), "the service has no prepared branch")
         assert self.read_balances() == (100, credited)
 
@@ -227,6 +246,21 @@ def test_a_caller_in_another_namespace_cannot_join_a_namesake(caller, client, as
     assert caller.service.calls == 0
 
 
+@for_services("fastapi-asyncpg", "django-wsgi")
+def test_a_caller_of_another_cluster_is_refused_before_the_begin(caller, service, client):
+    def send_identity(request):
+        assert request.headers.pop("Assent-Cluster") == client.cluster_identity()
+        request.headers.update(replacement)
+
+    caller.http.event_hooks["request"], replacement = [send_identity], {"Assent-Cluster": "0123456789abcdef"}
+    caller.check_refusal("409: .*FOREIGN: the caller uses the cluster 0123456789abcdef")
+    assert (service.calls, client.request("GET", f"transaction/status/{caller.tx.xid}")["nestedCount"]) == (0, 0)
+    replacement = {}  # as from a caller before 0.4
+    with caller.debit():
+        caller.credit()
+    assert caller.read_balances() == (75, 125)
+
+
 @for_services("fastapi-psycopg")
 def test_a_lost_response_rolls_back_and_is_not_retried(caller, service):
     proxy = servers.Proxy(service.url)
@@ -275,11 +309,11 @@ def test_a_service_that_does_not_join_is_reported_through_the_chain(caller, serv
         with pytest.raises(assent.OutcomeUnknown, match="has not joined"), caller.debit():
             with pytest.raises(assent.OutcomeUnknown):
                 plain.post("/")
-        caller.check_rollback()
+        caller.check_rollback(outcome="HEURISTIC")
         service.then = lambda _: plain.post("/")
         with pytest.raises(assent.OutcomeUnknown, match="may have been committed"), caller.debit():
             caller.credit()
-        caller.check_rollback()
+        caller.check_rollback(outcome="HEURISTIC")
 
 
 def test_other_hosts_get_no_header(client):
@@ -312,11 +346,11 @@ def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
 
     for service.then, message in [
             (lambda _: run_statement(elsewhere, "insert into account values ('outside', 0)"), "would commit outside"),
-            (lambda _: run_statement(service.engine, "select 1"), "would commit outside"),
+            (lambda _: run_statement(service.engine, WRITING_QUERY), "would commit outside"),
             (use_second_session, "two sessions"),
             (lambda session: sqlalchemy.event.listen(session, "after_commit", print), "after_commit")]:
         caller.check_refusal(message)
-    assert not service.other.run("select 1 from account where id = 'outside'")
+    assert not any(server.run("select 1 from account where id = 'outside'") for server in (service.server, service.other))
     elsewhere.dispose()
 
 
@@ -326,11 +360,15 @@ def test_a_session_keeps_its_commits_and_rollbacks(caller, service):
         (await session.get(Account, caller.account)).balance += 1
         await session.flush()
         await session.rollback()
-        forgotten = AsyncSession(service.engine)
-        (await forgotten.get(Account, caller.account)).balance += 2
-        await forgotten.flush()
+        left_open.append(forgotten := AsyncSession(service.engine))
+        (await forgotten.get(Account, caller.account)).balance += amount
+        if flushes:
+            await forgotten.flush()
 
-    service.then = go_on
+    service.then, left_open = go_on, []
+    for amount, flushes in (2, True), (2, False):  # an outer middleware may be about to commit it
+        caller.check_refusal("a session has uncommitted changes")
+    amount = 0
     with caller.debit():
         caller.credit()
     assert caller.read_balances() == (75, 125)
@@ -408,7 +446,96 @@ def test_settings_are_checked(monkeypatch, client):
         assent.fastapi.JoinMiddleware(None, engines=engines, client=client, key=KEY)
 
 
-def test_writes_are_told_from_reads():
-    writes = ["/* a */ -- b\n INSERT into t values (1)", "with a as (select 1) update t set x = 1", "delete\nfrom t"]
-    reads = ["select update_time from t for update", "with a as (select 1) select * from a for update skip locked", "savepoint s"]
-    assert [_joined.is_write(sql) for sql in writes + reads] == [True] * 3 + [False] * 3
+@for_services(*KINDS)
+def test_a_required_path_refuses_a_request_without_a_transaction(caller, service):
+    refused = caller.credit(path="/required/credit")
+    assert (refused.status_code, service.calls) == (400, 0) and "requires a transaction" in refused.headers["Assent-Refusal"]
+    with caller.debit():
+        caller.credit(path="/required/credit")
+    assert caller.read_balances() == (75, 125)
+
+
+@pytest.mark.parametrize("pattern, matching, others", [
+    ("/credit", ["/credit", "/credit/", "//credit", "/bank/credit"], ["/credits", "/credit/1", "/a/credit", "/"]),
+    ("/a/*/credit/", ["/a/é 1/credit"], ["/a/credit", "/a/1/2/credit"]),
+    ("/a/*.json", ["/a/.json", "/a/b.json"], ["/a/bxjson", "/a/b/c.json"]),
+    ("/a/**", ["/a", "/a/", "/a/b/c\n"], ["/ab"]), ("/**/z", ["/z", "/a/b/z"], ["/az"]), ("/", ["/"], ["/a"])])
+def test_patterns_of_required_paths(pattern, matching, others):
+    required = _propagation.RequiredPaths([pattern])
+    assert [path for path in matching + others if required.match(path, "/bank")] == matching
+    for wrong in pattern, [pattern[1:]], [None]:
+        with pytest.raises(ValueError, match="must be a list"):
+            _propagation.RequiredPaths(wrong)
+
+
+@for_services("django-wsgi")
+def test_a_session_of_requests(caller, service):
+    with requests.Session() as http:
+        http.trust_env = False
+        assent.requests.intercept(http, service.url, key=KEY)
+        with caller.debit():
+            caller.credit(http=http, path=f"{service.url}/required/credit")
+        assert caller.read_balances() == (75, 125)
+        service.then = lambda _: django.http.HttpResponseRedirect("/credit")
+        with pytest.raises(assent.Error, match="responded with 302"), caller.debit():
+            caller.credit(http=http, path=f"{service.url}/credit")
+    assert (caller.read_balances(), service.calls) == ((75, 125), 2)
+
+
+@for_services(*KINDS)
+def test_a_second_request_for_a_row_fails_with_the_cause(caller):
+    with pytest.raises(assent.Error, match="lock at .* an earlier request of the same transaction"):
+        with caller.debit(timeout_ms=600_000):
+            assert [caller.credit().status_code for _ in range(2)] == [200, 500]
+    caller.check_rollback()
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_second_request_may_wait_for_another_transaction(caller, service, client, monkeypatch):
+    polls, original = threading.Semaphore(0), _lock_waits.LockWatch._end_wait
+    monkeypatch.setattr(_lock_waits.LockWatch, "_end_wait", lambda *arguments: (original(*arguments), polls.release()))
+    other, is_held = Caller(client, service), threading.Event()
+
+    def hold_row():
+        with other.http, contextlib.closing(other.connection), other.debit():
+            other.credit()
+            is_held.set()
+            assert all(polls.acquire(timeout=120) for _ in range(3))
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        holder = pool.submit(hold_row)
+        assert is_held.wait(120)
+        with caller.debit():
+            caller.credit()
+            caller.http.post("/add", params={"id": other.account})
+        holder.result()
+    assert (caller.read_balances(), other.read_balances()) == ((75, 125), (75, 126))
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_lock_wait_ends_at_the_deadline_and_does_not_stop_the_event_loop(caller, service):
+    with contextlib.closing(service.server.connect()) as holder:
+        servers.execute(holder, f"update account set balance = 0 where id = '{caller.account}'")
+        with pytest.raises(assent.Error, match="stops the entire service"), caller.debit(timeout_ms=600_000):
+            caller.credit(path="/in-loop")
+        with pytest.raises(assent.Error), caller.debit(timeout_ms=1000):
+            assert caller.credit().status_code in (409, 500)  # the first: a busy machine has begun it too late
+    caller.check_rollback()
+
+
+@for_services("fastapi-psycopg")
+def test_a_thread_without_the_requests_context_causes_a_warning(caller, service, caplog):
+    def create_account():
+        with service.engine.begin() as connection:
+            connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0))
+
+    def create_deliberately():
+        with assent.outside():
+            create_account()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for work, warnings in (create_deliberately, 0), (create_account, 1), (create_account, 1):
+            service.then = lambda _: pool.submit(work).result()
+            with caller.debit():
+                caller.credit()
+            assert sum("a thread without a request" in message for message in caplog.messages) == warnings

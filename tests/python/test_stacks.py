@@ -29,13 +29,15 @@ SCENARIOS = {
     "sql_commit": ("sql commit", "raise"),
     "rollback": ("rollback", ""),
     "sql_rollback": ("sql rollback", ""),
+    "caught_rollback": ("", "caught rollback"),
+    "caught_sql_rollback": ("", "caught sql rollback"),
     "rollback_commit": ("rollback", "commit"),
     "failing_commit": ("", "spoil"),
     "timeout": ("", "timeout"),
     "kill": ("", "kill"),
 }
 # The application ends the transaction itself.  Where that cannot be prevented, the outcome must be flagged.
-MEDDLING = ("commit", "sql_commit", "rollback", "sql_rollback", "rollback_commit")
+MEDDLING = ("commit", "sql_commit", "rollback", "sql_rollback", "caught_rollback", "caught_sql_rollback", "rollback_commit")
 
 
 class Case:
@@ -51,7 +53,10 @@ class Case:
         async def act(action):
             if action == "raise":
                 raise KeyError
-            if action in ("commit", "rollback"):
+            if action.startswith("caught "):
+                with contextlib.suppress(Exception):
+                    await act(action.removeprefix("caught "))
+            elif action in ("commit", "rollback"):
                 await layer.end(action)
             elif action.startswith("sql "):
                 await layer.execute(action[4:])
@@ -150,8 +155,9 @@ def test_guard(case, stack, scenario, monkeypatch):
             except assent.Error as error:
                 assert error.code == "CORRUPT" and scenario in MEDDLING and case.read() == left
                 # There the second part fails, but could have committed by itself.
-                assert left > 0 or (stack.layer, stack.driver, scenario) == (Django, "psycopg2", "sql_rollback")
-                assert stack.layer not in (Session, Django) or scenario.startswith("sql_")
+                could_have = (stack.layer, stack.driver, scenario) == (Django, "psycopg2", "sql_rollback")
+                assert left > 0 or could_have or scenario.startswith("caught_")  # these end without a transaction
+                assert stack.layer not in (Session, Django) or "sql_" in scenario
                 with pytest.raises(assent.Error, match="before its work had finished"):
                     compensate()
                 return
@@ -219,7 +225,8 @@ def test_transaction(request, assent_node, admin, postgresql, case, stack, mode,
         except assent.OutcomeUnknown as unknown:
             assert "ended the local transaction" in str(unknown) and stack.server == "postgresql"
             has_only_sql = (stack.layer, stack.driver) == (stacks.Driver, "asyncpg")
-            assert scenario.startswith("sql_") or (scenario in MEDDLING and has_only_sql)
+            is_ambiguous = (stack.layer, stack.driver, scenario) == (stacks.Driver, "psycopg2", "caught_rollback")
+            assert "sql_" in scenario or (scenario in MEDDLING and has_only_sql) or is_ambiguous
             reported = "FLAGGED"
         except Exception as error:
             assert not isinstance(error, AssertionError | AttributeError | TypeError | ValueError)
@@ -238,7 +245,8 @@ def test_transaction(request, assent_node, admin, postgresql, case, stack, mode,
     else:
         reported = stack.run(case.server, test)
         assert case.has_worked or scenario == "timeout"  # which a busy machine may reach before the join
-    assert admin.state(xid, wait=120).status == expected and not admin.state(xid).outcome
+    state = admin.state(xid, wait=120)
+    assert (state.status, state.outcome) == (expected, "HEURISTIC" if reported == "FLAGGED" else "")
     assert reported in (expected, "FLAGGED")
     if expected == "COMMITTED":
         assert (postgresql.balance(payer), case.read()) == (0, 25)

@@ -103,6 +103,21 @@ def test_a_caught_deadlock_rolls_back_everything(client, bank, mode):
     bank.check_connections_are_free()
 
 
+@pytest.mark.parametrize("side", [0, 1])
+def test_a_lock_wait_ends_at_the_deadline(client, bank, side):
+    server, connection = bank.servers[side], bank.connections[side]
+    setting = ("show lock_timeout", "select @@innodb_lock_wait_timeout, @@lock_wait_timeout")[side]
+    before = server.run(setting)
+    with contextlib.closing(server.connect()) as holder:
+        execute(holder, bank.sql(1))
+        with pytest.raises((psycopg.errors.LockNotAvailable, pymysql.OperationalError, assent.Error)):
+            with client.transaction(timeout_ms=1000) as tx:
+                tx.join(server.name, connection)
+                assert execute(connection, setting) != before
+                execute(connection, bank.sql(1))
+    assert execute(connection, setting) == before
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

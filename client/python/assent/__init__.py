@@ -5,8 +5,11 @@ from ._client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._guard import AsyncGuard, Guard
 from ._outbox import AsyncOutbox, Outbox
+from ._scope import outside
 from ._state import State
 from ._transaction import AsyncTransaction, Transaction
+
+__version__ = "0.4.0"
 
 __all__ = [
     "AlreadyCommitted",
@@ -27,4 +30,5 @@ __all__ = [
     "Step",
     "Transaction",
     "VectorStamp",
+    "outside",
 ]

@@ -1,6 +1,6 @@
 """The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
 
-from collections.abc import Coroutine, Mapping
+from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
@@ -13,12 +13,16 @@ from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
 from ._errors import Refused
 from ._joined import JoinedRequest, Stack
-from ._propagation import TRANSACTION_HEADER, Key, read_keys
-from ._transaction import current
+from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from ._scope import Scope as RequestScope
+from ._scope import current
 
 
 class JoinMiddleware:
-    """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged."""
+    """Runs a request in the transaction of the service that has sent it.
+
+    The response to any other request waits for the end of the blocks that are still open.
+    """
 
     def __init__(
         self,
@@ -27,11 +31,14 @@ class JoinMiddleware:
         engines: Mapping[str, Any],
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
+        required: Sequence[str] = (),
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
+        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
         """
+        self._required = RequiredPaths(required)
         self._app = app
         self._keys = read_keys(key)
         self._engines = dict(engines)
@@ -44,10 +51,38 @@ class JoinMiddleware:
             )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or TRANSACTION_HEADER not in (headers := Headers(scope=scope)):
+        if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
+        previous, headers = current.get(), Headers(scope=scope)
         prefix = scope.get("app_root_path", scope.get("root_path", ""))
+        current.set(request_scope := RequestScope())
+        try:
+            if TRANSACTION_HEADER in headers:
+                await self._serve_joined(scope, receive, send, headers, prefix)
+            elif self._required.match(scope["path"], scope.get("root_path", "")):
+                refusal = RequiredPaths.REFUSAL
+                await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
+            else:
+                await self._serve_alone(scope, receive, send, request_scope)
+        finally:
+            current.set(previous)
+
+    async def _serve_alone(self, scope: Scope, receive: Receive, send: Send, request_scope: RequestScope) -> None:
+        """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
+        delayed: list[Message] = []
+
+        async def send_after_blocks(message: Message) -> None:
+            is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
+            delayed.append(message)
+            while delayed and not is_delayed:
+                await send(delayed.pop(0))
+
+        await self._app(scope, receive, send_after_blocks)
+        for message in delayed:
+            await send(message)
+
+    async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, headers: Headers, prefix: str) -> None:
         request = Request(scope["method"], read_asgi_target(scope), headers, prefix=prefix)
         joined = JoinedRequest(self._client, self._keys, request)
         messages: list[Message] = []
@@ -61,10 +96,9 @@ class JoinMiddleware:
                 MutableHeaders(scope=message).update(joined.headers)
             await send(message)
 
-        previous = current.get()
         try:
             await self._run(joined.begin(self._join))
-            current.set(joined.tx)  # another thread may have begun it
+            current.set(joined.scope)  # another thread may have begun it
             try:
                 await self._app(scope, receive, keep)
             except BaseException as error:
@@ -80,8 +114,6 @@ class JoinMiddleware:
                 raise
             await PlainTextResponse(str(refusal), refusal.status)(scope, receive, respond)
             return
-        finally:
-            current.set(previous)
         for message in messages:
             await respond(message)
 

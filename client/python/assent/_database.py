@@ -10,6 +10,7 @@ No driver is imported before one of its connections is seen.
 
 import contextlib
 import functools
+import math
 import re
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
@@ -28,16 +29,27 @@ ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-# The part of a statement that names what it writes.  It ends before any value.
+# The part of a statement that names what it writes.  It ends before any value, unless it begins with WITH.
 WRITE_HEAD = re.compile(
-    r"(?:\s|/\*.*?\*/)*((?:insert|replace|update|delete|load|call)\b(?:(?!\s(?:select|values|where)\s)[^='\"(])*)",
+    r"(?:\s|/\*.*?\*/|(?:--|#)[^\n]*\n)*+(with\b.*|"
+    r"(?:insert|replace|update|delete|load|call|prepare|execute)\b(?:(?!\s(?:select|values|where)\s)[^='\"(])*)",
     re.IGNORECASE | re.DOTALL,
 )
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = "rollback() was refused inside the block, so the transaction cannot commit: raise an exception instead"
 # Their exceptions report the end of a statement.  Any other may have left it half sent, or its response unread.
-REPORTING_PACKAGES = {"assent", "asyncpg", "django", "MySQLdb", "psycopg", "psycopg2", "pymysql", "sqlalchemy", "sqlite3"}
+REPORTING_PACKAGES = {
+    "assent",
+    "asyncpg",
+    "django",
+    "MySQLdb",
+    "psycopg",
+    "psycopg2",
+    "pymysql",
+    "sqlalchemy",
+    "sqlite3",
+}
 
 
 def check_table_name(table: str) -> str:
@@ -75,8 +87,7 @@ class Database:
     )
     FOR_UPDATE: ClassVar[str] = " for update"
     NOW: ClassVar[str]
-    MARK: ClassVar[str] = "savepoint assent_work"
-    UNMARK: ClassVar[str] = "release savepoint assent_work"
+    UNMARK: ClassVar[str]
     KINDS: ClassVar[tuple[str, ...]] = ()  # of the resources at which it can be a branch
 
     def __init__(self, connection: Any, is_async: bool) -> None:
@@ -163,9 +174,28 @@ class Database:
         if is_fenced:
             self._replace_method("rollback", self._record_rollback)
 
-    async def mark(self) -> None:
-        """Call it before the application's work in a branch."""
-        await self.execute(self.MARK)
+    async def mark(self, wait_ms: int | None) -> None:
+        """Call it before the application's work in a branch.  No wait for a lock then takes longer than `wait_ms`."""
+        raise NotImplementedError
+
+    async def begin_discarding(self) -> None:
+        """What the application writes until `end_discarding()` is not committed."""
+        await self.execute("savepoint assent_repeat")
+        self._replace_method("commit", lambda _: resolve(None) if self.is_async else None)
+
+    async def end_discarding(self) -> bool:
+        """False: the application has ended the transaction, and a new one is open."""
+        self._restore_methods()
+        try:
+            await self.execute("rollback to savepoint assent_repeat")
+            return True
+        except Exception:
+            if self.is_closed():
+                raise
+        with contextlib.suppress(Exception):  # SQLite refuses it without a transaction
+            await self.execute("rollback")
+        await self.execute("begin")
+        return False
 
     async def verify(self) -> None:
         """Fail if the transaction has failed or ended since `mark()`.
@@ -218,14 +248,17 @@ class Database:
                     self._is_busy = True
                     if reset is not None:
                         await reset()
-                    if self._had_autocommit:
-                        await self._set_autocommit(True)
+                    await self._restore_session()
                     self._is_busy = False
         finally:
             is_usable = not self._is_busy and not self.is_closed()
             if not is_usable:
                 await self.discard()
         return is_usable
+
+    async def _restore_session(self) -> None:
+        if self._had_autocommit:
+            await self._set_autocommit(True)
 
     async def create_guard_table(self, table: str) -> None:
         await self.execute(f"create table if not exists {table} {self.CREATE}")
@@ -245,6 +278,14 @@ class PostgreSql(Database):
     # A commit runs the query of a held cursor, and fails with it.
     MARK = f"declare assent_fence cursor with hold for select pg_catalog.current_setting('{NO_COMMIT}')"
     UNMARK = "close assent_fence"
+    # A shorter limit of the application stays.
+    LIMIT_WAIT = (
+        "select pg_catalog.set_config('lock_timeout', '{0}', true) "
+        "where pg_catalog.current_setting('lock_timeout')::interval not between '1 ms' and '{0} ms'"
+    )
+
+    async def mark(self, wait_ms: int | None) -> None:
+        await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
 
     async def enter_at(self, prepared_id: str) -> None:
         try:
@@ -419,6 +460,14 @@ class MySql(Database):
     )
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
+    UNMARK = "release savepoint assent_work"
+    LIMIT_WAIT = (
+        "set @assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout, "
+        "innodb_lock_wait_timeout = least(@@innodb_lock_wait_timeout, {0}), "
+        "lock_wait_timeout = least(@@lock_wait_timeout, {0})"
+    )
+    RESTORE_WAIT = "set innodb_lock_wait_timeout = @assent_row_wait, lock_wait_timeout = @assent_table_wait"
+    _has_wait_limit = False
     _xid = ""
     _writes: set[str] | None = None  # the matches of WRITE_HEAD in an AT branch
 
@@ -465,6 +514,17 @@ class MySql(Database):
         await self.execute(f"xa start {self._xid}" if self._xid else "begin")
         if self._xid:
             self._replace_method("query", self._send_async if self.is_async else self._send)
+
+    async def mark(self, wait_ms: int | None) -> None:
+        if wait_ms:
+            await self.execute(self.LIMIT_WAIT.format(math.ceil(wait_ms / 1000)))
+            self._has_wait_limit = True
+        await self.execute("savepoint assent_work")
+
+    async def _restore_session(self) -> None:
+        if self._has_wait_limit:
+            await self.execute(self.RESTORE_WAIT)
+        await super()._restore_session()
 
     def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
         """All three drivers send every statement with `query()`."""

@@ -1,15 +1,19 @@
 """Joins Django's transaction: the block is the outermost `atomic()` of one database."""
 
 import contextlib
+from collections.abc import Callable
 from typing import Any
 
 from django.conf import settings
 from django.db import connections, transaction
 
 from ._blocking import is_blocking
-from ._database import ENDED, DiscardOnInterruption, wrap_connection
+from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
+from ._django_hooks import Usage, blocks, create_server, stop_watching
 from ._errors import Error, wrap_hook_errors
+from ._handler import current_handler
 from ._local import Local
+from ._scope import outside
 
 
 class DjangoLocal(Local):
@@ -19,6 +23,9 @@ class DjangoLocal(Local):
         super().__init__(wrapper, wrap_connection(wrapper.connection))
         self._atomic: Any = None
         self._hooks: list[Any] = []
+        self._earlier_hooks = len(wrapper.run_on_commit)
+        self._usage = Usage()
+        self.source = wrapper
         # As for atomic(durable=True), the transaction of a TestCase does not count.
         self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
 
@@ -35,6 +42,8 @@ class DjangoLocal(Local):
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         if is_fenced and self._is_in_test:
             raise ValueError("a branch of XA or AT cannot be part of a TestCase's transaction: use TransactionTestCase")
+        self._enlist()
+        blocks[self.handle] = self._usage
         atomic = transaction.atomic(self.handle.alias)
         async with DiscardOnInterruption(self.database):
             atomic.__enter__()
@@ -43,6 +52,8 @@ class DjangoLocal(Local):
             await super().begin(is_fenced, prepared_id)
 
     async def flush(self) -> None:
+        if self._usage.has_rollback:
+            raise Error("CONFLICT", NO_ROLLBACK)
         # After set_rollback(True) or a caught error, atomic() would roll back without an exception.
         if self.handle.needs_rollback or self.handle.connection is not self.database.connection:
             raise Error("CONFLICT", ENDED)
@@ -51,6 +62,23 @@ class DjangoLocal(Local):
 
     def has_hooks(self) -> bool:
         return bool(self.handle.run_on_commit)
+
+    async def hold(self) -> None:
+        """The rest of the view runs in the transaction, as with ATOMIC_REQUESTS."""
+        self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
+        self._usage.has_statements = False
+
+    async def resume(self) -> bool:
+        await self.flush()
+        return self._usage.has_statements
+
+    async def count_writes(self) -> int:
+        return create_server(self.handle).count().writes
+
+    async def run_aside(self, function: Callable[[Any], None]) -> None:
+        with contextlib.closing(self.handle.copy()) as wrapper:
+            wrapper.ensure_connection()
+            function(wrapper.connection)
 
     def _translate_errors(self) -> Any:
         return self.handle.wrap_database_errors
@@ -64,6 +92,8 @@ class DjangoLocal(Local):
         atomic.__exit__(None if commits else Error, None, None)
 
     async def commit(self) -> None:
+        if not self.runs_hooks:
+            del self.handle.run_on_commit[self._earlier_hooks :]
         self._hooks = [] if self._is_in_test else self.handle.run_on_commit
         if self.database.is_fenced:
             await super().commit()
@@ -72,6 +102,9 @@ class DjangoLocal(Local):
                 self._exit_atomic(commits=True)
 
     async def release(self) -> None:
+        if self._is_enlisted:
+            blocks.pop(self.handle, None)
+        self._delist()
         if not await self.database.release():
             with contextlib.suppress(Exception):
                 self.handle.close()
@@ -86,7 +119,7 @@ class DjangoLocal(Local):
                 self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
 
 
-def open_django(handle: Any) -> Local:
+def find_wrapper(handle: Any) -> Any:
     alias = handle if isinstance(handle, str) else getattr(handle, "alias", None)
     if not settings.configured or alias not in connections:
         kind = f"{type(handle).__module__}.{type(handle).__name__}"
@@ -96,6 +129,20 @@ def open_django(handle: Any) -> Local:
     wrapper = connections[alias]
     if not isinstance(handle, str) and handle != wrapper:
         raise ValueError(f"the connection is not the one that Django uses for {alias!r} in this thread")
-    wrapper.close_if_health_check_failed()
-    wrapper.ensure_connection()
+    return wrapper
+
+
+def open_django(handle: Any) -> Local:
+    wrapper = find_wrapper(handle)
+    with outside():  # the statements that set up a connection
+        wrapper.close_if_health_check_failed()
+        wrapper.ensure_connection()
     return DjangoLocal(wrapper)
+
+
+async def open_django_block(handle: Any) -> Local:
+    wrapper = find_wrapper(handle)
+    if handler := current_handler.get():
+        await handler.commit_early(wrapper)
+    stop_watching(wrapper)
+    return open_django(handle)

@@ -3,19 +3,23 @@
 import codecs
 import contextlib
 import dataclasses
+import functools
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 
-from ._blocking import make_blocking, make_blocking_context, shield
-from ._call import ID_BYTES_MAX, Call, Request, parse_call, verify_signature
+from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
+from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
+from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler
 from ._local import Local, open_local
 from ._rows import FIRST_STATES, Rows
+from ._scope import Block, current, get_transaction, log, warn_once
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
 
 KEY_BYTES_MIN = 16
+CONTRADICTED_MAX = 10_000
 UTF16_ASCII = rb"\xff\xfe([ -~\t\r\n]\0)*|\xfe\xff(\0[ -~\t\r\n])*"
 UTF8_TEXT = rb"([ -~\t\r\n]|[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3})*"
 REFUSALS = {
@@ -25,6 +29,15 @@ REFUSALS = {
     "CONFLICT": "the branch got both a confirm and a cancel",
     "ABORTED": "the sender's local transaction did not commit",
 }
+NOT_DISCARDED = (
+    "a repeated or empty call has ended its transaction inside the guarded block, so its writes could not be "
+    "discarded: commit and write only if the call is the first"
+)
+
+# The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
+contradicted: dict[tuple[str, str, str], None] = {}
+# The operations to which a handler has responded with ONGOING.  Only for these is it worth counting the writes.
+ongoing: set[str] = set()
 
 
 @contextlib.asynccontextmanager
@@ -47,7 +60,7 @@ async def run_transaction(
         if on_commit is not None:
             await on_commit()
     finally:
-        await local.conclude(is_committed and local.runs_hooks)
+        await local.conclude(is_committed)
 
 
 async def enter_alone(connection: object, table: str, call: Call) -> str:
@@ -73,37 +86,141 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
         raise Error("CONFLICT", ENDED) from error
 
 
-@contextlib.asynccontextmanager
-async def run_guarded(
-    local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
-) -> AsyncIterator[str]:
-    """Yield the verdict, and commit the block's work with the call's rows.
+class GuardedBlock:
+    """One local transaction with the rows of a call and the application's work.
 
     If the application commits inside the block, the rows say that the work is unfinished until the block returns.
-    If it rolls them back, and may have committed work afterwards, they are written again as unfinished.
+    If the block fails although work may have been committed, they are written again as unfinished.
     """
-    verdict, may_have_escaped = "", False
-    try:
-        async with run_transaction(local, on_commit):
-            if call.op == "query":
+
+    def __init__(self, local: Local, table: str, call: Call, *, flags_outside_writes: bool = True) -> None:
+        self._flags_outside_writes = flags_outside_writes
+        self._local = local
+        self._table = table
+        self._call = call
+        self._rows = Rows(local.database, table, call)
+        self._stack = contextlib.AsyncExitStack()  # ends the transaction
+        self._scope: Block | None = None  # of the first call
+        self._may_have_escaped = False
+        self._is_committed = False
+        self._has_written = False  # known only if the operation is in `ongoing`
+
+    @contextlib.asynccontextmanager
+    async def run(
+        self, on_commit: Callable[[], Awaitable[object]] | None, is_strict: bool, handler: Handler | None
+    ) -> AsyncIterator[str]:
+        """Yield the verdict.  With `handler`, its response decides the commit."""
+        local, outer = self._local, current.get()
+        is_joined = outer is not None and outer.is_joined
+        async with self._stack:
+            self._stack.push_async_callback(self._flag_escape)
+            await self._stack.enter_async_context(
+                run_transaction(local, functools.partial(self._note_commit, on_commit))
+            )
+            if self._call.op == "query":
                 await local.database.limit_lock_wait()
-            rows = Rows(local.database, table, call)
-            verdict = await rows.enter()
+            verdict, earlier_writes = await self._rows.enter(), None
+            scope = Block(get_transaction(), is_strict=is_strict or verdict != "RUN", is_joined=is_joined)
+            self._stack.enter_context(scope.delay_response())
+            if verdict == "RUN":
+                self._scope = scope
+                if is_joined and outer is not None and outer.tx is not None and outer.tx._mode != "TCC":
+                    outer.check_write("the connection of a guard or message")
+                if handler is not None and local.source is not None and self._call.op in ongoing:
+                    earlier_writes = await local.count_writes()
+            elif verdict not in REFUSALS:
+                local.runs_hooks = False
+                await local.database.begin_discarding()
             try:
-                yield verdict
-                await local.flush()
+                with scope:
+                    yield verdict
+                    await local.flush()
             except BaseException:
-                may_have_escaped = local.is_autocommitting()
+                self._may_have_escaped = local.is_autocommitting()
                 raise
-            if verdict not in REFUSALS:
-                has_transaction = await local.database.has_transaction()
-                if not await finish_rows(local, rows):
-                    may_have_escaped = not has_transaction
-                    raise Error("CONFLICT", ENDED)
-    finally:
-        if may_have_escaped and verdict == "RUN":
+            if scope.failure:
+                raise Error("CONFLICT", scope.failure)
+            self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
+            await self._finish(verdict)
+            if handler is not None and verdict == "RUN":
+                await self._await_response(handler)
+
+    async def _finish(self, verdict: str) -> None:
+        database = self._local.database
+        if verdict in REFUSALS or (verdict != "RUN" and await database.end_discarding()):
+            return
+        if verdict != "RUN":
+            warn_once(NOT_DISCARDED)
+        has_transaction = await database.has_transaction()
+        if not await finish_rows(self._local, self._rows):
+            self._may_have_escaped = not has_transaction
+            raise Error("CONFLICT", ENDED)
+
+    async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
+        self._is_committed = True
+        if on_commit is not None:
+            await on_commit()
+
+    async def _flag_escape(self) -> None:
+        if self._scope is None or self._is_committed:
+            return
+        if outside_write := self._flags_outside_writes and self._scope.outside_write:
+            log.error("branch %r of %r has failed, but %s", self._call.branch, self._call.xid, outside_write)
+        if outside_write or self._may_have_escaped:
             with shield():
-                await enter_alone(local.handle, table, call)
+                await enter_alone(self._local.handle, self._table, self._call)
+
+    async def _await_response(self, handler: Handler) -> None:
+        if handler.result == "FAILURE":  # the block was that of a dependency
+            await self._end(self._stack, handler, handler.result)
+        elif self._local.source is not None and handler.can_hold():
+            await self._local.hold()
+            end = functools.partial(self._end, self._stack.pop_all(), handler)
+            handler.hold(HeldBlock(self._local.source, is_blocking.get(), end))
+        else:
+            await self._stack.aclose()
+            handler.expect_success(self._report_contradiction)
+
+    async def _end(
+        self, stack: contextlib.AsyncExitStack[bool | None], handler: Handler, result: Result | None
+    ) -> None:
+        if result == "ONGOING":  # it may also mean that nothing was done.  Without a count, the call is repeated
+            ongoing.add(self._call.op)
+        with contextlib.suppress(UnsuccessfulResponse):
+            async with stack:
+                if result == "FAILURE" or (result == "ONGOING" and not self._has_written):
+                    raise UnsuccessfulResponse
+                if await self._local.resume() and not await finish_rows(self._local, self._rows):
+                    raise Error("CONFLICT", ENDED)
+        if result is None:
+            handler.expect_success(self._report_contradiction)
+
+    def _report_contradiction(self) -> None:
+        log.error(
+            "branch %r of %r has committed its guard row, and then responded with an error: to refuse a call on this "
+            "connection, raise assent.Refused inside the block",
+            self._call.branch,
+            self._call.xid,
+        )
+        if len(contradicted) < CONTRADICTED_MAX:
+            contradicted[self._table, make_scoped_key(self._call), self._call.branch] = None
+
+
+def run_guarded(
+    local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
+) -> contextlib.AbstractAsyncContextManager[str]:
+    """For the sender of a message, which promises nothing about other databases."""
+    return GuardedBlock(local, table, call, flags_outside_writes=False).run(on_commit, is_strict=False, handler=None)
+
+
+async def record_contradiction(connection: object, table: str, call: Call) -> None:
+    """When the handler responded, the guard no longer had a connection.  The branch's next call brings one."""
+    if contradicted and (key := (table, make_scoped_key(call), call.branch)) in contradicted:
+        local = await open_local(connection)
+        local.runs_hooks = False
+        async with run_transaction(local):
+            await Rows(local.database, table, call).mark_unfinished()
+        contradicted.pop(key, None)
 
 
 def parse_key(key: str | bytes) -> bytes:
@@ -131,8 +248,13 @@ def parse_delivery(headers: Headers, consumer: str) -> Call:
 
 
 class BaseGuard:
-    def __init__(self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE) -> None:
-        """`key` is the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls."""
+    def __init__(
+        self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE, strict: bool = False
+    ) -> None:
+        """key     the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls.
+        strict  refuse a write through another alias or engine inside a block, unless `outside()` declares it
+        """
+        self._is_strict = strict
         keys = [key] if isinstance(key, str | bytes) else key
         if keys is not None and not keys:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")
@@ -154,16 +276,18 @@ class AsyncGuard(BaseGuard):
         """Verify the request and run the block in one local transaction with its guard rows.
 
         Raises `Refused` instead of running the block if the call is unsigned, malformed or late.  An exception from
-        the block rolls back.
+        the block rolls back, and the writes of a call that is not the first are discarded.
         """
         if self._keys:
             verify_signature(request, self._keys)
         call = parse_call(request)
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
+        await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
         try:
-            async with run_guarded(await open_local(connection), self._table, call) as verdict:
+            block = GuardedBlock(await open_local(connection), self._table, call)
+            async with block.run(None, self._is_strict, current_handler.get()) as verdict:
                 if verdict not in REFUSALS:
                     yield dataclasses.replace(call, first=verdict == "RUN")
         finally:
@@ -178,7 +302,8 @@ class AsyncGuard(BaseGuard):
         Yields True for the first delivery of the message's `id`; do the work only then.  Acknowledge after the block.
         """
         call = parse_delivery(headers, consumer)
-        async with run_guarded(await open_local(connection), self._table, call) as verdict:
+        block = GuardedBlock(await open_local(connection), self._table, call)
+        async with block.run(None, self._is_strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
             yield verdict == "RUN"

@@ -13,33 +13,26 @@ from typing import Any
 
 from ._call import Request
 from ._client import AsyncClient, Client
+from ._cluster import IDENTITY_HEADER
+from ._database import GUARD_TABLE
 from ._errors import Error, OutcomeUnknown, Refused
+from ._handler import UnsuccessfulResponse
+from ._lock_waits import LockWatch
 from ._propagation import REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
-from ._transaction import BaseTransaction, log
+from ._scope import Scope, log
+from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
-WRITE = re.compile(
-    r"(?:\s|/\*.*?\*/|--[^\n]*\n)*+(?:with\b.*?\b)?"
-    r"(?:insert|replace|(?<!for )update|delete|merge|truncate|load|copy|call)\s",
-    re.IGNORECASE | re.DOTALL,
-)
-
-
-def is_write(sql: str) -> bool:
-    return WRITE.match(sql) is not None
-
-
-class UnsuccessfulResponse(Exception):
-    """Its name is the reason of the rollback."""
 
 
 class JoinedRequest:
     """After `begin()` has returned, call either `finish()` or `roll_back()`.  Add `headers` to any response."""
 
     tx: BaseTransaction | None = None
+    scope: Scope | None = None
 
     def __init__(self, client: Client | AsyncClient, keys: Sequence[bytes], request: Request) -> None:
         self.headers: dict[str, str] = {}
@@ -52,18 +45,27 @@ class JoinedRequest:
         """`join` gets the transaction, a stack that ends before it, and one that ends after it.  Raises Refused."""
         try:
             invitation = verify_invitation(self._request, self._keys)
+            await self._check_cluster()
             await self._check_parent(invitation)
-            block = self._client.transaction(
-                xid=invitation.xid, parent=invitation.parent, timeout_ms=invitation.timeout_ms
-            )
+            transport = self._client._transport
+            kind = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
+            fields = {
+                "mode": "XA",
+                "xid": invitation.xid,
+                "parent": invitation.parent,
+                "timeout_ms": invitation.timeout_ms,
+            }
             async with contextlib.AsyncExitStack() as stack:
                 after = await stack.enter_async_context(contextlib.AsyncExitStack())
-                if isinstance(block, contextlib.AbstractAsyncContextManager):
-                    self.tx = await stack.enter_async_context(block)
-                else:
-                    self.tx = stack.enter_context(block)
-                self.tx._is_joined = True
-                await join(self.tx, stack, after)
+                block: Any = run_global(kind, transport, 0, GUARD_TABLE, fields, is_joined=True)
+                tx = self.tx = await stack.enter_async_context(block)
+                self.scope = tx._scope
+                await join(tx, stack, after)
+                if tx._members:
+                    watch = LockWatch(transport, tx.xid, tx._scope)
+                    for _, resource, local in tx._members:
+                        await watch.add(resource, local)
+                    await stack.enter_async_context(watch.start())
                 self._stack = stack.pop_all()
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
@@ -81,12 +83,19 @@ class JoinedRequest:
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
 
     async def roll_back(self, cause: BaseException) -> None:
-        if self.tx is not None and self.tx._failure:
-            self._explain(self.tx._failure)
+        if self.tx is not None and (reason := self.tx._scope.failure or self.tx._scope.explanation):
+            self._explain(reason)
         try:
             await self._stack.__aexit__(type(cause), cause, cause.__traceback__)
         except (Error, OutcomeUnknown) as error:
             self._refuse("rolled back", error, 500)
+        self._report_doubt()
+
+    async def _check_cluster(self) -> None:
+        """Callers and clusters before 0.4 have no identity."""
+        theirs = self._request.headers.get(IDENTITY_HEADER)
+        if theirs and (ours := await self._client._transport.fetch_identity()) and ours != theirs:
+            raise Error("FOREIGN", f"the caller uses the cluster {theirs[:64]}, but this service uses {ours}")
 
     async def _check_parent(self, invitation: Invitation) -> None:
         """An xid with an incarnation can recur: after its retention, and in another namespace or cluster."""
@@ -113,6 +122,9 @@ class JoinedRequest:
         if not isinstance(error, Refused):  # or anybody could fill the log
             log.warning("%r", message, exc_info=None if isinstance(error, Error | OutcomeUnknown) else error)
         self._explain(message)
-        if self.tx is not None and self.tx._escape:
-            self.headers[VOTE_HEADER] = f"{self.tx.xid}=heuristic"
+        self._report_doubt()
         return Refused(message, status)
+
+    def _report_doubt(self) -> None:
+        if self.tx is not None and self.tx._get_doubt():
+            self.headers[VOTE_HEADER] = f"{self.tx.xid}=heuristic"

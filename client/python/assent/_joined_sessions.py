@@ -4,24 +4,49 @@ Each engine has one connection for the request.  A session's transaction is a sa
 `commit()` and `rollback()` keep their meaning within the request.
 """
 
+import asyncio
 import contextlib
+import functools
 from collections.abc import Mapping
 from typing import Any
 
 from sqlalchemy import Connection, Engine, event
+from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import resolve, shield
-from ._joined import Stack, is_write
+from ._foreign import query, read_error_code
+from ._joined import Stack
+from ._scope import background, get_transaction, warn_once
 from ._sqlalchemy import call, sessions
-from ._transaction import BaseTransaction, current
+from ._sqlalchemy_hooks import create_server, is_autocommit
+from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
+from ._transaction import BaseTransaction
 
-OUTSIDE = (
-    "this connection would commit outside the caller's transaction: list its engine in the middleware's `engines`, "
-    "and run the statement in a Session"
+LOCK_TIMEOUTS = ("55P03", 1205)
+# The holder of the lock may be a request that needs the same event loop in order to respond.
+LIMIT_WAIT_IN_LOOP = {
+    "postgresql": "set local lock_timeout = '1s'",
+    "mysql": "set innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
+}
+BLOCKED_LOOP = (
+    "a synchronous session has waited for a lock in an async handler, which stops the entire service: declare the "
+    "handler with def, or use an AsyncSession"
+)
+LEFT_OPEN = (
+    "a session has uncommitted changes at the end of a joined request: commit or close it in the handler, or add "
+    "JoinMiddleware after the middleware that does so"
 )
 OVERLAP = "two sessions of a joined request have open transactions: commit or close the first before using the second"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
+
+
+def is_in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 class Binding:
@@ -30,42 +55,67 @@ class Binding:
     def __init__(self, tx: BaseTransaction) -> None:
         self.tx = tx
         self.connections: dict[Engine, Connection] = {}
+        self.autocommitting: set[Connection] = set()  # their sessions need no commit(), so they get no savepoint
+        self.blocks_loop = False
+        # For each session in a transaction: the count of writes at its first use of each connection.
+        self._sessions: dict[Session, dict[Connection, int]] = {}
 
     def attach(self, session: Session, transaction: SessionTransaction) -> None:
-        """Every connection of a session comes from this method of its outermost transaction.  It has no event."""
-        connect = transaction._connection_for_bind
-        used: set[Connection] = set()
+        used = self._sessions[session] = {}
 
-        def connect_joined(bind: Any, options: Any) -> Connection:
+        def connect_joined(connect: Connect, bind: Any, options: Any) -> Connection:
             connection = self.connections.get(bind)
             if connection is None:
                 return connect(bind, options)
-            # The rollback that ends the first session would also undo what the second has committed.
-            if connection not in used and connection.in_nested_transaction():
-                raise self.tx._fail(OVERLAP)
-            used.add(connection)
-            mode, session.join_transaction_mode = session.join_transaction_mode, "create_savepoint"
+            has_savepoint = connection not in self.autocommitting
+            if has_savepoint and connection not in used:
+                # The rollback that ends the first session would also undo what the second has committed.
+                if connection.in_nested_transaction():
+                    raise self.tx._fail(OVERLAP)
+                used[connection] = create_server(connection).count().writes
+            if not connection.dialect.is_async and is_in_event_loop():
+                self._limit_waits()
+            mode = session.join_transaction_mode
+            session.join_transaction_mode = "create_savepoint" if has_savepoint else "rollback_only"
             try:
                 return connect(connection, options)
             finally:
                 session.join_transaction_mode = mode
 
-        vars(transaction)["_connection_for_bind"] = connect_joined
+        intercept_connect(transaction, connect_joined)
 
-    async def detach(self) -> None:
-        """Work that a session has not committed is discarded, as it is in any other request."""
+    def _limit_waits(self) -> None:
+        if not self.blocks_loop:
+            self.blocks_loop = True
+            for connection in self.connections.values():
+                kind = "postgresql" if connection.dialect.name == "postgresql" else "mysql"
+                query(connection.connection, LIMIT_WAIT_IN_LOOP[kind])
+
+    def _has_uncommitted_changes(self, session: Session, used: Mapping[Connection, int]) -> bool:
+        if not session.in_transaction() or not session.is_active:
+            return False
+        if session.new or session.deleted or any(map(session.is_modified, session.dirty)):
+            return True
+        return any(create_server(connection).count().writes > writes for connection, writes in used.items())
+
+    async def detach(self, kind: type[BaseException] | None, *exception: object) -> None:
+        """A session that is still open is closed.  Its changes would be lost if something committed it later."""
         del bindings[self.tx]
+        is_async = any(connection.dialect.is_async for connection in self.connections.values())
+        for session, used in list(self._sessions.items()) if kind is None else ():
+            if await call(is_async, functools.partial(self._has_uncommitted_changes, session, used)):
+                self.tx._fail(LEFT_OPEN)
         while self.connections:
             _, connection = self.connections.popitem()
             for session in sessions.get(connection, []):
-                await call(connection.dialect.is_async, session.close)
+                await call(is_async, session.close)
 
 
 bindings: dict[BaseTransaction, Binding] = {}
 
 
 def find_binding() -> Binding | None:
-    tx = current.get()
+    tx = get_transaction()
     return None if tx is None else bindings.get(tx)
 
 
@@ -77,23 +127,17 @@ def attach_session(session: Session, transaction: SessionTransaction) -> None:
 
 @event.listens_for(Session, "before_commit")
 def refuse_hooks(session: Session) -> None:
-    listeners: Any = session.dispatch.after_commit
-    if (binding := find_binding()) and listeners.for_modify(session.dispatch):
+    if (binding := find_binding()) and has_after_commit(session):
         raise binding.tx._fail(HOOKS)
 
 
-@event.listens_for(Engine, "before_cursor_execute")
-def refuse_outside_write(connection: Connection, cursor: object, statement: str, *details: object) -> None:
-    tx = current.get()
-    if tx is not None and tx._is_joined and connection not in sessions and is_write(statement):
-        raise tx._fail(OUTSIDE)
-
-
-@event.listens_for(Engine, "commit")
-def refuse_outside_commit(connection: Connection) -> None:
-    """A statement may write although it does not say so, for example in a function."""
-    if (binding := find_binding()) and connection.engine in binding.connections:
-        raise binding.tx._fail(OUTSIDE)
+@event.listens_for(Engine, "handle_error")
+def explain_lock_timeout(context: ExceptionContext) -> None:
+    """The application may handle the error.  It only explains an unsuccessful response."""
+    binding = find_binding()
+    if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
+        warn_once(BLOCKED_LOOP)
+        binding.tx._scope.explain(BLOCKED_LOOP)
 
 
 async def close(connection: Any) -> None:
@@ -103,9 +147,13 @@ async def close(connection: Any) -> None:
 
 async def join_engines(tx: Any, engines: Mapping[str, Any], before: Stack, after: Stack) -> None:
     binding = bindings[tx] = Binding(tx)
-    before.push_async_callback(binding.detach)
+    before.push_async_exit(binding.detach)
     for resource, engine in sorted(engines.items()):
         connection = await resolve(engine.connect())
         after.push_async_callback(close, connection)
+        after.enter_context(background.watch(engine.pool))
+        synchronous = getattr(connection, "sync_connection", connection)
+        if is_autocommit(synchronous):
+            binding.autocommitting.add(synchronous)
         await resolve(tx.join(resource, connection))
-        binding.connections[getattr(engine, "sync_engine", engine)] = getattr(connection, "sync_connection", connection)
+        binding.connections[getattr(engine, "sync_engine", engine)] = synchronous

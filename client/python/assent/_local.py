@@ -7,9 +7,11 @@
 
 import contextlib
 import sys
+from collections.abc import Callable
 from typing import Any
 
 from ._database import Database, list_classes, wrap_connection
+from ._scope import members
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 
@@ -21,6 +23,8 @@ class Local:
         self.handle = handle  # what the application passed
         self.database = database
         self.runs_hooks = True
+        self._is_enlisted = False
+        self.source: object = None  # if the connection can be kept after the block: what the application gets it from
         self.is_working = False  # the application's part of a branch has begun
 
     async def check_idle(self) -> None:
@@ -28,7 +32,17 @@ class Local:
             raise ValueError(HAS_TRANSACTION)
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
+        self._enlist()
         await self.database.begin(is_fenced, prepared_id)
+
+    def _enlist(self) -> None:
+        self._is_enlisted = True
+        members.add(id(self.database.connection))
+
+    def _delist(self) -> None:
+        if self._is_enlisted:
+            self._is_enlisted = False
+            members.discard(id(self.database.connection))
 
     def is_autocommitting(self) -> bool:
         """Whether the transaction has ended so that later statements have committed by themselves."""
@@ -42,6 +56,21 @@ class Local:
 
     def has_hooks(self) -> bool:
         return False
+
+    async def hold(self) -> None:
+        """After `flush()`, let the application go on while the transaction stays open.  It needs a `source`."""
+
+    async def resume(self) -> bool:
+        """Call it before the commit that follows `hold()`.  Return whether the application has run statements since."""
+        return False
+
+    async def count_writes(self) -> int:
+        """A number that grows when the transaction writes.  It needs a `source`."""
+        raise NotImplementedError
+
+    async def run_aside(self, function: Callable[[Any], None]) -> None:
+        """Call `function` with a new DB-API connection to the same database.  It needs a framework."""
+        raise NotImplementedError
 
     def _translate_errors(self) -> contextlib.AbstractContextManager[object]:
         """Raise a driver's error as the framework's own commit would."""
@@ -65,6 +94,7 @@ class Local:
 
     async def release(self) -> None:
         """Never raises an Exception.  It may be called without `begin()`."""
+        self._delist()
         await self.database.release()
 
     async def conclude(self, is_committed: bool) -> None:
@@ -79,9 +109,9 @@ async def open_local(handle: object) -> Local:
 
         local = await open_sqlalchemy(handle)
     elif "django" in packages or (isinstance(handle, str) and "django.db" in sys.modules):
-        from ._django import open_django
+        from ._django import open_django_block
 
-        local = open_django(handle)
+        local = await open_django_block(handle)
     else:
         local = Local(handle, wrap_connection(handle))
     try:

@@ -15,7 +15,8 @@ from ._blocking import make_blocking, shield
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._json import name_fields
-from ._transaction import REPORT_SECONDS, log, post_undecided
+from ._scope import log
+from ._transaction import REPORT_SECONDS, post_undecided
 from ._transport import Transport, quote
 
 if TYPE_CHECKING:

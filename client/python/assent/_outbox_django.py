@@ -45,7 +45,8 @@ class Hooks:
             self._wrapper.close()
 
     def _rollback(self) -> None:
-        self._wrapper.validate_no_atomic_block()
+        if self._wrapper.in_atomic_block:
+            type(self._wrapper).rollback(self._wrapper)  # which refuses it, and prevents the commit of our blocks
         self._end("rollback")
 
     def _end(self, verb: str) -> None:

@@ -10,6 +10,7 @@ from ._blocking import is_blocking, run
 from ._database import list_classes, wrap_connection
 from ._outbox import Prepared, requeue_all, submit_all
 from ._sqlalchemy import call
+from ._sqlalchemy_internals import autoflush
 
 MESSAGES = "assent.outbox"  # in Session.info: whether the session is one of asyncio, and its messages
 
@@ -48,7 +49,7 @@ class SessionSender:
 
     async def flush(self) -> None:
         """As before a query.  It orders the messages that a `before_commit` listener sends after the requeue."""
-        await call(self.database.is_async, self._session._autoflush)
+        await call(self.database.is_async, lambda: autoflush(self._session))
 
     def add(self, message: Prepared) -> None:
         self._session.info.setdefault(MESSAGES, (self.database.is_async, []))[1].append(message)

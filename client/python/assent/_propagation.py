@@ -48,6 +48,31 @@ def read_keys(key: Key | None) -> list[bytes]:
     return keys
 
 
+class RequiredPaths:
+    """The paths that are served only within a transaction.  `*` matches within a segment, `**` any number of them."""
+
+    REFUSAL = f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
+
+    def __init__(self, patterns: Sequence[str]) -> None:
+        if isinstance(patterns, str) or not all(isinstance(one, str) and one.startswith("/") for one in patterns):
+            raise ValueError(f"the required paths must be a list such as ['/credit', '/stock/**'], not {patterns!r}")
+        self._patterns = [re.compile("".join(map(self._translate, self._split(one)))) for one in patterns]
+
+    @staticmethod
+    def _split(path: str) -> list[str]:
+        return [segment for segment in path.split("/") if segment]
+
+    @staticmethod
+    def _translate(segment: str) -> str:
+        return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
+
+    def match(self, path: str, prefix: str) -> bool:
+        """`path` is decoded.  It counts with and without the prefix under which the application is published."""
+        forms = {path, path.removeprefix(prefix), prefix + path} if self._patterns else ()
+        texts = ["".join(f"/{segment}" for segment in self._split(form)) for form in forms]
+        return any(pattern.fullmatch(text) for pattern in self._patterns for text in texts)
+
+
 def sign(key: bytes, fields: str, method: str, target: str) -> str:
     """The target is decoded, because clients, proxies and servers encode it differently."""
     text = f"assent-join\n{fields}\n{method}\n".encode() + urllib.parse.unquote_to_bytes(target.removesuffix("?"))

@@ -43,6 +43,13 @@ class Rows:
         self._key = make_scoped_key(call) if self._has_scope else call.xid
         self._is_shared = False  # the state is in the plain row, the token in the scoped row
 
+    async def mark_unfinished(self) -> None:
+        """Record that the branch's last work may be incomplete."""
+        row = await self._lock_branch()
+        if row is not None and row.state in (TRIED, CONFIRMED, CANCELLED):
+            key, token = (self._call.xid, CLAIMED) if self._is_shared else (self._key, row.token)
+            await self._update(key, Row(-row.state, token))
+
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
         row = await self._lock_branch()
@@ -78,7 +85,8 @@ class Rows:
         if found is None or found[0] != self._state:
             return False
         if self._state < 0:
-            await self._update(key, Row(-self._state, found[1]))
+            self._state = -self._state
+            await self._update(key, Row(self._state, found[1]))
         return True
 
     async def write_evidence(self) -> bool:

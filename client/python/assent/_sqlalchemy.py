@@ -15,7 +15,10 @@ from sqlalchemy.orm import Session, SessionTransaction
 from ._blocking import is_blocking, run, shield
 from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
 from ._errors import Error, wrap_hook_errors
+from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
+from ._sqlalchemy_hooks import create_server
+from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
 
 T = TypeVar("T")
 
@@ -29,31 +32,6 @@ sessions: weakref.WeakKeyDictionary[Connection, list[Session]] = weakref.WeakKey
 def record_session(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
     if connection in sessions and session not in sessions[connection]:
         sessions[connection].append(session)
-
-
-class MutedListeners:
-    """Stands in for the listeners of an event.  They can be added and removed, but are not called."""
-
-    def __init__(self, listeners: Any) -> None:
-        self._listeners = listeners
-
-    def __call__(self, session: Session) -> None:
-        pass
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._listeners, name)
-
-
-@contextlib.contextmanager
-def mute_after_commit(session: Session) -> Iterator[None]:
-    """SQLAlchemy also reports the release of a savepoint as `after_commit`."""
-    dispatch: Any = session.dispatch
-    listeners = dispatch.after_commit.for_modify(dispatch)
-    dispatch.after_commit = MutedListeners(listeners)
-    try:
-        yield
-    finally:
-        dispatch.after_commit = listeners
 
 
 class AdaptedTransaction:
@@ -122,6 +100,20 @@ class ConnectionLocal(Local):
         for session in sessions[self._connection]:
             await self._call(session.flush)
 
+    async def count_writes(self) -> int:
+        return (await self._call(create_server(self._connection).count)).writes
+
+    async def run_aside(self, function: Callable[[Any], None]) -> None:
+        def connect_and_call() -> None:
+            pool = self._connection.engine.pool.recreate()  # the application's may have no connection left
+            try:
+                with contextlib.closing(pool.connect()) as connection:
+                    function(connection)
+            finally:
+                pool.dispose()
+
+        await self._call(connect_and_call)
+
     async def commit(self) -> None:
         await super().commit()
         self._is_committed = True
@@ -135,6 +127,7 @@ class ConnectionLocal(Local):
 
     async def release(self) -> None:
         self._listeners.close()
+        self._delist()
         if not self.database.is_begun and not self.database.is_closed():
             return
         is_usable = False
@@ -161,6 +154,9 @@ class SessionLocal(ConnectionLocal):
         self._refusal: Error | None = None  # kept, because the application may catch it
         self._is_flushing = False
         self._is_rolled_back = False
+        self._is_held = False
+        if owns_connection and self.database.is_async != is_blocking.get():
+            self.source = connection.engine.pool
 
     def _check_commit(self, session: Session) -> None:
         if not self._is_flushing and not session.in_nested_transaction():
@@ -200,11 +196,10 @@ class SessionLocal(ConnectionLocal):
         if self._transaction is None or not self._transaction.is_active or not self._is_active():
             raise Error("CONFLICT", ENDED)
         await super().flush()
-        # The first half of Session.commit(): before_commit, and flushes until nothing is left.  The session then
-        # refuses statements.  Its public form, prepare(), demands SQLAlchemy's own two-phase transactions.
+        transaction = self._transaction
         self._is_flushing = True
         try:
-            await self._call(self._transaction._prepare_impl)
+            await self._call(lambda: prepare_commit(transaction))
         finally:
             self._is_flushing = False
 
@@ -214,8 +209,26 @@ class SessionLocal(ConnectionLocal):
             raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
 
     def has_hooks(self) -> bool:
-        listeners: Any = self._session.dispatch.after_commit
-        return bool(listeners.for_modify(self._session.dispatch))
+        return has_after_commit(self._session)
+
+    async def hold(self) -> None:
+        """The session's own transaction ends, so the application may close it.  Its objects expire at the real end."""
+        session, expires = self._session, self._session.expire_on_commit
+        session.expire_on_commit = False
+        try:
+            await self._call(session.commit)
+        finally:
+            session.expire_on_commit = expires
+        self._listeners.close()
+        self._is_held = True
+
+    def _conclude_held(self, is_committed: bool) -> None:
+        session = self._session
+        if is_committed:
+            with wrap_hook_errors():
+                call_after_commit(session)
+        if not is_committed or (session.expire_on_commit and not session.in_transaction()):
+            session.expire_all()
 
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
@@ -243,11 +256,13 @@ class SessionLocal(ConnectionLocal):
                     await self._call(self._connection.close)
 
     async def conclude(self, is_committed: bool) -> None:
+        if self._is_held:
+            await self._call(lambda: self._conclude_held(is_committed))
         if self._transaction is None or self._session.get_transaction() is not self._transaction:
             return
         try:
             if is_committed:
-                with wrap_hook_errors():
+                with wrap_hook_errors() if self.runs_hooks else mute_after_commit(self._session):
                     await self._call(self._session.commit)
         finally:
             if self._session.get_transaction() is self._transaction:  # the outcome is unknown, or a hook has failed
@@ -268,6 +283,8 @@ async def open_sqlalchemy(handle: Any) -> Local:
         raise ValueError("the session has no default bind: for XA or AT, see assent.sqlalchemy.begin()") from error
     if bind.dialect.is_async and is_blocking.get():
         raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
+    if handler := current_handler.get():
+        await handler.commit_early(bind.engine.pool)
     if target.in_transaction() or (isinstance(bind, Connection) and bind.in_transaction()):
         raise ValueError(HAS_TRANSACTION)
     if isinstance(target, Connection):  # one that was invalidated reconnects here

@@ -10,8 +10,6 @@ A branch is registered before its work begins, so the cluster knows every branch
 """
 
 import contextlib
-import contextvars
-import logging
 import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, Literal, NamedTuple, TypeVar
@@ -24,6 +22,7 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._local import Local, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
+from ._scope import Block, current, log
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
@@ -34,15 +33,11 @@ FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
 COMMITTED = ("COMMITTING", "COMMITTED")
+REASON_CHARACTERS_MAX = 500
 ESCAPED = (
-    "it is rolled back, but the application ended the local transaction at {} inside the block, "
-    "and its later statements there may have been committed"
+    "the application ended the local transaction at {} inside the block, and its later statements there may have "
+    "been committed"
 )
-
-log = logging.getLogger("assent")
-
-# The innermost block of this thread or task.  A task that outlives the block keeps it.
-current: contextvars.ContextVar["BaseTransaction | None"] = contextvars.ContextVar("assent_transaction", default=None)
 
 
 async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
@@ -93,10 +88,26 @@ async def report(transport: Transport, path: str, wait: float = 0, **fields: Any
     return None
 
 
+async def report_heuristic(transport: Transport, xid: str, reason: str, wait: float) -> State | None:
+    """Roll back, and record that work may have been committed.  None if the cluster has not accepted that."""
+    text = "".join(character if character.isprintable() else "?" for character in reason[:REASON_CHARACTERS_MAX])
+    fields = _json.name_fields(xid=xid, reason=text, outcome="HEURISTIC", wait_ms=limit_wait_ms(wait))
+    with contextlib.suppress(Error, OutcomeUnknown), shield():  # nodes before 0.4 refuse the field
+        return parse_state(await transport.request("POST", "transaction/rollback", fields, timeout=REPORT_SECONDS))
+    log.error("transaction %r is rolled back, and the cluster has not recorded that %s", xid, text)
+    return None
+
+
 class Member(NamedTuple):
     branch: str
     resource: str
     local: Local
+
+
+class Role(NamedTuple):
+    is_strict: bool
+    is_joined: bool  # it is the transaction of a request from another service, or of a block within that
+    outer: "BaseTransaction | None"  # of such a block
 
 
 class BaseTransaction:
@@ -104,10 +115,13 @@ class BaseTransaction:
     state: State
     """The latest state that the cluster reported."""
 
-    def __init__(self, transport: Transport, begun: Mapping[str, Any], guard_table: str) -> None:
+    def __init__(
+        self, transport: Transport, begun: Mapping[str, Any], cluster: str | None, guard_table: str, role: Role
+    ) -> None:
         self.xid = begun["xid"]
         self.state = parse_state(begun)
         self._transport = transport
+        self._cluster = cluster
         self._mode = begun["mode"]
         self._incarnation = begun.get("incarnation", "")
         self._guard_table = guard_table
@@ -118,25 +132,39 @@ class BaseTransaction:
         self._is_open = True
         timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
         self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
-        self._is_joined = False  # it is that of a request from another service, or a block within that
-        self._outer: BaseTransaction | None = None  # of such a block
+        self._outer = role.outer
+        # The work of TCC is undone by its cancels, wherever it is written.
+        self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
-        self._failure = ""  # why it cannot commit
         self._escape = ""  # why a rollback may not undo everything
 
     def _expect_child(self, child: object, absence: str) -> None:
-        """The transaction cannot commit until `child` is removed from `_unvoted`."""
+        """The transaction cannot commit until `_accept_vote(child)`."""
         self._unvoted[child] = absence  # before the check, since another thread may be ending the block
-        if self._failure or not self._is_open:
+        if (failure := self._scope.failure) or not self._is_open:
             del self._unvoted[child]
-            raise Error("CONFLICT", self._failure or f"the block of {self.xid}, in which this task began, has ended")
+            raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
         self._has_children = True
+
+    def _accept_vote(self, child: object) -> None:
+        del self._unvoted[child]
 
     def _fail(self, reason: str) -> Error:
         """Prevent the commit, even if the application catches the returned error."""
-        self._failure = self._failure or reason
-        return Error("CONFLICT", reason)
+        return self._scope.fail(reason)
+
+    def _record_escape(self, reason: str) -> OutcomeUnknown:
+        """Work of the transaction may have committed by itself.  It can only roll back, with a heuristic outcome."""
+        self._escape = self._escape or reason
+        return OutcomeUnknown(f"it is rolled back, but {reason}", self.xid)
+
+    def _get_doubt(self) -> str:
+        """Why a rollback is not complete."""
+        return self._escape or self._scope.outside_write
+
+    def _get_remaining_ms(self) -> int | None:
+        return None if self._deadline is None else max(1, int(1000 * (self._deadline - time.monotonic())))
 
     def _has_member(self, handle: object) -> bool:
         """Whether it or a block around it has joined this connection of Django, or the one with this alias."""
@@ -167,9 +195,9 @@ class BaseTransaction:
         """Fail if work may have committed by itself: in a service that did not join, or after SQL ended a branch."""
         for _, resource, local in self._members:
             if local.is_working and (local.is_autocommitting() or (is_flushed and local.database.is_idle())):
-                self._escape = ESCAPED.format(resource)
+                self._record_escape(ESCAPED.format(resource))
         if self._escape:
-            raise OutcomeUnknown(self._escape, self.xid)
+            raise self._record_escape(self._escape)
 
     async def _flush(self, is_nested: bool) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
@@ -183,7 +211,7 @@ class BaseTransaction:
             member.local.check_flushed()
 
     async def _vote(self) -> None:
-        if failure := self._failure or next(iter(self._unvoted.copy().values()), ""):
+        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
             raise Error("CONFLICT", failure)
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
@@ -260,8 +288,15 @@ class BaseTransaction:
             await self._release()
         # Only the type: the text of an exception may contain business data.  AT and TCC undo after the request.
         wait = wait if self._mode != "XA" and isinstance(cause, Exception) else 0
-        state = await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=type(cause).__name__)
+        doubt, name = self._get_doubt(), type(cause).__name__
+        state = await report_heuristic(self._transport, self.xid, doubt, wait) if doubt else None
+        state = state or await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=name)
         self.state = state or self.state
+        if doubt and not self._escape and isinstance(cause, Exception):
+            # The write may be deliberate, so the application gets its own exception.  An Error would deny any effect.
+            if isinstance(cause, Error) or not self.state.outcome:
+                raise self._record_escape(doubt) from cause
+            cause.add_note(f"transaction {self.xid} has the outcome {self.state.outcome}: {doubt}")
 
     async def _release(self) -> None:
         self._is_open = False
@@ -284,50 +319,59 @@ T = TypeVar("T", bound=BaseTransaction)
 
 @contextlib.asynccontextmanager
 async def run_global(
-    kind: type[T], transport: Transport, wait: float, guard_table: str, fields: Mapping[str, Any]
+    kind: type[T],
+    transport: Transport,
+    wait: float,
+    guard_table: str,
+    fields: Mapping[str, Any],
+    *,
+    is_joined: bool = False,
 ) -> AsyncIterator[T]:
     if "branches" in fields:  # the commit vouches for every branch at a database
         raise TypeError("a transaction takes no branches at its begin: call join() or register()")
-    previous, child = current.get(), object()
-    outer = previous if previous is not None and previous._is_joined and not fields.get("parent") else None
+    fields = dict(fields)
+    is_strict = bool(fields.pop("strict", False))  # the only keyword that is not a field of the begin
+    scope, child = current.get(), object()
+    outer = scope.tx if scope is not None and scope.is_joined and not fields.get("parent") else None
     if outer is not None:  # or its work would stay when the calling service rolls back
         outer._expect_child(child, "a transaction() within the request has failed or is still open")
-        fields = {**fields, "parent": outer.xid}
-    tx = kind(transport, await begin_new(transport, "transaction/begin", **fields), guard_table)
-    tx._outer, tx._is_joined = outer, outer is not None
+        fields["parent"] = outer.xid
+    role = Role(is_strict, is_joined or outer is not None, outer)
+    begun = await begin_new(transport, "transaction/begin", **fields)
+    tx = kind(transport, begun, await transport.fetch_identity(), guard_table, role)  # known from that response
     is_nested = bool(fields.get("parent"))
     if is_nested:  # it ends only with its parent
         wait = 0
-    current.set(tx)
     try:
-        try:
+        with tx._scope.delay_response():
             try:
-                is_flushed = False
                 try:
-                    yield tx
-                    await tx._flush(is_nested)
-                    is_flushed = True
-                finally:
-                    tx._check_escape(is_flushed)
-                await tx._vote()
-            except BaseException as error:
-                await tx._roll_back(error, wait)
-                if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
-                    raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
-                raise
-            deadline = time.monotonic() + wait
-            await tx._commit(wait, is_nested)
-        finally:
-            await tx._release()
+                    is_flushed = False
+                    try:
+                        with tx._scope:
+                            yield tx
+                            await tx._flush(is_nested)
+                        is_flushed = True
+                    finally:
+                        tx._check_escape(is_flushed)
+                    await tx._vote()
+                except BaseException as error:
+                    await tx._roll_back(error, wait)
+                    if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
+                        raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
+                    raise
+                deadline = time.monotonic() + wait
+                await tx._commit(wait, is_nested)
+            finally:
+                await tx._release()
         tx.state = await await_end(transport, tx.state, deadline)
         if tx._has_children:
             tx.state = await await_descendants(transport, tx.state, deadline)
         if outer is not None:
-            del outer._unvoted[child]
+            outer._accept_vote(child)
     finally:
-        current.set(previous)  # not reset(): FastAPI leaves a synchronous dependency in another context
-        if outer is not None:
-            outer._escape = outer._escape or tx._escape
+        if outer is not None and tx._escape:
+            outer._record_escape(tx._escape)
         await tx._conclude()
     if tx.state.outcome:
         log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
@@ -362,7 +406,7 @@ class AsyncTransaction(BaseTransaction):
         await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
             await local.database.enter_at(registered["preparedId"])
-        await local.database.mark()
+        await local.database.mark(self._get_remaining_ms())
         local.is_working = True
         self._incomplete -= 1
 

@@ -14,9 +14,10 @@ from django.views.decorators.csrf import csrf_exempt
 from . import Client, Refused, Request, Transaction
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
-from ._joined import JoinedRequest, Stack, is_write
-from ._propagation import TRANSACTION_HEADER, read_keys
-from ._transaction import current
+from ._handler import Handler, wrap_view
+from ._joined import JoinedRequest, Stack
+from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
+from ._scope import background, outside
 
 __all__ = ["JoinMiddleware", "participant", "read_request"]
 
@@ -32,20 +33,32 @@ def read_request(request: HttpRequest) -> Request:
     return _convert_request(request, request.body)
 
 
+def _describe_response(response: Any) -> tuple[int, object]:
+    is_rendered = getattr(response, "is_rendered", True)
+    body = getattr(response, "content", None) if is_rendered else getattr(response, "data", None)
+    return getattr(response, "status_code", 200), body
+
+
+def _refuse(message: str, status: int) -> HttpResponse:
+    return HttpResponse(message, status=status, content_type="text/plain; charset=utf-8")
+
+
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """Call the view with the request for the guard.  `Refused` becomes the response.
 
+    A guarded block commits when the view has returned a successful response, and otherwise rolls back.
     The view is exempt from ATOMIC_REQUESTS, since the guard commits, and from the CSRF check, since calls are signed.
     """
     if inspect.iscoroutinefunction(view):
         raise TypeError("a participant's view must be synchronous, as Django's transactions are")
+    deciding_view = wrap_view(view, lambda: Handler(_describe_response))
 
     @functools.wraps(view)
     def respond(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
         try:
-            return view(read_request(request), *args, **kwargs)
+            return deciding_view(read_request(request), *args, **kwargs)
         except Refused as refusal:
-            return HttpResponse(str(refusal), status=refusal.status, content_type="text/plain; charset=utf-8")
+            return _refuse(str(refusal), refusal.status)
 
     exempt: Callable[..., Any] = csrf_exempt(respond)
     for alias in connections:
@@ -53,20 +66,12 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     return exempt
 
 
-def _check_statement(execute: Callable[..., Any], sql: Any, params: Any, many: bool, context: Any) -> Any:
-    tx, connection = current.get(), context["connection"]
-    if tx is not None and is_write(str(sql)) and not tx._has_member(connection):
-        raise tx._fail(
-            f"a write to {connection.alias!r} would commit outside the caller's transaction: add it to ASSENT_DATABASES"
-        )
-    return execute(sql, params, many, context)
-
-
 class JoinMiddleware:
     """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged.
 
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
-    ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.
+    ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
+    refuse a request without a transaction.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
@@ -75,14 +80,26 @@ class JoinMiddleware:
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
+        try:
+            self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", ()))
+        except ValueError as error:
+            raise ImproperlyConfigured(f"ASSENT_REQUIRED: {error}") from None
         self._keys = read_keys(getattr(settings, "ASSENT_PROPAGATION_KEY", None))
         self._client = getattr(settings, "ASSENT_CLIENT", None) or Client()
         if not isinstance(self._client, Client):
             raise ImproperlyConfigured("ASSENT_CLIENT must be an assent.Client: Django's transactions are synchronous")
 
     def __call__(self, request: HttpRequest) -> Any:
-        if TRANSACTION_HEADER not in request.headers:
+        if TRANSACTION_HEADER in request.headers:
+            return self._serve_joined(request)
+        if self._required.match(request.path_info, request.META.get("SCRIPT_NAME", "")):
+            response = _refuse(RequiredPaths.REFUSAL, 400)
+            response[REFUSAL_HEADER] = RequiredPaths.REFUSAL
+            return response
+        with outside():
             return self._get_response(request)
+
+    def _serve_joined(self, request: HttpRequest) -> Any:
         joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""))
         try:
             run(joined.begin(self._join))
@@ -95,7 +112,7 @@ class JoinMiddleware:
                 raise
             run(joined.finish(response.status_code))
         except Refused as refusal:  # Django has turned those of the view into responses
-            response = HttpResponse(str(refusal), status=refusal.status, content_type="text/plain; charset=utf-8")
+            response = _refuse(str(refusal), refusal.status)
         for name, value in joined.headers.items():
             response[name] = value
         return response
@@ -103,5 +120,4 @@ class JoinMiddleware:
     async def _join(self, tx: Transaction, before: Stack, after: Stack) -> None:
         for resource, alias in sorted(self._aliases.items()):
             tx.join(resource, alias)
-        for connection in connections.all():
-            after.enter_context(connection.execute_wrapper(_check_statement))
+            after.enter_context(background.watch(alias))

@@ -1,16 +1,20 @@
 """FastAPI handlers as participants, and as part of a calling service's transaction."""
 
 import functools
+import inspect
 from collections.abc import AsyncIterator
-from typing import Annotated
+from typing import Annotated, Any
 
 import fastapi
 
 from . import Refused, Request
 from ._asgi import JoinMiddleware
 from ._call import read_asgi_target
+from ._handler import Handler, current_handler, wrap_view
 
 __all__ = ["Incoming", "JoinMiddleware"]
+
+_WRAPPED = "_assent_endpoint"
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:
@@ -21,17 +25,41 @@ def _check_committed(request: Request, kind: type[BaseException] | None, *except
         )
 
 
-async def _read_request(request: fastapi.Request) -> AsyncIterator[Request]:
+def _wrap_endpoint(route: Any) -> None:
+    """A dependency does not see the response.  FastAPI lets integrations replace the function that a route calls."""
+    endpoint = route.dependant.call
+    streams = inspect.isgeneratorfunction(endpoint) or inspect.isasyncgenfunction(endpoint)
+    # FastAPI looks through decorators in order to decide whether to await the result.
+    is_plain = inspect.iscoroutinefunction(endpoint) or not inspect.iscoroutinefunction(inspect.unwrap(endpoint))
+    if inspect.isroutine(endpoint) and is_plain and not streams and vars(route).get(_WRAPPED) is None:
+        route.dependant.call = vars(route)[_WRAPPED] = wrap_view(endpoint, current_handler.get)
+
+
+def _describe_response(route: Any, template: fastapi.Response, result: Any) -> tuple[int, object]:
+    if isinstance(result, fastapi.Response):
+        return result.status_code, getattr(result, "body", None)
+    return template.status_code or route.status_code or 200, result
+
+
+async def _read_request(request: fastapi.Request, response: fastapi.Response) -> AsyncIterator[Request]:
     scope = request.scope
+    route = (
+        scope.get("fastapi", {}).get("effective_route_context") or scope["route"]
+    )  # the first: of an included router
+    _wrap_endpoint(route)
     prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
     incoming = Request(request.method, read_asgi_target(scope), request.headers, await request.body(), prefix=prefix)
     # This stack ends between the handler and the response.  Before FastAPI 0.118, all dependencies do.
     if (stack := scope.get("fastapi_function_astack")) is not None:
         stack.push(functools.partial(_check_committed, incoming))
+    previous = current_handler.get()
+    current_handler.set(Handler(functools.partial(_describe_response, route, response)))
     try:
         yield incoming
     except Refused as refusal:
         raise fastapi.HTTPException(refusal.status, str(refusal)) from refusal
+    finally:
+        current_handler.set(previous)
 
 
 Incoming = Annotated[Request, fastapi.Depends(_read_request)]

@@ -8,6 +8,7 @@ import flask
 
 from . import Refused, Request
 from ._call import read_wsgi_target
+from ._handler import Handler, wrap_view
 
 __all__ = ["participant", "read_request"]
 
@@ -19,13 +20,28 @@ def read_request() -> Request:
     return Request(request.method, target, dict(request.headers), request.get_data(), prefix=request.root_path)
 
 
+def _describe_response(result: Any) -> tuple[int, object]:
+    """A view returns a body, or a tuple with a body and a status or headers.  It may leave that to a decorator."""
+    body, *rest = result if isinstance(result, tuple) and result else (result,)
+    status = getattr(body, "status_code", 200)
+    if rest and isinstance(rest[0], int | str | bytes):
+        status = flask.Response(status=rest[0].decode() if isinstance(rest[0], bytes) else rest[0]).status_code
+    if hasattr(body, "get_data"):
+        body = body.get_data() if body.is_sequence else None
+    return status, body.encode() if isinstance(body, str) else body
+
+
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
-    """Call the view with the request for the guard as its first argument.  `Refused` becomes the response."""
+    """Call the view with the request for the guard as its first argument.  `Refused` becomes the response.
+
+    A guarded block on a session commits when the view has returned a successful response, and otherwise rolls back.
+    """
+    deciding_view = wrap_view(view, lambda: Handler(_describe_response))
 
     @functools.wraps(view)
     def respond(*args: Any, **kwargs: Any) -> Any:
         try:
-            return flask.current_app.ensure_sync(view)(read_request(), *args, **kwargs)
+            return flask.current_app.ensure_sync(deciding_view)(read_request(), *args, **kwargs)
         except Refused as refusal:
             return flask.Response(str(refusal), refusal.status, mimetype="text/plain")
 

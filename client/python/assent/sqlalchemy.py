@@ -9,8 +9,9 @@ from sqlalchemy.orm import Session
 
 from . import AsyncTransaction, Transaction
 from ._errors import wrap_hook_errors
-from ._sqlalchemy import mute_after_commit
-from ._transaction import BaseTransaction, log
+from ._scope import log
+from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit
+from ._transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
@@ -28,8 +29,8 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
 def _run_hooks(session: Session, tx: BaseTransaction) -> None:
     if tx._has_committed():
         with wrap_hook_errors():
-            session.dispatch.after_commit(session)
-    elif session.dispatch.after_commit:
+            call_after_commit(session)
+    elif has_after_commit(session):
         log.warning("the after_commit listeners of %r do not run, because it is %s", tx.xid, tx.state.status)
 
 

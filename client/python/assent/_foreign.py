@@ -1,0 +1,281 @@
+"""Asks the server whether a connection that is not part of the current block writes.
+
+    the connection          how
+    has a transaction       the server's count of writes is compared before the commit
+    commits each statement  it is read-only.  A statement that the server refuses is a write; if the block
+                            permits that, the statement is sent again
+
+The frameworks' hooks call this module with DB-API connections, for asyncio in SQLAlchemy's greenlet.
+"""
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, ClassVar, NamedTuple, TypeVar
+
+from ._database import is_interruption
+from ._scope import Scope
+
+T = TypeVar("T")
+
+
+class Counts(NamedTuple):
+    """Only their growth within one transaction has a meaning."""
+
+    writes: int
+    commits: int = 0
+
+
+def read_error_code(error: BaseException) -> object:
+    """The SQLSTATE of PostgreSQL, the number of MySQL, or the name of SQLite."""
+    causes = (error, error.__cause__)  # Django wraps the driver's error
+    codes = (getattr(cause, name, None) for cause in causes for name in ("pgcode", "sqlstate", "sqlite_errorname"))
+    return error.args[0] if error.args and isinstance(error.args[0], int) else next(filter(None, codes), None)
+
+
+def query(connection: Any, sql: str) -> list[Sequence[Any]]:
+    with contextlib.closing(connection.cursor()) as cursor:
+        cursor.execute(sql)
+        rows = cursor.fetchall() if cursor.description else ()
+    return [tuple(row.values()) if isinstance(row, dict) else row for row in rows]
+
+
+class Server:
+    """Of another kind of database, only the number of rows that a statement has changed is known."""
+
+    REFUSALS: ClassVar[tuple[object, ...]] = ()  # the errors of a write on a read-only connection
+    COUNTS_COMMITS: ClassVar[bool] = False
+
+    def __init__(self, connection: Any, driver: Any, discard: Callable[[], object]) -> None:
+        """`driver` is the connection below an adapter.  `discard` closes it through its framework."""
+        self.connection = connection
+        self._driver = driver
+        self._discard = discard
+        self._changed_rows = 0
+
+    def _query(self, sql: str) -> list[Sequence[Any]]:
+        try:
+            return query(self.connection, sql)
+        except BaseException as error:
+            if is_interruption(error):
+                self._discard()
+            raise
+
+    def has_transaction(self) -> bool | None:
+        """None if the driver does not know.  Nothing is sent."""
+        return None
+
+    def count(self) -> Counts:
+        return Counts(self._changed_rows)
+
+    def count_statement(self) -> Counts:
+        """After a statement that has reported changed rows."""
+        self._changed_rows += 1
+        return self.count()
+
+    def may_have_committed(self, start: Counts) -> bool:
+        """Whether the last statement has ended a transaction that may have written."""
+        return False
+
+    @contextlib.contextmanager
+    def forbid_writes(self) -> Iterator[None]:
+        """A context for one statement that commits by itself.  Its effect may last until `allow_writes()`."""
+        yield
+
+    def allow_writes(self) -> None:
+        pass
+
+
+class PostgreSql(Server):
+    # The last two: a statement that cannot run in a transaction, and a procedure that commits.
+    REFUSALS = ("25006", "25001", "2D000")
+    # A transaction also gets an id for locking rows, and sometimes for advancing a sequence.
+    COUNT = """
+        select case when pg_catalog.txid_current_if_assigned() is null then 0 else (
+            select coalesce(sum(1 + pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
+                + pg_stat_get_xact_tuples_deleted(c.oid)), 0)
+            from pg_catalog.pg_locks l join pg_catalog.pg_class c on c.oid = l.relation
+            where l.pid = pg_backend_pid() and l.mode not in ('AccessShareLock', 'RowShareLock')
+                and c.relpersistence <> 't' and c.relkind not in ('S', 'i')) end
+    """
+
+    def has_transaction(self) -> bool | None:
+        if hasattr(self._driver, "is_in_transaction"):  # asyncpg
+            return bool(self._driver.is_in_transaction())
+        status = getattr(getattr(self._driver, "info", None), "transaction_status", None)
+        return None if status is None else bool(status != 0)
+
+    def count(self) -> Counts:
+        try:
+            return Counts(0 if self.has_transaction() is False else int(self._query(self.COUNT)[0][0]))
+        except Exception as error:
+            if read_error_code(error) != "25P02":  # the transaction has failed, and commits nothing
+                raise
+            return Counts(0)
+
+    def may_have_committed(self, start: Counts) -> bool:
+        return self.has_transaction() is False
+
+    @contextlib.contextmanager
+    def forbid_writes(self) -> Iterator[None]:
+        self._query("begin read only")  # a setting of the session would reach other clients of a pooler
+        try:
+            yield
+        except BaseException as error:
+            if is_interruption(error):
+                self._discard()
+            else:
+                with contextlib.suppress(Exception):
+                    self._query("rollback")
+            raise
+        self._query("commit")
+
+
+class SessionServer(Server):
+    """The session stays read-only after a statement, whose results the application has yet to read."""
+
+    GET_READ_ONLY: ClassVar[str]
+    SET_READ_ONLY: ClassVar[str]
+    SET_READ_WRITE: ClassVar[str]
+    _was_read_only: bool | None = None  # None while the session has the application's setting
+
+    @contextlib.contextmanager
+    def forbid_writes(self) -> Iterator[None]:
+        if self._was_read_only is None:
+            self._was_read_only = bool(int(self._query(self.GET_READ_ONLY)[0][0]))
+            self._query(self.SET_READ_ONLY)
+        yield
+
+    def allow_writes(self) -> None:
+        if self._was_read_only is False:
+            self._query(self.SET_READ_WRITE)
+        self._was_read_only = None
+
+
+class MySql(SessionServer):
+    REFUSALS = (1792,)
+    COUNTS_COMMITS = True
+    GET_READ_ONLY = "select /*M! @@tx_read_only */ /*!80000 @@transaction_read_only */"
+    SET_READ_ONLY = "set session transaction read only"
+    SET_READ_WRITE = "set session transaction read write"
+    # They include the statements of routines and triggers.  MySQL's Handler_write also counts the work of queries.
+    WRITES = ("insert", "insert_select", "replace", "replace_select", "load", "truncate",
+              "update", "update_multi", "delete", "delete_multi")  # fmt: skip
+    COMMITS = ("commit", "truncate")
+
+    def count(self) -> Counts:
+        names = ", ".join(f"'Com_{name}'" for name in (*self.WRITES, "commit"))
+        rows = self._query(f"show session status where variable_name in ({names})")
+        counts = {name.removeprefix("Com_"): int(value) for name, value in rows}
+        return Counts(*(sum(counts.get(name, 0) for name in group) for group in (self.WRITES, self.COMMITS)))
+
+
+class Sqlite(SessionServer):
+    REFUSALS = ("SQLITE_READONLY",)
+    GET_READ_ONLY = "pragma query_only"
+    SET_READ_ONLY = "pragma query_only = on"
+    SET_READ_WRITE = "pragma query_only = off"
+
+    def has_transaction(self) -> bool | None:
+        return bool(self._driver.in_transaction)
+
+    def count(self) -> Counts:
+        return Counts(self._driver.total_changes)
+
+    def may_have_committed(self, start: Counts) -> bool:
+        return not self.has_transaction() and self.count() > start
+
+
+# By Django's vendor or SQLAlchemy's dialect.
+SERVERS: dict[str, type[Server]] = {"postgresql": PostgreSql, "mysql": MySql, "mariadb": MySql, "sqlite": Sqlite}
+
+
+class Watch:
+    """Follows the transactions of one connection."""
+
+    def __init__(self, name: str, server: Server) -> None:
+        self.name = name
+        self.server = server
+        self._scope: Scope | None = None  # in which the open transaction has run a statement
+        self._start: Counts | None = None  # None while its statements are not watched
+        self._has_written = False
+
+    def run_statement(
+        self, scope: Scope | None, is_autocommit: bool, sql: object, cursor: Any, send: Callable[[], T]
+    ) -> T:
+        """`scope` is None for a statement that is not watched.  `send` may be called twice."""
+        if scope is not self._scope and self._start is not None:
+            self._update(self.server.count())
+            self._start = None
+        if scope is None:
+            self.server.allow_writes()
+            return send()
+        # A BEGIN cannot run within our own transaction.
+        begins = isinstance(sql, str) and sql.lstrip()[:5].lower() in ("begin", "start")
+        has_transaction = self.server.has_transaction()
+        if (
+            is_autocommit
+            and not begins
+            and not (self._start is not None if has_transaction is None else has_transaction)
+        ):
+            return self._run_alone(scope, cursor, send)
+        self.server.allow_writes()
+        if self._start is None:
+            self._scope, self._start = scope, self.server.count()
+        start, result = self._start, send()
+        if self.server.may_have_committed(start):
+            self.reset()
+            scope.record_write(self.name)
+        elif not self._has_written and has_changed_rows(cursor):  # so that the error points to the statement
+            self._update(self.server.count_statement())
+            if self._has_written:
+                scope.check_write(self.name)
+        return result
+
+    def _run_alone(self, scope: Scope, cursor: Any, send: Callable[[], T]) -> T:
+        try:
+            with self.server.forbid_writes():
+                result = send()
+        except Exception as error:
+            if read_error_code(error) not in self.server.REFUSALS:
+                raise
+        else:
+            if not self.server.REFUSALS and has_changed_rows(cursor):
+                scope.record_write(self.name)
+            return result
+        scope.check_write(self.name)
+        self.server.allow_writes()
+        result = send()
+        scope.record_write(self.name)
+        return result
+
+    def _update(self, counts: Counts) -> None:
+        if self._scope is not None and self._start is not None and counts.writes > self._start.writes:
+            self._has_written = True
+            if counts.commits > self._start.commits:
+                self._scope.record_write(self.name)
+
+    def check_commit(self) -> None:
+        """Call it before a commit, and roll back if it fails."""
+        if self._start is not None and not self._has_written:
+            self._update(self.server.count())
+        if self._scope is not None and self._has_written:
+            self._scope.check_write(self.name)
+            self._scope.record_write(self.name)
+        self.reset()
+        self.server.allow_writes()
+
+    def note_rollback(self) -> None:
+        """Call it before a rollback.  It never raises an Exception, since the connection may be broken."""
+        with contextlib.suppress(Exception):
+            if self._start is not None and self.server.COUNTS_COMMITS:
+                self._update(self.server.count())
+        with contextlib.suppress(Exception):
+            self.server.allow_writes()
+        self.reset()
+
+    def reset(self) -> None:
+        self._scope, self._start, self._has_written = None, None, False
+
+
+def has_changed_rows(cursor: Any) -> bool:
+    return cursor.description is None and (cursor.rowcount or 0) > 0

@@ -1,0 +1,164 @@
+"""A participant's handler, whose response decides whether its guarded block commits.
+
+    handler:  enter --- work --- end of the block --- return 2xx -------------------- commit
+                                        |         '-- return or raise anything else -- roll back
+                                        '-- the connection is needed, or is not ours to keep --- commit
+
+In the last case an unsuccessful response contradicts the commit, and the branch is reported to the guard.
+"""
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import json
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any, Literal, NamedTuple
+
+from ._blocking import is_blocking, run
+from ._errors import Refused
+
+Result = Literal["SUCCESS", "ONGOING", "FAILURE"]
+# Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
+Describe = Callable[[Any], tuple[int, object]]
+
+
+class UnsuccessfulResponse(Exception):
+    """Its name is the reason of a rollback."""
+
+
+def classify_response(status: int, body: object) -> Result:
+    """As the coordinator does (docs/reference/participant-protocol.md), except that 202 accepts the work."""
+    if isinstance(body, bytes):
+        text = body.strip().decode(errors="replace") if b"FAILURE" in body or b"ONGOING" in body else ""
+        try:
+            body = json.loads(text) if text.startswith(("{", '"')) else text
+        except ValueError:
+            body = text
+    values = (body.get("dtm_result"), body.get("result")) if isinstance(body, dict) else (body,)
+    words = [word for word in values if isinstance(word, str)]
+    if status == 425 or "ONGOING" in words:
+        return "ONGOING"
+    return "SUCCESS" if 200 <= status < 300 and "FAILURE" not in words else "FAILURE"
+
+
+def classify_exception(error: BaseException) -> Result | None:
+    """None unless it stands for a response, as the HTTP exceptions of Starlette and Werkzeug do."""
+    if isinstance(error, Refused):
+        return classify_response(error.status, None)
+    if any(base.__name__ == "HTTPException" for base in type(error).__mro__):
+        return classify_response(getattr(error, "status_code", None) or getattr(error, "code", None) or 500, None)
+    return None
+
+
+def identify_caller() -> object:
+    try:
+        return asyncio.current_task() or threading.get_ident()
+    except RuntimeError:
+        return threading.get_ident()
+
+
+class HeldBlock(NamedTuple):
+    source: object  # Django's connection, or SQLAlchemy's pool
+    is_blocking: bool
+    end: Callable[[Result | None], Coroutine[Any, Any, None]]  # None: commit before the response is known
+
+
+class Handler:
+    """One call of a handler."""
+
+    def __init__(self, describe: Describe) -> None:
+        self.result: Result | None = None  # once the handler has ended
+        self._describe = describe
+        self._caller: object = None  # the thread or task in which the handler is running
+        self._is_async = False
+        self._held: list[HeldBlock] = []
+        self._reports: list[Callable[[], None]] = []
+
+    def can_hold(self) -> bool:
+        """A block must end where it has run: a connection may belong to its thread."""
+        return self._caller == identify_caller() and (self._is_async or is_blocking.get())
+
+    def hold(self, block: HeldBlock) -> None:
+        self._held.append(block)
+
+    def is_holding(self, source: object) -> bool:
+        return any(block.source is source for block in self._held)
+
+    def expect_success(self, report: Callable[[], None]) -> None:
+        """Work has been committed.  Call `report` if the response denies that."""
+        self._reports.append(report)
+
+    async def commit_early(self, source: object) -> None:
+        for block in [block for block in self._held if block.source is source]:
+            self._held.remove(block)
+            await block.end(None)
+
+    @contextlib.contextmanager
+    def _run_here(self, is_async: bool) -> Iterator[None]:
+        self._caller, self._is_async = identify_caller(), is_async
+        previous = current_handler.set(self)
+        try:
+            yield
+        finally:
+            self._caller = None
+            current_handler.reset(previous)
+
+    async def _conclude(self, result: Result | None) -> None:
+        """`result` is None after an unexpected exception.  The call is then repeated, so a commit does no harm."""
+        self.result = result or "FAILURE"
+        for report in self._reports if result == "FAILURE" else ():
+            report()
+        while self._held:
+            block = self._held.pop(0)
+            try:
+                if block.is_blocking:
+                    run(block.end(self.result))
+                else:
+                    await block.end(self.result)
+            except BaseException:
+                self._reports.clear()
+                await self._conclude(None)
+                raise
+
+    def _classify(self, response: object) -> Result:
+        return classify_response(*self._describe(response))
+
+
+current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar("assent_handler", default=None)
+
+
+def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
+    """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
+
+    @functools.wraps(view)
+    def call(*args: Any, **options: Any) -> Any:
+        if (handler := get_handler()) is None:
+            return view(*args, **options)
+        with handler._run_here(is_async=False):
+            try:
+                response = view(*args, **options)
+                result = handler._classify(response)
+            except BaseException as error:
+                run(handler._conclude(classify_exception(error)))
+                raise
+            run(handler._conclude(result))
+        return response
+
+    @functools.wraps(view)
+    async def call_async(*args: Any, **options: Any) -> Any:
+        if (handler := get_handler()) is None:
+            return await view(*args, **options)
+        with handler._run_here(is_async=True):
+            try:
+                response = await view(*args, **options)
+                result = handler._classify(response)
+            except BaseException as error:
+                await handler._conclude(classify_exception(error))
+                raise
+            await handler._conclude(result)
+        return response
+
+    return call_async if inspect.iscoroutinefunction(view) else call

@@ -1,0 +1,166 @@
+"""Ends a joined request that waits for a row of an earlier request of the same transaction.
+
+That request is prepared, and keeps its locks until the caller commits, which waits for this request.  Neither the
+database nor the cluster sees the complete cycle.  While a request is slow, it is therefore watched from a second
+connection, but only if the cluster knows a prepared relative.
+"""
+
+import asyncio
+import base64
+import contextlib
+import functools
+import threading
+from collections.abc import AsyncIterator
+from typing import Any
+
+from ._blocking import is_blocking, run
+from ._database import PostgreSql
+from ._foreign import query, read_error_code
+from ._local import Local
+from ._scope import Scope, log, outside
+from ._transport import Transport, quote
+
+FIRST_PAUSE_SECONDS = 0.2
+PAUSE_SECONDS_MAX = 2.0
+# Without the privilege to see lock waits, a statement counts as blocked after this time.
+BLOCKED_SECONDS = 5
+DEADLOCK = (
+    "deadlock: the request waits for a lock at {} that an earlier request of the same transaction holds until the "
+    "commit; change a row in one request only"
+)
+
+
+class PostgreSqlWaiter:
+    SESSION = "select pg_backend_pid() where ?::int = 0"  # with a value, so that asyncpg returns the row
+    # A session may also be queued behind another that waits for the prepared branch.
+    HOLDERS = """
+        with recursive waiting (pid) as (select {} union select unnest(pg_blocking_pids(pid)) from waiting)
+        select gid from waiting join pg_catalog.pg_locks l using (pid)
+        join pg_catalog.pg_prepared_xacts p on p.transaction = l.transactionid where not l.granted
+    """
+
+    def __init__(self, session: int) -> None:
+        self._session = session
+
+    def is_blocked(self, connection: Any, relatives: set[str]) -> bool:
+        names = {
+            name for gtrid in relatives for name in (f"{gtrid}:", f"_{base64.b64encode(gtrid.encode()).decode()}_")
+        }
+        return any(name in gid for (gid,) in query(connection, self.HOLDERS.format(self._session)) for name in names)
+
+    def cancel(self, connection: Any) -> None:
+        # Only the role that has logged in may do it.
+        for sql in "begin", "set local role none", f"select pg_cancel_backend({self._session})", "rollback":
+            query(connection, sql)
+
+
+class MySqlWaiter:
+    """The server does not name the xid of a lock's holder.  It is among those that stay prepared during the wait."""
+
+    SESSION = "select connection_id() + ?"
+    HOLDERS = """
+        select holder.trx_id from information_schema.innodb_lock_waits
+        join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id
+        join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id
+        where waiter.trx_mysql_thread_id = {} and holder.trx_mysql_thread_id = 0
+    """
+    # No privilege is needed for these, but they do not prove that this statement is the one that waits.
+    SLOW = "select 0 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
+    WAITS = "show global status like 'Innodb_row_lock_current_waits'"
+    UNAVAILABLE = (1109, 1227)  # MySQL has no such table; the account lacks PROCESS
+
+    def __init__(self, session: int) -> None:
+        self._session = session
+        self._holders: set[object] = set()
+        self._suspects: set[str] = set()
+
+    def _list_holders(self, connection: Any) -> set[object]:
+        try:
+            rows = query(connection, self.HOLDERS.format(self._session))
+        except Exception as error:
+            if read_error_code(error) not in self.UNAVAILABLE:
+                raise
+            has_waits = int(query(connection, self.WAITS)[0][1]) > 0
+            rows = query(connection, self.SLOW.format(self._session, BLOCKED_SECONDS)) if has_waits else []
+        return {row[0] for row in rows}
+
+    def is_blocked(self, connection: Any, relatives: set[str]) -> bool:
+        holders = self._list_holders(connection)
+        is_same_wait = bool(holders & self._holders)
+        if is_same_wait and self._suspects and self._suspects <= relatives:
+            return True
+        prepared = {
+            (data[:size].decode(errors="replace") if isinstance(data, bytes) else data[:size])
+            for _, size, _, data in (query(connection, "xa recover") if holders else ())
+        }
+        self._holders, self._suspects = holders, prepared & self._suspects if is_same_wait else prepared
+        return False
+
+    def cancel(self, connection: Any) -> None:
+        query(connection, f"kill query {self._session}")
+
+
+class LockWatch:
+    def __init__(self, transport: Transport, xid: str, scope: Scope) -> None:
+        self._transport = transport
+        self._xid = xid
+        self._root = ""
+        self._scope = scope
+        self._branches: list[tuple[str, Local, PostgreSqlWaiter | MySqlWaiter]] = []
+        self._gtrids: dict[str, set[str]] = {}  # by xid
+        self._has_ended = threading.Event()
+
+    async def add(self, resource: str, local: Local) -> None:
+        kind = PostgreSqlWaiter if isinstance(local.database, PostgreSql) else MySqlWaiter
+        row = await local.database.execute(kind.SESSION, 0)
+        assert row is not None
+        self._branches.append((resource, local, kind(int(row[0]))))
+
+    async def _fetch_tree(self, xid: str) -> dict[str, Any]:
+        return await self._transport.request("GET", f"transaction/{quote(xid)}/tree", {})
+
+    async def _fetch_relatives(self) -> set[str]:
+        """Return the global parts of the prepared ids of the requests that have voted."""
+        self._root = self._root or (await self._fetch_tree(self._xid))["root"]
+        tree = await self._fetch_tree(self._root)
+        for xid in {node["xid"] for node in tree["nodes"] if node["status"] == "PREPARING"} - set(self._gtrids):
+            branches = (await self._transport.request("GET", f"transaction/{quote(xid)}", {}))["branches"]
+            self._gtrids[xid] = {one["preparedId"].rpartition(":")[0] for one in branches if "preparedId" in one}
+        return set().union(*self._gtrids.values())
+
+    async def _poll(self) -> None:
+        relatives = await self._fetch_relatives()
+        for resource, local, waiter in self._branches if relatives else ():
+            await local.run_aside(functools.partial(self._end_wait, resource, waiter, relatives))
+
+    def _end_wait(
+        self, resource: str, waiter: PostgreSqlWaiter | MySqlWaiter, relatives: set[str], connection: Any
+    ) -> None:
+        if waiter.is_blocked(connection, relatives) and not self._has_ended.is_set():
+            self._scope.fail(DEADLOCK.format(resource))
+            waiter.cancel(connection)
+
+    async def _watch(self) -> None:
+        pause = FIRST_PAUSE_SECONDS
+        while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
+            pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
+            try:
+                with outside():
+                    await self._poll()
+            except Exception as error:  # the wait then ends at the deadline
+                log.debug("cannot examine the lock waits of %r: %s", self._xid, error)
+
+    @contextlib.asynccontextmanager
+    async def start(self) -> AsyncIterator[None]:
+        """A context for the handler."""
+        task = None
+        if is_blocking.get():
+            threading.Thread(target=lambda: run(self._watch()), name="assent-lock-waits", daemon=True).start()
+        else:
+            task = asyncio.create_task(self._watch())
+        try:
+            yield
+        finally:
+            self._has_ended.set()
+            if task is not None:
+                task.cancel()

@@ -1,0 +1,209 @@
+"""The block in which a thread or task is working.  Django's aliases and SQLAlchemy's engines consult it (`_foreign`).
+
+    block                                  a write through a connection that is not part of it
+    transaction(), a guarded call          commits; if the block then fails, its outcome is flagged
+    the same with strict=True,
+    a repeated call, a joined request      is refused
+    outside(), an ordinary request         is not watched
+
+Tasks inherit the scope, and keep it after its block has ended.
+"""
+
+import collections
+import contextlib
+import contextvars
+import functools
+import importlib
+import logging
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+from ._errors import Error
+
+if TYPE_CHECKING:
+    from ._transaction import BaseTransaction
+
+REMEDY = "or declare a deliberate write with assent.outside()"
+
+log = logging.getLogger("assent")
+
+# The ids of the drivers' connections that are part of a block.
+members: set[int] = set()
+
+
+@functools.lru_cache(maxsize=1000)
+def warn_once(message: str) -> None:
+    log.warning("%s", message)
+
+
+@functools.cache
+def install_hooks(module: str) -> None:
+    importlib.import_module(module, __package__)
+
+
+class Scope:
+    """This class watches nothing.  It stands for a request, or for `outside()`."""
+
+    tx: "BaseTransaction | None" = None  # which requests to other services join
+    is_joined = False  # it is part of the transaction of a calling service
+    is_strict = False
+    is_open = True
+
+    def __init__(self, outer: "Scope | None" = None) -> None:
+        self.open_blocks: set[Scope] = outer.open_blocks if outer else set()  # of the same request
+        self.failure = ""  # why the block cannot commit
+        self.explanation = ""  # of an error that the application has got
+
+    def is_watching(self) -> bool:
+        return False
+
+    def fail(self, reason: str) -> Error:
+        """Prevent the commit, even if the application catches the returned error."""
+        self.failure = self.failure or reason
+        return Error("CONFLICT", reason)
+
+    def explain(self, cause: str) -> None:
+        self.explanation = cause
+
+    def check_write(self, name: str) -> None:
+        """The connection `name` is about to commit a write."""
+
+    def record_write(self, name: str) -> None:
+        """The connection `name` may have committed a write."""
+
+    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
+        """Once for each key, and only if the block ends in the calling thread."""
+
+
+current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("assent_scope", default=None)
+
+
+class Block(Scope):
+    """A context for the application's part of a transaction."""
+
+    def __init__(self, tx: "BaseTransaction | None", *, is_strict: bool, is_joined: bool, watches: bool = True) -> None:
+        self._outer = current.get()
+        super().__init__(self._outer)
+        self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
+        self.outside_write = ""  # what a rollback does not undo
+        self._watches = watches or self.is_strict
+        self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
+
+    def __enter__(self) -> None:
+        if "django.db" in sys.modules:
+            install_hooks("._django_hooks")
+        if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
+            install_hooks("._sqlalchemy_hooks")
+        current.set(self)
+
+    def __exit__(self, *exception: object) -> None:
+        current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
+        for thread, callback in list(self._callbacks.values()):
+            if thread == threading.get_ident():
+                callback()
+        self.is_open = False
+
+    @contextlib.contextmanager
+    def delay_response(self) -> Iterator[None]:
+        """A context that lasts until the outcome is known."""
+        self.open_blocks.add(self)
+        try:
+            yield
+        finally:
+            self.open_blocks.discard(self)
+
+    def is_watching(self) -> bool:
+        return self.is_joined or (self._watches and self.is_open and (self.is_strict or not self.outside_write))
+
+    def check_write(self, name: str) -> None:
+        if self.is_joined:
+            raise self.fail(
+                f"a write to {name} would commit outside the caller's transaction: add the alias to ASSENT_DATABASES, "
+                f"or use a Session on one of the middleware's `engines`, {REMEDY}"
+            )
+        if self.is_strict:
+            raise self.fail(
+                f"a write to {name} would commit outside the block: join that database, write only if the call is "
+                f"the first, {REMEDY}"
+            )
+
+    def record_write(self, name: str) -> None:
+        warn_once(
+            f"a write to {name} has committed outside its block, and a rollback does not undo it: join it, {REMEDY}"
+        )
+        scope: Scope | None = self
+        while isinstance(scope, Block):
+            if scope._watches and not scope.outside_write:
+                scope.outside_write = f"a write to {name} has committed outside the block"
+                if scope.is_strict:
+                    scope.fail(scope.outside_write)
+            scope = scope._outer
+
+    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
+        self._callbacks[key] = threading.get_ident(), callback
+
+
+class Background(Scope):
+    """Of threads without a request.  One may work for a joined request whose context it has not inherited."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._joined: collections.Counter[object] = collections.Counter()
+        self._reported: set[str] = set()
+        self._lock = threading.Lock()
+
+    @contextlib.contextmanager
+    def watch(self, source: object) -> Iterator[None]:
+        """A context for a joined request that uses the alias or pool `source`."""
+        with self._lock:
+            self._joined[source] += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._joined -= collections.Counter([source])
+
+    def is_watching_source(self, source: object, name: Callable[[], str]) -> bool:
+        return source in self._joined and name() not in self._reported
+
+    def record_write(self, name: str) -> None:
+        self._reported.add(name)
+        log.warning(
+            "a thread without a request has written to %s during a joined request.  If it works for that request, its "
+            "write is not part of the transaction: start it with asyncio.to_thread() or contextvars.copy_context(), %s",
+            name,
+            REMEDY,
+        )
+
+
+background = Background()
+
+
+def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:
+    """For a connection of the alias or pool `source` that is not part of a block."""
+    scope = current.get()
+    if scope is None:
+        return background if background.is_watching_source(source, name) else None
+    return scope if scope.is_watching() else None
+
+
+def get_transaction() -> "BaseTransaction | None":
+    scope = current.get()
+    return None if scope is None else scope.tx
+
+
+@contextlib.contextmanager
+def outside() -> Iterator[None]:
+    """Declare that the work in this block is not part of the enclosing transaction or guarded call.
+
+    Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
+    A connection that is part of the enclosing block remains so.
+    """
+    previous = current.get()
+    current.set(Scope(previous))
+    try:
+        yield
+    finally:
+        current.set(previous)

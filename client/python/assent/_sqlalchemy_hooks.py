@@ -1,0 +1,124 @@
+"""Lets every engine of SQLAlchemy consult the scope.  This module adds listeners to its classes when it is imported."""
+
+import functools
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import Connection, Engine, event, util
+from sqlalchemy.orm import Session, SessionTransaction
+
+from ._blocking import run
+from ._foreign import SERVERS, Server, Watch
+from ._handler import current_handler
+from ._scope import find_watching_scope, members
+from ._sqlalchemy_internals import Connect, has_autocommit_level, intercept_connect
+
+WATCH = "assent.watch"  # in Connection.info, which follows the driver's connection through the pool
+
+
+def describe_engine(engine: Engine) -> str:
+    url = engine.url
+    return f"the engine of {url.database!r}" + (f" at {url.host}" if url.host else "")
+
+
+def is_autocommit(connection: Connection) -> bool:
+    """By the engine's isolation level, or by an option of the driver."""
+    adapter: Any = connection.connection.dbapi_connection
+    driver: Any = connection.connection.driver_connection
+    return bool(
+        has_autocommit_level(connection)
+        or getattr(adapter, "autocommit", None) is True
+        or (hasattr(driver, "get_autocommit") and driver.get_autocommit())
+    )
+
+
+def create_server(connection: Connection) -> Server:
+    pooled, reference = connection.connection, weakref.ref(connection)  # the pool reclaims a connection that is lost
+
+    def discard() -> None:
+        if (alive := reference()) is not None:
+            alive.invalidate()
+
+    return SERVERS.get(connection.dialect.name, Server)(pooled.dbapi_connection, pooled.driver_connection, discard)
+
+
+def find_watch(connection: Connection) -> Watch | None:
+    return None if connection.closed or connection.invalidated else connection.info.get(WATCH)
+
+
+def commit_held_blocks(bind: Engine | Connection) -> None:
+    """Another connection would not see the work of a guarded block that waits for the response."""
+    if (handler := current_handler.get()) and handler.is_holding(pool := bind.engine.pool):
+        (util.await_only if bind.dialect.is_async else run)(handler.commit_early(pool))
+
+
+def connect_after_commit(connect: Connect, bind: Any, options: Any) -> Connection:
+    commit_held_blocks(bind)
+    return connect(bind, options)
+
+
+@event.listens_for(Session, "after_transaction_create")
+def watch_session(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and current_handler.get() is not None:
+        intercept_connect(transaction, connect_after_commit)
+
+
+def listen_to_statements(name: str) -> None:
+    def send(*arguments: Any) -> None:
+        dialect = arguments[-1].dialect
+        listeners: list[Callable[..., Any]] = list(getattr(dialect.dispatch, name))
+        if not any(listener(*arguments) for listener in listeners[listeners.index(run_statement) + 1 :]):
+            getattr(dialect, name)(*arguments)
+
+    def run_statement(cursor: Any, sql: str, *rest: Any) -> bool:
+        """Return whether the statement has been sent."""
+        context = rest[-1]
+        if context is None or not (connection := context.root_connection).in_transaction():  # it is being set up
+            return False
+        engine = connection.engine
+        scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
+        if id(connection.connection.driver_connection) in members:
+            return False
+        commit_held_blocks(engine)
+        if scope is None and watch is None:
+            return False
+        if watch is None:
+            watch = connection.info[WATCH] = Watch(describe_engine(engine), create_server(connection))
+        watch.run_statement(scope, is_autocommit(connection), sql, cursor, functools.partial(send, cursor, sql, *rest))
+        return True
+
+    event.listen(Engine, name, run_statement)
+
+
+for event_name in "do_execute", "do_executemany", "do_execute_no_params":
+    listen_to_statements(event_name)
+
+
+@event.listens_for(Engine, "begin")
+def reset_watch(connection: Connection) -> None:
+    """The pool rolls back a lost connection without an event."""
+    if watch := find_watch(connection):
+        watch.reset()
+
+
+@event.listens_for(Engine, "commit")
+def check_commit(connection: Connection) -> None:
+    if watch := find_watch(connection):
+        del connection.info[WATCH]
+        try:
+            watch.check_commit()
+        except BaseException:  # after a listener's error, the pool would get the open transaction
+            try:
+                watch.server.connection.rollback()
+                watch.server.allow_writes()
+            except BaseException:
+                connection.invalidate()
+            raise
+
+
+@event.listens_for(Engine, "rollback")
+def note_rollback(connection: Connection) -> None:
+    if watch := find_watch(connection):
+        del connection.info[WATCH]
+        watch.note_rollback()

@@ -1,0 +1,99 @@
+"""Every use of SQLAlchemy's private members.  They are checked when this module is imported."""
+
+import contextlib
+import inspect
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import sqlalchemy
+from sqlalchemy import Connection
+from sqlalchemy.orm import Session, SessionTransaction
+
+Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
+
+
+def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connect, Any, Any], Connection]) -> None:
+    """Every connection of a session comes from a method of its outermost transaction, which has no event."""
+    original = transaction._connection_for_bind
+    vars(transaction)["_connection_for_bind"] = lambda bind, options: connect(original, bind, options)
+
+
+def prepare_commit(transaction: SessionTransaction) -> None:
+    """The first half of `Session.commit()`: `before_commit`, and flushes until nothing is left.
+
+    The session then refuses statements.  The public `prepare()` demands SQLAlchemy's own two-phase transactions.
+    """
+    transaction._prepare_impl()
+
+
+def autoflush(session: Session) -> None:
+    session._autoflush()
+
+
+def has_autocommit_level(connection: Connection) -> bool:
+    return connection._is_autocommit_isolation()
+
+
+class MutedListeners:
+    """Stands in for the listeners of an event.  They can be added and removed, but are not called."""
+
+    def __init__(self, listeners: Any) -> None:
+        self._listeners = listeners
+
+    def __call__(self, session: Session) -> None:
+        pass
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._listeners, name)
+
+
+def get_after_commit(session: Session) -> Any:
+    listeners: Any = session.dispatch.after_commit
+    return listeners.for_modify(session.dispatch)
+
+
+def has_after_commit(session: Session) -> bool:
+    return bool(get_after_commit(session))
+
+
+def call_after_commit(session: Session) -> None:
+    session.dispatch.after_commit(session)
+
+
+@contextlib.contextmanager
+def mute_after_commit(session: Session) -> Iterator[None]:
+    """SQLAlchemy also reports the release of a savepoint as `after_commit`."""
+    dispatch: Any = session.dispatch
+    listeners = get_after_commit(session)
+    dispatch.after_commit = MutedListeners(listeners)
+    try:
+        yield
+    finally:
+        dispatch.after_commit = listeners
+
+
+def check_methods() -> None:
+    for owner, name, count in (
+        (SessionTransaction, "_connection_for_bind", 3),
+        (SessionTransaction, "_prepare_impl", 1),
+        (Session, "_autoflush", 1),
+        (Connection, "_is_autocommit_isolation", 1),
+    ):
+        inspect.signature(getattr(owner, name)).bind(*[None] * count)
+
+
+def check_listeners() -> None:
+    """Without a commit, which the application's listeners on all sessions would see."""
+    session = Session()
+    with mute_after_commit(session):
+        sqlalchemy.event.listen(session, "after_commit", check_methods)
+        is_muted = isinstance(session.dispatch.after_commit, MutedListeners)
+    if not is_muted or check_methods not in session.dispatch.after_commit:
+        raise TypeError("the listeners of after_commit cannot be replaced")
+
+
+try:
+    check_methods()
+    check_listeners()
+except (AttributeError, TypeError) as error:
+    raise ImportError(f"assent does not support SQLAlchemy {sqlalchemy.__version__}: {error}") from error

@@ -1,0 +1,300 @@
+"""A participant's response decides its commit: every web framework, kind of connection and way to respond.
+
+Each row calls the action as the coordinator would, and compares the account with the outcome that it would report.
+"""
+import contextlib
+import secrets
+
+import django.db.transaction
+import django.http
+import django.test
+import fastapi
+import fastapi.responses
+import flask
+import httpx
+import pytest
+import sqlalchemy
+import stacks
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
+from stacks import Account, DjangoAccount, Stack, enter, resolve
+from test_frameworks import serve_asgi
+from test_guard import UNSIGNED, make_request
+
+import assent
+import assent.django
+import assent.fastapi
+import assent.flask
+from assent._blocking import run
+
+
+class Participant:
+    """`plan` is a coroutine function that gets a function which opens the block, and returns a status and a body."""
+
+    def __init__(self, kind, server):
+        self.framework, self.handle, self.driver = kind.split("-")
+        self.server, self.is_async, self.hooks = server, stacks.is_async(self.driver), []
+        self.guard = (assent.AsyncGuard if self.is_async else assent.Guard)(key=None)
+
+    @contextlib.asynccontextmanager
+    async def open_handle(self):
+        """As the tutorial does, the handler closes what it has opened."""
+        if self.handle == "alias":
+            yield "bank"
+        elif self.handle == "driver":
+            with contextlib.closing(self.server.connect()) as connection:
+                yield connection
+        else:
+            async with enter((AsyncSession if self.is_async else orm.Session)(self.engine)) as session:
+                sqlalchemy.event.listen(getattr(session, "sync_session", session), "after_commit", self.note_commit, once=True)
+                yield session
+
+    def note_commit(self, *_):
+        self.hooks.append(self.read_stored())
+
+    def read_stored(self):
+        return self.server.run(f"select balance from account where id = '{self.account}'")[0][0]
+
+    async def add(self, handle, amount):
+        if self.handle == "alias":
+            DjangoAccount.objects.using("bank").filter(id=self.account).update(balance=django.db.models.F("balance") + amount)
+            django.db.transaction.on_commit(self.note_commit, "bank")
+        elif self.handle == "driver":
+            handle.execute(f"update account set balance = balance + {amount} where id = '{self.account}'")
+        else:
+            (await resolve(handle.get(Account, self.account))).balance += amount
+
+    async def read_elsewhere(self):
+        if self.handle == "alias":
+            with django.db.transaction.atomic("bank", durable=True):
+                return DjangoAccount.objects.using("bank").get(id=self.account).balance
+        if self.handle == "driver":
+            return self.read_stored()
+        async with enter((AsyncSession if self.is_async else orm.Session)(self.engine)) as session:
+            return (await resolve(session.get(Account, self.account))).balance
+
+    async def serve(self, request):
+        async with self.open_handle() as handle:
+            return await self.plan(self, handle, lambda: enter(self.guard.enter(handle, request)))
+
+    def serve_blocking(self, request):
+        try:
+            self.serve(request).send(None)
+        except StopIteration as stop:
+            return stop.value
+
+    @contextlib.contextmanager
+    def start(self):
+        """Yields a function that sends headers and returns the status."""
+        with contextlib.ExitStack() as stack:
+            if self.handle == "alias":
+                run((layer := stacks.Django(self.driver, self.server)).open())
+                stack.callback(lambda: run(layer.close()))
+            elif self.handle == "session":
+                self.engine = stacks.Connection(self.driver, self.server).create_engine()  # with one connection
+                if not self.is_async:
+                    stack.callback(self.engine.dispose)
+            yield getattr(self, f"start_{self.framework}")(stack)
+
+    def start_django(self, stack):
+        @assent.django.participant
+        def view(request):
+            status, body = self.serve_blocking(request)
+            return django.http.JsonResponse(body, status=status)
+
+        def send(headers):
+            try:
+                return view(django.test.RequestFactory().post("/", headers=headers)).status_code
+            except (KeyError, assent.Error):
+                return 500
+
+        return send
+
+    def start_flask(self, stack):
+        app = flask.Flask(__name__)
+        app.logger.disabled = True
+        app.post("/")(assent.flask.participant(lambda request: self.serve_blocking(request)[::-1]))
+        return lambda headers: app.test_client().post("/", headers=headers).status_code
+
+    def start_fastapi(self, stack):
+        def respond(request: assent.fastapi.Incoming, response: fastapi.Response):
+            response.status_code, body = self.serve_blocking(request)
+            return body
+
+        async def respond_async(request: assent.fastapi.Incoming):
+            return fastapi.responses.JSONResponse(*(await self.serve(request))[::-1])
+
+        app, router = fastapi.FastAPI(), fastapi.APIRouter()
+        (router if self.is_async else app).post("/")(respond_async if self.is_async else respond)
+        app.include_router(router)
+
+        @app.delete("/")
+        async def dispose():
+            await self.engine.dispose()
+
+        url = stack.enter_context(serve_asgi(app))
+        http = stack.enter_context(httpx.Client(trust_env=False, verify=False, timeout=90, headers={"Connection": "close"}))
+        if self.is_async:  # in the event loop of its connections
+            stack.callback(http.delete, url)
+        return lambda headers: http.post(url, headers=headers).status_code
+
+
+def respond_inside(status, body=None, amount=10):
+    async def plan(participant, handle, open_block):
+        async with open_block() as call:
+            if call.first and amount:
+                await participant.add(handle, amount)
+            return status, body or {}
+    return plan
+
+
+def raise_afterwards(error):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            pass
+        raise error
+    return plan
+
+
+async def work_unconditionally(participant, handle, open_block):
+    async with open_block() as call:
+        await participant.add(handle, 25 if call.op == "action" else -25 if call.first else 1000)
+    participant.seen = await participant.read_elsewhere()
+    return 200, {}
+
+
+DENIALS = {"409": respond_inside(409), "503": respond_inside(503), "302": respond_inside(302),
+           "FAILURE": respond_inside(200, {"dtm_result": "FAILURE"}), "Refused": raise_afterwards(assent.Refused("no"))}
+KINDS = ["django-alias-psycopg", "django-alias-mysqlclient", "django-alias-sqlite3", "django-session-psycopg2",
+         "flask-session-pymysql", "flask-session-sqlite3", "flask-driver-psycopg", "fastapi-session-psycopg",
+         "fastapi-session-sqlite3", "fastapi-session-asyncpg", "fastapi-session-aiomysql", "fastapi-driver-sqlite3"]
+
+
+@pytest.fixture
+def participant(request, kind):
+    server = request.getfixturevalue(stacks.SERVERS[stacks.DIALECTS[kind.split("-")[2]].partition("+")[0]][0])
+    participant = Participant(kind, server)
+
+    def begin():
+        participant.account, participant.hooks = secrets.token_hex(8), []
+        server.run(f"insert into account values ('{participant.account}', 100)")
+
+    def call(plan, op="action"):
+        participant.plan = plan
+        return send(make_request(op, participant.account, "5").headers)
+
+    participant.begin, participant.call = begin, call
+    with participant.start() as send:
+        begin()
+        yield participant
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_only_a_successful_response_commits(participant):
+    for name, plan in DENIALS.items():
+        for op, balance in ("action", 125), ("compensate", 100):  # after an error, and after a refusal
+            participant.begin()
+            participant.call(plan)
+            assert not participant.hooks, name
+            status = participant.call(work_unconditionally, op)
+            if participant.handle == "driver":  # it was closed before the response
+                assert (status, participant.call(work_unconditionally, op)) == (500, 500), name
+            else:
+                assert (status, participant.read_stored(), participant.seen) == (200, balance, balance), name
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_repeated_call_cannot_write(participant):
+    for op, balance in ("action", 125), ("action", 125), ("compensate", 100), ("compensate", 100):
+        assert participant.call(work_unconditionally, op) == 200
+        assert participant.read_stored() == participant.seen == balance
+    assert participant.handle != "alias" or participant.hooks == [125, 100]
+    participant.begin()
+    assert (participant.call(respond_inside(200)), participant.call(respond_inside(200))) == (200, 200)
+    assert participant.hooks == ([] if participant.handle == "driver" else [110])
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
+def test_ongoing_commits_only_work_that_has_begun(participant):
+    for _ in range(2):
+        assert participant.call(respond_inside(425, amount=0)) == 425
+    for _ in range(2):
+        assert (participant.call(respond_inside(425)), participant.read_stored()) == (425, 110)
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg"])
+def test_an_error_that_is_caught_after_the_block_is_no_success(participant):
+    async def plan(participant, handle, open_block):
+        response = await respond_inside(200)(participant, handle, open_block)
+        with contextlib.suppress(django.db.DataError), django.db.connections["bank"].cursor() as cursor:
+            cursor.execute("select 1 / 0")
+        return response
+
+    assert (participant.call(plan), participant.read_stored()) == (500, 100)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
+def test_every_stack_discards_the_writes_of_a_repeated_call(request, stack):
+    server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
+    guard = (assent.AsyncGuard if stacks.is_async(stack.driver) else assent.Guard)(key=None)
+    server.run(f"insert into account values ('{account}', 0)")
+
+    async def test(layer):
+        for op, xid in ("action", account), ("action", account), ("compensate", account + "+"):
+            async with enter(guard.enter(layer.handle, make_request(op, xid, "5"))):
+                await layer.add(account, 25)
+        if stack.layer is stacks.Driver:  # a correct handler that commits by itself
+            async with enter(guard.enter(layer.handle, make_request("compensate", account + "-", "5"))):
+                await layer.end("commit")
+        for xid in "+-" if stack.layer is stacks.Driver else "+":
+            with pytest.raises(assent.Refused, match="LATE"):
+                async with enter(guard.enter(layer.handle, make_request("action", account + xid, "5"))):
+                    pass
+
+    Stack.run(stack, server, test)
+    assert server.run(f"select balance from account where id = '{account}'") == [(25,)]
+
+
+def test_a_guard_in_a_dependency_follows_the_response(sqlite):
+    app = fastapi.FastAPI()
+
+    async def admit(request: assent.fastapi.Incoming):
+        with contextlib.closing(sqlite.connect()) as connection, UNSIGNED.enter(connection, request):
+            yield connection
+
+    @app.post("/{status}")
+    async def create(status: int, connection=fastapi.Depends(admit, scope="function")):
+        connection.execute(f"insert into account values ('{status}', 0)")
+        return fastapi.Response(status_code=status)
+
+    with serve_asgi(app) as url, httpx.Client(trust_env=False, verify=False, timeout=90) as http:
+        for status in 503, 200:
+            assert http.post(f"{url}/{status}", headers=make_request("action", "x").headers).status_code == status
+    assert sqlite.run("select id from account") == [("200",)]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_no_response_starts_while_a_block_is_open(assent_node, assent_client, resources, is_async):
+    server, prefix, app = resources[0], secrets.token_hex(8), fastapi.FastAPI()
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={}, client=assent_client, key="k" * 32)
+
+    def open_block():
+        with contextlib.closing(server.connect()) as connection, assent_client.transaction() as tx:
+            tx.join(server.name, connection)
+            yield tx, connection
+
+    async def open_block_async():
+        with contextlib.contextmanager(open_block)() as block:
+            yield block
+
+    @app.post("/{way}")
+    def create(way: str, tasks: fastapi.BackgroundTasks, block=fastapi.Depends(open_block_async if is_async else open_block)):
+        block[1].execute("insert into account values (%s, 0)", [prefix + way])
+        if way == "timeout":
+            assent_client.request("POST", "transaction/rollback", {"xid": block[0].xid})
+        tasks.add_task(lambda: 1 / (way != "task"))
+
+    with serve_asgi(app) as url:
+        for way, status in ("task", 500), ("timeout", 500), ("success", 200):
+            assert httpx.post(f"{url}/{way}", trust_env=False, verify=False, timeout=90).status_code == status
+            assert bool(server.run("select 1 from account where id = %s", [prefix + way])) == (status == 200)

@@ -1,0 +1,231 @@
+"""Writes through a connection that is not part of the block: every framework, database, kind of block and way to write.
+
+Each row compares what has stayed in the other database with what the library reports.
+"""
+import contextlib
+import secrets
+import sqlite3
+
+import pytest
+import sqlalchemy
+import stacks
+from django.db import connections, transaction
+from stacks import Stack, enter, resolve
+from test_guard import make_request
+
+import assent
+
+ROUTINES = {
+    "postgresql": ["create or replace function credit(k text) returns int language sql as "
+                   "'update account set balance = balance + 1 where id = k returning 1'"],
+    "mariadb": ["create or replace function credit(k varchar(64)) returns int modifies sql data "
+                "begin update account set balance = balance + 1 where id = k; return 1; end",
+                "create or replace procedure credit_and_report(k varchar(64)) select credit(k)"],
+    "sqlite": ["create trigger through instead of update on credited "
+               "begin update account set balance = new.balance where id = new.id; end"]}
+UPDATE = "update account set balance = balance + 1 where id = '{}'"
+WRITES = {"update": UPDATE, "comment": "-- select\n" + UPDATE, "view": UPDATE.replace("account", "credited"),
+          "function": "select credit('{}')", "returning": f"with x as ({UPDATE} returning 1) select * from x"}
+LACKING = {"postgresql": (), "mariadb": ("returning",), "sqlite": ("function", "returning")}
+READ = "select balance from account where id = '{}' /* update account */"
+
+
+class Autocommitting(stacks.Connection):
+    def create_engine(self):
+        return super().create_engine().execution_options(isolation_level="AUTOCOMMIT")
+
+
+class Atomic(stacks.Django):
+    pass
+
+
+FOREIGN = [Stack(layer, driver, server) for layer, drivers in [
+    (stacks.Django, (stacks.DJANGO_POSTGRESQL, "mysqlclient", "sqlite3")),
+    (Atomic, (stacks.DJANGO_POSTGRESQL, "mysqlclient", "sqlite3")),
+    (stacks.Session, ("psycopg", "psycopg2", "asyncpg", "pymysql", "aiomysql", "sqlite3")),
+    (Autocommitting, ("psycopg", "asyncpg", "mysqlclient", "sqlite3"))]
+    for driver in drivers for server in stacks.SERVERS[stacks.DIALECTS[driver].partition("+")[0]][:1]]
+
+
+async def run_alone(layer, sql):
+    """In a transaction of its own, as the application would."""
+    if isinstance(layer, stacks.Django):
+        with transaction.atomic("bank") if isinstance(layer, Atomic) else contextlib.nullcontext():
+            return await layer.execute(sql)
+    try:
+        result = await layer.execute(sql)
+        await layer.end("commit")
+    except BaseException:
+        await layer.end("rollback")
+        raise
+    return result
+
+
+class Blocks:
+    """Each method runs `work` in a block that then fails, and returns what the application is told."""
+
+    def __init__(self, client, is_async):
+        self.client, self.kind = client, assent.AsyncGuard if is_async else assent.Guard
+        self.connection = sqlite3.connect(":memory:")
+        assent.Guard(key=None).create_table(self.connection)
+
+    async def transaction(self, work, **options):
+        try:
+            async with enter(self.client.transaction(**options)) as tx:
+                await work()
+                raise KeyError
+        except (KeyError, assent.OutcomeUnknown, assent.Error) as error:
+            state = await resolve(self.client.state(tx.xid))
+            assert state.status == "ROLLED_BACK"
+            return "flagged" if state.outcome == "HEURISTIC" and isinstance(error, KeyError) else type(error).__name__
+
+    async def strict_transaction(self, work):
+        return await self.transaction(work, strict=True)
+
+    async def guard(self, work, op="action", **options):
+        guard, xid = self.kind(key=None, **options), secrets.token_hex(8)
+        with pytest.raises((KeyError, assent.Error)) as raised:
+            async with enter(guard.enter(self.connection, make_request(op, xid, "5"))):
+                await work()
+                raise KeyError
+        try:
+            async with enter(guard.enter(self.connection, make_request("compensate", xid, "6"))) as call:
+                assert not call.first
+        except assent.Error as error:
+            assert error.code == "CORRUPT" and raised.type is KeyError
+            return "flagged"
+        return raised.type.__name__
+
+    async def strict_guard(self, work):
+        return await self.guard(work, strict=True)
+
+    async def empty_call(self, work):
+        return await self.guard(work, "compensate")
+
+
+# For an undeclared write: the report, and how much of it stays.
+EXPECTED = {"transaction": ("flagged", 1), "guard": ("flagged", 1), "strict_transaction": ("Error", 0),
+            "strict_guard": ("Error", 0), "empty_call": ("Error", 0)}
+
+
+@pytest.fixture
+def run_test(request, assent_node, stack):
+    server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
+    view = "create view credited" if server.name == "sqlite" else "create or replace view credited"
+    for sql in f"insert into account values ('{account}', 0)", f"{view} as select * from account", *ROUTINES[server.name]:
+        server.run(sql)
+
+    def run(test):
+        async def main(layer):
+            is_async = stacks.is_async(stack.driver)
+            async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, timeout=90)) as client:
+                with contextlib.closing((blocks := Blocks(client, is_async)).connection):
+                    await test(layer, blocks, account, lambda: server.run(READ.format(account))[0][0])
+
+        stack.run(server, main)
+
+    return run
+
+
+@pytest.mark.parametrize("stack", FOREIGN, ids=str)
+def test_a_write_outside_the_block_is_flagged_or_refused(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        async def check(block, work, report, growth):
+            before = read_balance()
+            assert (await getattr(blocks, block)(work), read_balance() - before) == (report, growth), (block, way)
+
+        async def write():
+            await run_alone(layer, READ.format(account))
+            await run_alone(layer, WRITES[way].format(account))
+
+        async def write_deliberately():
+            await run_alone(layer, READ.format(account))
+            with assent.outside():
+                await write()
+            await run_alone(layer, READ.format(account))
+
+        for block, (report, growth) in EXPECTED.items():
+            for way in (way for way in WRITES if way not in LACKING[stack.server]):
+                await check(block, write, report, growth)
+            way = "update"
+            await check(block, write_deliberately, "KeyError", 1)
+            await check(block, lambda: run_alone(layer, READ.format(account)), "KeyError", 0)
+            await write()  # the connection is writable again
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Session], ids=str)
+def test_the_end_of_the_other_transaction_decides(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        def run_statements(*statements, then):
+            async def work():
+                for sql in statements:
+                    await layer.execute(sql.format(account))
+                await layer.end(then)
+            return work
+
+        assert await blocks.guard(run_statements(UPDATE, then="rollback")) == "KeyError"
+        if stack.server != "sqlite":
+            assert await blocks.strict_guard(run_statements(READ + " for update", then="commit")) == "KeyError"
+        await layer.execute(UPDATE.format(account))  # before the block
+        assert await blocks.strict_guard(run_statements(READ, then="commit")) == "KeyError"
+        assert await blocks.guard(run_statements(UPDATE, "commit", then="rollback")) == "flagged"
+        assert read_balance() == 2
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
+def test_djangos_other_ways_to_write(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        async def write_many():
+            with connections["bank"].cursor() as cursor:
+                cursor.executemany(UPDATE.replace("'{}'", "%s"), ([account] for _ in range(2)))
+
+        async def write_in_sql_transaction():
+            for sql in "begin", UPDATE, "rollback", "begin", UPDATE, "commit":
+                await layer.execute(sql.format(account))
+
+        async def call_routine():
+            with connections["bank"].cursor() as cursor:
+                cursor.callproc("credit" if stack.server == "postgresql" else "credit_and_report", [account])
+                assert cursor.fetchone() == (1,)
+
+        async def create_object():
+            stacks.DjangoAccount.objects.using("bank").create(id=account + "+", balance=0)
+
+        works = [write_many, write_in_sql_transaction, create_object, *([call_routine] if stack.server != "sqlite" else [])]
+        assert [await blocks.guard(work) for work in works] == ["flagged"] * len(works)
+        assert read_balance() == len(works)
+
+    run_test(test)
+
+
+def test_a_block_that_commits_only_warns(assent_client, sqlite, caplog):
+    engine = sqlalchemy.create_engine(sqlite.url)
+    for name in "a", "b":
+        with assent_client.transaction() as tx, engine.begin() as connection:
+            connection.exec_driver_sql(f"insert into account values ('{name}', 0)")
+        assert (tx.state.status, tx.state.outcome) == ("COMMITTED", "")
+    with pytest.raises(assent.OutcomeUnknown, match="has committed outside"), assent_client.transaction() as tx:
+        with engine.begin() as connection:
+            connection.exec_driver_sql("delete from account")
+        assent_client.request("POST", "transaction/rollback", {"xid": tx.xid})
+    assert assent_client.state(tx.xid).outcome == "HEURISTIC"
+    assert sum("assent.outside()" in message for message in caplog.messages) == 1
+    engine.dispose()
+
+
+def test_without_the_clusters_flag_the_exception_reports_the_write(proxy, sqlite):
+    """As with nodes before 0.4, which refuse the field."""
+    refusals = [(400, b'{"success": false, "error": {"code": "INVALID", "message": "no field"}}')]
+    proxy.faults["transaction/rollback"] = lambda forward: refusals.pop() if refusals else forward()
+    engine = sqlalchemy.create_engine(sqlite.url)
+    with assent.Client(proxy.url) as client:
+        with pytest.raises(assent.OutcomeUnknown, match="has committed outside"), client.transaction() as tx:
+            with engine.begin() as connection:
+                connection.exec_driver_sql("insert into account values ('a', 0)")
+            raise KeyError
+        assert client.state(tx.xid).status == "ROLLED_BACK"
+    engine.dispose()
