@@ -29,6 +29,11 @@ set_tests_properties(jepsen_closed PROPERTIES LABELS jepsen TIMEOUT 240 PROCESSO
 add_test(NAME jepsen_cleanup COMMAND ${CMAKE_CURRENT_LIST_DIR}/cleanup.sh $<TARGET_FILE:assent-jepsen> $<TARGET_FILE:assentd>)
 set_tests_properties(jepsen_cleanup PROPERTIES LABELS jepsen TIMEOUT 400 PROCESSORS 2 SKIP_RETURN_CODE 77)
 
+# Flipped bits; `make damage` runs 1,000.  With this seed, the second one hits a sequence on the leader of three nodes.
+add_test(NAME jepsen_damage COMMAND ${PYTHON3} -B ${CMAKE_SOURCE_DIR}/jepsen/damage/run.py ${CMAKE_BINARY_DIR} --seed 24
+    --damages 8 --layouts checkpoint small small-three --jobs 3 --verbose --out ${CMAKE_BINARY_DIR}/jepsen-runs)
+set_tests_properties(jepsen_damage PROPERTIES LABELS jepsen TIMEOUT 600 PROCESSORS 2)
+
 # Senders, nodes, databases and a real broker are killed.
 if(TARGET assent_guard_pq_static AND TARGET assent_guard_mariadb_static)
     foreach(broker kafka rabbitmq)
