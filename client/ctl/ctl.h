@@ -31,8 +31,8 @@ struct ctl {
     /* PEM files, or NULL: authorities of the nodes in place of the system's; the certificate that
      * we show, and its key. */
     const char *ca_file, *cert_file, *key_file;
-    bool unverified;   /* any certificate of a node is accepted; only without a token */
-    const char *token; /* who calls; NULL: nobody says */
+    bool unverified;              /* any certificate of a node is accepted; only without a token */
+    const char *token;            /* who calls; NULL: nobody says */
     const char *cluster_identity; /* the only cluster to use; NULL: that of the endpoints */
 };
 

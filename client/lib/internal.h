@@ -281,7 +281,7 @@ void client_requeue_all(struct assent_async *c);
 /* Whether anything on the wire waits for an answer. */
 bool client_expects(const struct assent_async *c);
 void client_transport_gone(struct assent_async *c);
-/* Without a connection: end the commands that may have run, and with `code` other than ASSENT_OK all calls. */
+/* Without a connection: end the commands that may have run; unless `code` is ASSENT_OK, all calls. */
 void client_abandon_calls(struct assent_async *c, int code);
 /* Without a connection: the session and all repetitions belong to a cluster that is gone. */
 void client_leave_cluster(struct assent_async *c);

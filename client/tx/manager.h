@@ -28,7 +28,7 @@ struct tx_resource {
 struct tx_manager {
     char nodes[1024], app[TX_APP_BYTES + 1];
     char cluster_identity[CLUSTER_DIGITS + 1]; /* empty: not given */
-    char files[TX_FILES][256]; /* empty: not given */
+    char files[TX_FILES][256];                 /* empty: not given */
     int n;
     struct tx_resource resources[ASSENT_TX_RESOURCES_MAX]; /* the index is the rmid */
     struct assent_client *client;

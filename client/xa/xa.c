@@ -51,7 +51,7 @@ struct assent_xa {
     enum status status;
     enum assent_xa_wait wait;
     uint32_t timeout_ms;
-    uint64_t tag; /* 0: not asked for yet */
+    uint64_t tag;                                    /* 0: not asked for yet */
     char cluster[ASSENT_CLUSTER_IDENTITY_BYTES + 1]; /* from which the tag is */
     char xid[40];
     char guard[ASSENT_GUARD_TABLE_MAX + 1];

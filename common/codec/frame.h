@@ -32,10 +32,10 @@
 #include "common/codec/codec.h"
 
 /* The versions this program speaks. */
-#define FRAME_VERSION_OLDEST 1
+#define FRAME_VERSION_OLDEST  1
 #define FRAME_VERSION_CLUSTER 2
 #define FRAME_VERSION         2
-#define FRAME_LENGTH_BYTES   4
+#define FRAME_LENGTH_BYTES    4
 
 /* Numbers on the wire; never reused. */
 enum frame_kind {

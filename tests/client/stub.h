@@ -31,8 +31,8 @@ struct stub {
     struct stub_conn *conns;
     /* the script */
     bool leads;
-    char leader[128];    /* named in WELCOME, FAILED, PONG; empty: unknown */
-    uint64_t version;    /* in WELCOME; 0: FRAME_VERSION */
+    char leader[128]; /* named in WELCOME, FAILED, PONG; empty: unknown */
+    uint64_t version; /* in WELCOME; 0: FRAME_VERSION */
     struct cluster_identity cluster;
     bool first_release;  /* refuse a HELLO of a later version */
     bool mute;           /* read, answer PING only */

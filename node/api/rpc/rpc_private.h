@@ -31,7 +31,7 @@ struct rpc_connection {
     struct request_buffer unsent; /* results of queries in `out` */
     struct client *admitted;      /* the identity of the current frame, until a call takes it */
     struct principal principal;
-    uint64_t session; /* the last one that was found to be theirs */
+    uint64_t session;                 /* the last one that was found to be theirs */
     struct cluster_identity expected; /* of the last CLUSTER frame */
     bool greeted;
 };
