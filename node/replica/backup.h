@@ -22,11 +22,11 @@ void backup_cover_encode(const struct raftlog_snapshot *snapshot, uint64_t clust
 bool backup_cover_decode(const uint8_t cover[BACKUP_COVER_BYTES], struct raftlog_snapshot *out,
                          uint64_t *cluster_id);
 
-/* Verify a backup or a snapshot file, whose image begins at `*offset`.  0, or an assent_error with a sentence. */
+/* Verify a backup or a snapshot file, whose image begins at `*offset`.  A failure has a sentence. */
 int backup_examine(const char *file, struct raftlog_snapshot *snapshot, uint64_t *offset,
                    struct sm_summary *image, char *err, size_t err_size);
-/* Version 0.3 could write a backup that has valid checksums but lacks rows.  False: this is one, and `err` says
- * so. */
+/* Version 0.3 could write a backup that has valid checksums but lacks rows.  False: this is one, and `err`
+ * says so. */
 bool backup_check_completeness(const struct sm_summary *image, char *err, size_t err_size);
 
 /* The command `assentd restore FILE ...`; argv[0] is "restore".  Gives the exit status. */

@@ -2,14 +2,14 @@
  *
  * Twice a second, each node sends its samples (statemachine/samples.h) to the others, and decides by the
  * newest index at which a majority of the voters has one digest.  If that is not its own, it marks its data
- * for a rebuild (rebuild.h) and ends the process.  If digests differ without such a majority, nobody knows which is
- * right: the nodes go on serving and raise an alert.
+ * for a rebuild (rebuild.h) and ends the process.  If digests differ without such a majority, nobody knows
+ * which is right: the nodes go on serving and raise an alert.
  *
  * Only nodes of the same version compare, and only while they follow the same leader.  The second condition
  * keeps emptied nodes that have begun another history from outvoting the one that still has the data.
  *
- * A message, little-endian: u8 COMPARISON_MESSAGE, u64 term, u64 leader, then u64 index and u64 digest of each
- * sample. */
+ * A message, little-endian: u8 COMPARISON_MESSAGE, u64 term, u64 leader, then u64 index and u64 digest of
+ * each sample. */
 #ifndef NODE_REPLICA_COMPARISON_H
 #define NODE_REPLICA_COMPARISON_H
 

@@ -2,8 +2,8 @@
  *
  * Its snapshot may hold the wrong state too, so it starts again like an emptied node, and the leader sends it
  * everything (raftlog/consensus/volume.h).  The old files stay in a folder "diverged" of log/, snapshots/ and
- * state/, each of which may be a file system of its own.  The file DATA/diverged requests the rebuild until the
- * new log exists, so a start that is interrupted can be repeated.
+ * state/, each of which may be a file system of its own.  The file DATA/diverged requests the rebuild until
+ * the new log exists, so a start that is interrupted can be repeated.
  *
  * These functions return 0 or an errno. */
 #ifndef NODE_REPLICA_REBUILD_H

@@ -262,8 +262,8 @@ static void read_previous(const struct live *live, const struct table *t, const 
     verify_link(t, previous, next);
 }
 
-/* Find the first row at or after `key`.  True: it has that key, and the cursor stands on it.  False: the cursor
- * stands on `previous`, the row before. */
+/* Find the first row at or after `key`.  True: it has that key, and the cursor stands on it.  False: the
+ * cursor stands on `previous`, the row before. */
 static bool search_key(const struct live *live, const struct table *t, struct assent_bytes key,
                        struct row *previous, struct row *next)
 {

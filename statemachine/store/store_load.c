@@ -1,4 +1,4 @@
-/* The scan of RocksDB at open: it copies the live rows to LMDB, and checks what it reads against the totals. */
+/* The scan of RocksDB at open: it copies the live rows to LMDB, and checks them against the totals. */
 #include <stdio.h>
 
 #include "assent/error.h"

@@ -68,7 +68,7 @@ def test_leader_without_and_with_a_majority():
         wrong.diverge()
         until(lambda: all(node.read_metric("state_disputed") == 1 for node in (right, wrong)), "both raise the alert")
         assert '"replicas_disagree"' in right.read_log() and "none has a majority" in right.read_view()["warnings"][0]
-        until(lambda: cluster.send("POST", "/api/v1/cluster/transfer", {"id": wrong.number})[0] and cluster.find_leader() is wrong,
+        until(lambda: cluster.send("POST", "/api/v1/cluster/transfer", {"id": wrong.number}) and cluster.find_leader() is wrong,
               "the node with the wrong state leads")
         third.start()
         check_rebuild(cluster, wrong, 10)
