@@ -4,8 +4,8 @@
  * or lead to an earlier version of a page.  Each value therefore begins with a header:
  *   - Two checksums cover the key and the whole row.
  *   - A link, part of the hash of the next key, proves that no row is between the two.
- * An earlier version of a page passes these checks.  It differs in rows that changed recently, so their
- * headers are also kept in memory. */
+ * An earlier version of a page passes these checks.  It differs in rows that changed recently, so a memo in
+ * memory keeps the version of each of those. */
 #include "statemachine/store/live.h"
 
 #include <errno.h>
@@ -29,9 +29,13 @@
 #else
 #define MAP_BYTES_MAX (UINT64_C(1) << 46)
 #endif
-#define MAP_BYTES_MIN (UINT64_C(1) << 28)
-#define CHANGES_KEPT  8192
-#define NO_LINK       0
+#define MAP_BYTES_MIN  (UINT64_C(1) << 28)
+#define MEMOS          2048
+#define MEMO_KEY_BYTES 118 /* a longer key gets no memo */
+#define NO_LINK        0
+#define ABSENT         0 /* in place of the version of a row */
+/* Most rows fit a buffer of this size. */
+#define SMALL_ROW_BYTES 512
 
 struct header {
     uint32_t key_checksum; /* covers the size of the value too */
@@ -42,6 +46,7 @@ struct row {
     bool exists;
     struct assent_bytes key, value;
     struct header header;
+    enum store_table table;
     uint64_t key_hash;
 };
 
@@ -53,9 +58,12 @@ struct live {
         MDB_cursor *cursor; /* the next row is often on the same page; NULL: not open */
         uint32_t first;     /* the link to the first row */
     } tables[STORE_TABLE_NR];
-    struct change {
-        uint64_t key_hash, version;
-    } changes[CHANGES_KEPT]; /* the last one among the keys that share a slot */
+    /* Of the last key in each slot that was changed or found absent.  Clients choose keys, so two of them may
+     * have one hash. */
+    struct memo {
+        uint64_t version;
+        uint8_t table, key_size, key[MEMO_KEY_BYTES];
+    } memos[MEMOS];
     char path[PATH_MAX];
 };
 
@@ -192,19 +200,31 @@ static uint32_t compute_link(const struct row *row)
 
 static uint64_t compute_version(const struct row *row)
 {
-    return row->exists ? (uint64_t)row->header.checksum << 32 | row->header.link | UINT64_C(1) << 63 : 0;
+    return row->exists ? (uint64_t)row->header.checksum << 32 | row->header.link | UINT64_C(1) << 63 : ABSENT;
 }
 
-static void remember_change(struct live *live, const struct row *row)
+static void write_memo(struct live *live, const struct row *row)
 {
-    live->changes[row->key_hash % CHANGES_KEPT] = (struct change){row->key_hash, compute_version(row)};
+    struct memo *m = &live->memos[row->key_hash % MEMOS];
+    if (row->key.size > MEMO_KEY_BYTES)
+        return;
+    m->version = compute_version(row);
+    m->table = (uint8_t)row->table;
+    m->key_size = (uint8_t)row->key.size;
+    memcpy(m->key, row->key.base, row->key.size);
 }
 
-static void verify_version(const struct live *live, const struct row *row)
+/* NULL: the key has none. */
+static const struct memo *find_memo(const struct live *live, const struct row *row)
 {
-    const struct change *last = &live->changes[row->key_hash % CHANGES_KEPT];
-    if (last->key_hash == row->key_hash && last->version != compute_version(row))
-        fail_damaged();
+    const struct memo *m = &live->memos[row->key_hash % MEMOS];
+    return m->table == row->table && bytes_equal((struct assent_bytes){m->key, m->key_size}, row->key) ? m
+                                                                                                       : NULL;
+}
+
+static struct row describe_key(enum store_table table, struct assent_bytes key)
+{
+    return (struct row){.key = key, .table = table, .key_hash = totals_hash_key(table, key)};
 }
 
 /* Returns the hash of the row. */
@@ -247,10 +267,12 @@ static void move_cursor(const struct live *live, const struct table *t, MDB_curs
     row->key = (struct assent_bytes){key.mv_data, key.mv_size};
     row->value = (struct assent_bytes){data.mv_data, data.mv_size};
     memcpy(&row->header, row_take(&row->value, sizeof row->header).base, sizeof row->header);
-    row->key_hash = totals_hash_key((enum store_table)(t - live->tables), row->key);
-    if (row->header.key_checksum != compute_key_checksum(row->key_hash, row->value.size))
+    row->table = (enum store_table)(t - live->tables);
+    row->key_hash = totals_hash_key(row->table, row->key);
+    const struct memo *memo = find_memo(live, row);
+    if (row->header.key_checksum != compute_key_checksum(row->key_hash, row->value.size) ||
+        (memo != NULL && memo->version != compute_version(row)))
         fail_damaged();
-    verify_version(live, row);
 }
 
 /* The cursor stands on `next`, or past the end.  Move it to the row before. */
@@ -284,8 +306,16 @@ static bool search_key(const struct live *live, const struct table *t, struct as
 bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value)
 {
     struct row previous, row;
-    if (!search_key(live, open_table(live, table), key, &previous, &row))
+    if (live->tables[table].first == NO_LINK)
         return false;
+    const struct row sought = describe_key(table, key);
+    const struct memo *memo = find_memo(live, &sought);
+    if (memo != NULL && memo->version == ABSENT) /* most settings are */
+        return false;
+    if (!search_key(live, open_table(live, table), key, &previous, &row)) {
+        write_memo(live, &sought);
+        return false;
+    }
     (void)verify_value(&row);
     *value = row.value;
     return true;
@@ -320,7 +350,7 @@ static void write_row(struct live *live, const struct table *t, const struct row
     struct row_writer w = {data.mv_data, 0, data.mv_size};
     row_put(&w, &row->header, sizeof row->header);
     row_put(&w, row->value.base, row->value.size);
-    remember_change(live, row);
+    write_memo(live, row);
 }
 
 /* The cursor stands on `previous`, whose bytes LMDB may move while it writes them. */
@@ -330,21 +360,25 @@ static void write_link(struct live *live, struct table *t, struct row previous, 
         t->first = link;
         return;
     }
-    uint8_t *copy = store_require_memory(malloc(previous.key.size + previous.value.size));
+    uint8_t small[SMALL_ROW_BYTES];
+    const size_t size = previous.key.size + previous.value.size;
+    uint8_t *copy = size <= sizeof small ? small : store_require_memory(malloc(size));
     previous.key.base = memcpy(copy, previous.key.base, previous.key.size);
     previous.value.base = memcpy(copy + previous.key.size, previous.value.base, previous.value.size);
     previous.header.link = link;
     write_row(live, t, &previous, MDB_CURRENT);
-    free(copy);
+    if (copy != small)
+        free(copy);
 }
 
 bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
               struct row_sum *sum)
 {
-    struct row previous, next, row = {.exists = true, .key = key, .value = value};
+    struct row previous, next, row = describe_key(table, key);
     struct table *t = open_table(live, table);
     const bool existed = search_key(live, t, key, &previous, &next);
-    row.key_hash = existed ? next.key_hash : totals_hash_key(table, key);
+    row.exists = true;
+    row.value = value;
     const uint64_t hash = totals_hash_row(row.key_hash, value, value.size);
     row.header = (struct header){compute_key_checksum(row.key_hash, value.size), (uint32_t)hash,
                                  existed ? next.header.link : compute_link(&next)};
@@ -370,6 +404,7 @@ bool live_delete(struct live *live, enum store_table table, struct assent_bytes 
     check_status(mdb_cursor_get(t->cursor, &k, &v, previous.exists ? MDB_NEXT : MDB_FIRST), "read a row");
     check_status(mdb_cursor_del(t->cursor, 0), "delete");
     row.exists = false;
-    remember_change(live, &row);
+    row.key = key;
+    write_memo(live, &row);
     return true;
 }
