@@ -24,6 +24,7 @@ struct item {
     struct raftlog_take *take;
     uint64_t from;       /* of a message */
     struct bytes *bytes; /* of a command or message */
+    struct raftlog_command missed;
     struct item *next;
 };
 
@@ -34,6 +35,7 @@ struct raftlog {
     uv_idle_t idle;
     struct item *first, **last;
     struct item *held, **held_last;
+    struct item *missed; /* entries that were committed while it was cut off, oldest first */
     enum raftlog_role role;
     uint64_t term, leader, proposed, reads, applied;
     bool ready, role_told, holding, cut, closing;
@@ -79,6 +81,29 @@ static struct assent_bytes kept_bytes(const struct bytes *b)
     return (struct assent_bytes){b->base, b->size};
 }
 
+static void miss_entry(struct raftlog *log, struct raftlog_command c)
+{
+    struct item **last = &log->missed, *item = calloc(1, sizeof *item);
+    assert(item != NULL);
+    item->bytes = keep(c.command);
+    item->missed = c;
+    item->missed.command = kept_bytes(item->bytes);
+    while (*last != NULL)
+        last = &(*last)->next;
+    *last = item;
+}
+
+static void take_missed_entries(struct raftlog *log, bool apply)
+{
+    for (struct item *item; (item = log->missed) != NULL;) {
+        log->missed = item->next;
+        if (apply)
+            log->app.apply(log->app.data, &item->missed, 1, item->missed.index);
+        free(item->bytes);
+        free(item);
+    }
+}
+
 /* Apply on every fake; the result of `log`'s own goes to the request. */
 static void commit(struct raftlog *log, struct item *item)
 {
@@ -87,13 +112,18 @@ static void commit(struct raftlog *log, struct item *item)
     clock_gettime(CLOCK_REALTIME, &now);
     for (int i = 0; i < FAKES_MAX; i++) {
         struct raftlog *f = fakes[i];
-        if (f == NULL || f->cut)
+        if (f == NULL)
             continue;
         struct raftlog_command c = {.index = last_index,
                                     .term = log->term,
                                     .time_us = (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000,
                                     .command = kept_bytes(item->bytes),
                                     .awaited = f == log};
+        if (f->cut) {
+            miss_entry(f, c);
+            continue;
+        }
+        take_missed_entries(f, true);
         f->app.apply(f->app.data, &c, 1, last_index);
         f->applied = last_index;
         if (f == log) {
@@ -156,6 +186,7 @@ static void on_closed(uv_handle_t *handle)
     for (int i = 0; i < FAKES_MAX; i++)
         if (fakes[i] == log)
             fakes[i] = NULL;
+    take_missed_entries(log, false);
     log->closed(log->closed_data);
     free(log);
 }
