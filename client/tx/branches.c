@@ -127,11 +127,8 @@ static int start_one(struct tx_branches *b, int rmid)
 
 int assent_tx_branches_begin(struct tx_branches *b)
 {
-    uint64_t random[2];
-    if (getentropy(random, sizeof random) != 0)
+    if (!assent_tx_make_gtrid(b->manager, b->gtrid))
         return TX_ERROR;
-    snprintf(b->gtrid, sizeof b->gtrid, XA_SWITCH_PREFIX "%s:%016llx%016llx", b->manager->app,
-             (unsigned long long)random[0], (unsigned long long)random[1]);
     for (int i = 0; i < b->manager->n; i++) {
         int rc = start_one(b, i);
         if (rc == XA_OK)

@@ -3,15 +3,55 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "assent/client.h"
 #include "client/xa/coordinator.h"
+#include "client/xa/switch.h"
 
 #define BUSINESS_TYPE "assent-tx"
 #define ASKS          3
 #define LIST_MS       3000 /* a program must start without the cluster, too */
+#define MARK_DIGITS   8    /* of the cluster's identity in a gtrid */
 
 static const char *const names[] = {[TX_VERDICT_COMMIT] = "commit", [TX_VERDICT_ROLLBACK] = "rollback"};
+
+bool assent_tx_make_gtrid(const struct tx_manager *m, char gtrid[MAXGTRIDSIZE + 1])
+{
+    char identity[ASSENT_CLUSTER_IDENTITY_BYTES + 1];
+    uint32_t random[3];
+    if (getentropy(random, sizeof random) != 0)
+        return false;
+    assent_cluster_identity(m->client, identity);
+    const char *mark = m->cluster_identity[0] != '\0' ? m->cluster_identity : identity;
+    snprintf(gtrid, MAXGTRIDSIZE + 1, XA_SWITCH_PREFIX "%s:%08x%08x%08x%s%.*s", m->app, random[0], random[1],
+             random[2], mark[0] != '\0' ? "-" : "", MARK_DIGITS, mark);
+    return true;
+}
+
+/* The mark is absent or matches the cluster that has responded last. */
+static bool is_of_this_cluster(const struct tx_manager *m, const char *gtrid)
+{
+    char identity[ASSENT_CLUSTER_IDENTITY_BYTES + 1];
+    const char *last = strrchr(gtrid, ':'), *mark = last != NULL ? strchr(last, '-') : NULL;
+    assent_cluster_identity(m->client, identity);
+    return mark == NULL || strncasecmp(mark + 1, identity, MARK_DIGITS) == 0;
+}
+
+/* An emptied cluster has no decision for a transaction that its predecessor has committed. */
+static bool may_resolve(const struct tx_manager *m, const char *gtrid, char detail[TX_DETAIL_BYTES])
+{
+    char status[32];
+    if (is_of_this_cluster(m, gtrid))
+        return true;
+    /* This may be the client's first request, from which it learns the identity. */
+    const int rc = assent_txn_status(m->client, gtrid, status, sizeof status);
+    if (rc == ASSENT_OK || is_of_this_cluster(m, gtrid))
+        return true;
+    snprintf(detail, TX_DETAIL_BYTES, "%s stays prepared: %s", gtrid,
+             rc == ASSENT_TXN_NOT_FOUND ? "it was begun in another cluster" : assent_error_sentence(rc));
+    return false;
+}
 
 enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, enum tx_verdict wanted,
                                  char detail[TX_DETAIL_BYTES])
@@ -38,6 +78,8 @@ enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, 
 enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid, char detail[TX_DETAIL_BYTES])
 {
     struct assent_resolution r;
+    if (!may_resolve(m, gtrid, detail))
+        return TX_VERDICT_UNKNOWN;
     int rc = assent_txn_resolve(m->client, gtrid, NULL, &r);
     if (rc == ASSENT_SESSION_EXPIRED) /* as after a restore */
         rc = assent_txn_resolve(m->client, gtrid, NULL, &r);

@@ -12,6 +12,9 @@
 
 enum tx_verdict { TX_VERDICT_COMMIT, TX_VERDICT_ROLLBACK, TX_VERDICT_UNKNOWN };
 
+/* Name a new transaction.  The name ends with a part of the cluster's identity, if that is known, so that
+ * another cluster is never asked about it.  False: the system has no random numbers. */
+bool assent_tx_make_gtrid(const struct tx_manager *m, char gtrid[MAXGTRIDSIZE + 1]);
 /* Decide a transaction unless it is decided, and return what holds.  A commit that certainly
  * did not reach the log is a ROLLBACK.  UNKNOWN: there was no answer, and `wanted` may hold or
  * not. */

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/tx/decision.h"
 #include "common/codec/prepared.h"
@@ -149,6 +150,14 @@ struct xa_switch_t tx_fake_switch = {.name = "fake",
 struct xa_switch_t tx_fake_dynamic = {.name = "dynamic", .flags = TMREGISTER};
 
 /* ---- the cluster ---- */
+
+bool assent_tx_make_gtrid(const struct tx_manager *m, char gtrid[MAXGTRIDSIZE + 1])
+{
+    unsigned long long random = 0;
+    const bool drawn = getentropy(&random, sizeof random) == 0;
+    snprintf(gtrid, MAXGTRIDSIZE + 1, "assent-tx:%s:%024llx-01234567", m->app, random);
+    return drawn;
+}
 
 enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, enum tx_verdict wanted,
                                  char detail[TX_DETAIL_BYTES])
