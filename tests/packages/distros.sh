@@ -67,6 +67,7 @@ create_root() {
     echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io" # no fsync: the root is disposable
     cp --remove-destination /etc/resolv.conf /etc/hosts "$root/etc/"
     apt-config dump | grep -E '^Acquire::(Check|http|https)' >"$root/etc/apt/apt.conf.d/90host" || true
+    for file in /etc/pip.conf /etc/npmrc; do [ ! -f $file ] || cp $file "$root/etc/"; done
     [ ! -d /usr/local/share/ca-certificates ] || cp -r /usr/local/share/ca-certificates "$root/usr/local/share/"
     if command -v micromamba >/dev/null; then cp "$(command -v micromamba)" "$root/usr/local/bin/"; fi
     if [ "$account" != root ]; then
