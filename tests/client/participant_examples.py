@@ -86,7 +86,7 @@ def main():
     for program in [None, mysqld] if mysqld else [None]:
         with MySql(mysqld=program) as server:
             test_example([f"{BUILD}/example-go"], server, f"root@tcp({server.address})/bank",
-                         ["mariadb", "--no-defaults", f"--socket={server.folder}/socket", "-NB", "-uroot", "bank", "-e", STATE])
+                         [*server.build_client_command(), "-e", STATE])
     if not mysqld:
         print("SKIPPED: the Go example on MySQL, because ASSENT_MYSQLD does not name MySQL's mysqld")
 

@@ -236,13 +236,19 @@ def hazards_of_postgresql_are_named(cluster, pg):
     await_end(cluster, "warned")
 
 
+def find_emit_signature(pg):
+    """The function has a fourth argument from PostgreSQL 17 on."""
+    return pg.execute("select oid::regprocedure from pg_proc "
+                      "where proname = 'pg_logical_emit_message' and proargtypes[2] = 'text'::regtype")
+
+
 def hazards_of_a_missing_standby_are_named(cluster, pg):
     """After the standby of the case before has gone."""
     auditor = {**pg.resource, "user": "auditor"}
     until(lambda: "no standby is connected" in read_warnings(cluster, "warned", pg.resource), "the standby is missed")
     expect_warnings(cluster, "warned", pg, [
         ("set synchronous_commit = local; alter role auditor set client_min_messages = error", "client_min_messages is error"),
-        ("set synchronous_commit = local; revoke all on function pg_logical_emit_message(boolean, text, text) from public",
+        (f"set synchronous_commit = local; revoke all on function {find_emit_signature(pg)} from public",
          "lacks EXECUTE on pg_logical_emit_message")], auditor)
 
 

@@ -196,5 +196,9 @@ class MySql(Server):
 
     def execute(self, sql, database=None, user=None):
         """Returns the rows as text, or raises OSError."""
-        return self.run_program("mariadb", "--no-defaults", "--default-character-set=utf8mb4", f"--socket={self.folder}/socket",
-                                "-NB", "-u", user or self.user, database or self.database, text=sql).strip()
+        return self.run_program(*self.build_client_command(database, user), text=sql).strip()
+
+    def build_client_command(self, database=None, user=None):
+        """From version 11.4 on, MariaDB's client demands TLS unless it is told otherwise."""
+        return ["mariadb", "--no-defaults", "--skip-ssl", "--default-character-set=utf8mb4", f"--socket={self.folder}/socket",
+                "-NB", "-u", user or self.user, database or self.database]
