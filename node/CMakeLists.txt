@@ -125,6 +125,7 @@ add_subdirectory(api/grpc)
 
 add_library(assent_node STATIC
     capacity.c
+    exhaustion.c
     metrics.c
     node.c
     node_app.c

@@ -6,8 +6,21 @@
 #include <stdlib.h>
 
 #include "node/base/zeroed.h"
+#include "node/exhaustion.h"
 
 #define LARGE_BYTES (32u * 1024)
+
+static void note_error(int error, void *data)
+{
+    (void)data;
+    if (error == ENOMEM)
+        exhaustion_note_failed_allocation();
+}
+
+__attribute__((constructor)) static void watch_allocations(void)
+{
+    mi_register_error(note_error, NULL);
+}
 
 /* The program's calloc() goes before that of libraries. */
 void *calloc(size_t n, size_t size)

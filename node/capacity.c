@@ -5,18 +5,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 #include <uv.h>
 
+#include "common/descriptors.h"
 #include "node/base/log.h"
 #include "node/config/config.h"
 #include "node/executor/executor.h"
 
-#define CALLS_MIN    64u
-#define CALLS_WANTED 4096u /* fewer, for lack of descriptors, are worth a warning */
-#define OTHER_FILES  1024u /* store, peers, databases, idle connections */
-/* Calls may take a quarter of the memory.  They also get a quarter of the descriptors if the listeners could
- * take all. */
+#define CALLS_MIN     64u
+#define CALLS_WANTED  4096u /* fewer, for lack of descriptors, are worth a warning */
+#define OWN_FILES_MAX 1024u /* store, peers and log under a high limit */
+/* Calls may take a quarter of the memory.  They may also take a quarter of the descriptors if the listeners
+ * could take all. */
 #define SHARE_DIVISOR 4u
 
 /* The first line of a file without its end; empty if there is none. */
@@ -44,22 +44,22 @@ static uint64_t read_cgroup_memory(void)
 
 struct capacity_limits capacity_read_limits(void)
 {
-    struct rlimit files;
     const uint64_t machine = uv_get_total_memory(), group = read_cgroup_memory();
-    return (struct capacity_limits){.files = getrlimit(RLIMIT_NOFILE, &files) == 0 ? files.rlim_cur : 1024,
+    return (struct capacity_limits){.files = descriptors_read_limit(),
                                     .memory = group != 0 ? MIN(group, machine) : machine};
 }
 
 uint32_t capacity_compute(const struct config *config, struct capacity_limits limits,
                           const struct log *logger)
 {
-    const uint64_t reserved = config->http_connections + config->rpc_connections + OTHER_FILES;
+    const uint64_t listeners = config->http_connections + config->rpc_connections;
+    const uint64_t reserved = listeners + limits.files - descriptors_divide(limits.files).outbound_ceiling;
     const uint64_t by_files = MAX(limits.files - MIN(reserved, limits.files), limits.files / SHARE_DIVISOR);
     const uint64_t by_memory = MAX(limits.memory / SHARE_DIVISOR / EXECUTOR_CALL_BYTES, CALLS_MIN);
     const uint64_t wanted = config->branch_calls != 0 ? config->branch_calls : MIN(CALLS_WANTED, by_memory);
     if (by_files < wanted)
         log_write(logger, LOG_WARNING, "file_limit_low", "limit=%llu calls=%llu recommended=%llu",
                   (unsigned long long)limits.files, (unsigned long long)by_files,
-                  (unsigned long long)reserved + MAX(wanted, EXECUTOR_CAPACITY));
+                  (unsigned long long)listeners + OWN_FILES_MAX + MAX(wanted, EXECUTOR_CAPACITY));
     return (uint32_t)MIN(MIN(by_files, by_memory), EXECUTOR_CAPACITY);
 }

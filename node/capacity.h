@@ -8,7 +8,7 @@ struct config;
 struct log;
 
 struct capacity_limits {
-    uint64_t files;  /* open descriptors */
+    uint32_t files;  /* open descriptors */
     uint64_t memory; /* bytes, of the machine or the control group */
 };
 struct capacity_limits capacity_read_limits(void);

@@ -8,11 +8,13 @@
 #include <sys/resource.h>
 
 #include "common/codec/bytes.h"
+#include "common/descriptors.h"
 #include "common/version.h"
 #include "node/base/json_room.h"
 #include "node/console/console.h"
 #include "node/databases/conn.h"
 #include "node/executor/brokers/brokers.h"
+#include "node/exhaustion.h"
 #include "node/node.h"
 #include "node/notify.h"
 #include "node/reload.h"
@@ -170,13 +172,24 @@ static int run(const struct config *config, int argc, char **argv)
     char err[CONFIG_ERROR_BYTES];
     signal(SIGPIPE, SIG_IGN);
     raise_file_limit();
+    if (descriptors_read_limit() < DESCRIPTORS_MIN) {
+        fprintf(stderr,
+                "assentd: the hard limit of %u open files is too low: a node needs at least %u "
+                "(LimitNOFILE, ulimit -Hn)\n",
+                descriptors_read_limit(), DESCRIPTORS_MIN);
+        return EXIT_FAILURE;
+    }
+    exhaustion_watch((struct log){
+        .fd = STDERR_FILENO, .json = strcmp(config->log_format, "json") == 0, .node = config->id});
     uv_loop_init(&loop);
     int opened = node_open(&process.node, &loop, config, err, sizeof err);
     if (opened != ASSENT_OK) {
-        fprintf(stderr, "assentd: %s\n", err);
+        char cause[512];
+        const bool exhausted = exhaustion_explain(err, cause, sizeof cause);
+        fprintf(stderr, "assentd: %s\n", exhausted ? cause : err);
         uv_loop_close(&loop);
         /* Who starts us again must be able to tell a damaged log from a port in use. */
-        return opened == ASSENT_CORRUPT ? NODE_EXIT_BROKEN : EXIT_FAILURE;
+        return opened == ASSENT_CORRUPT && !exhausted ? NODE_EXIT_BROKEN : EXIT_FAILURE;
     }
     notify_open(&process.notify, &loop, environ);
     process.reload = (struct reload){argc, argv, environ};
@@ -212,6 +225,7 @@ static void disable_openssl_cleanup(void)
 
 int main(int argc, char **argv)
 {
+    exhaustion_watch((struct log){.fd = STDERR_FILENO});
     disable_openssl_cleanup();
     if (argc > 1 && strcmp(argv[1], "recover") == 0)
         return recover(argc - 1, argv + 1);

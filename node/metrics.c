@@ -126,9 +126,11 @@ static void put_raft(struct node *node, struct text *out)
     gauge(out, "raft_resident_bytes", "Size of the retained log entries that are in memory.",
           s.resident_bytes);
     gauge(out, "disk_free_bytes", "Free space on the file system of the data directory.", s.free_bytes);
+    gauge(out, "disk_reserve_bytes", "Free space below which commands are refused; at least min-free-mb.",
+          s.reserve_bytes);
     gauge(out, "disk_stalled", "1 while a write of the log has not completed for seconds.",
           s.disk_stalled_ms > 0);
-    gauge(out, "raft_no_space", "1 when the disk has less than min-free-mb.", s.no_space);
+    gauge(out, "raft_no_space", "1 when the disk has less free space than its reserve.", s.no_space);
     gauge(out, "raft_installing", "1 while a snapshot is being installed.", s.installing);
     gauge(out, "raft_queued_bytes", "Size of the queued and uncommitted commands.", s.queued_bytes);
     head(out, "clock_leader_ahead_seconds", "gauge",

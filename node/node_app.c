@@ -6,12 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/capacity.h"
+#include "node/exhaustion.h"
 #include "node/leader/binder.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
@@ -20,6 +22,7 @@
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
 #include "statemachine/archive.h"
+#include "statemachine/disk_space.h"
 
 /* With less room left, a failed write is told as what it most likely is. */
 #define FULL_BYTES (1024ull * 1024)
@@ -117,6 +120,9 @@ static int app_restore(void *data, const struct raftlog_snapshot *snapshot)
     log_write(&node->logger, status == ASSENT_OK ? LOG_INFO : LOG_ERROR, "snapshot_restored",
               "index=%llu size=%llu status=%s reason=%s", (unsigned long long)snapshot->index,
               (unsigned long long)snapshot->size, assent_error_name(status), err);
+    char cause[512];
+    if (status != ASSENT_OK && exhaustion_explain(err, cause, sizeof cause))
+        node_app_state_broken(node, err); /* the log would take the snapshot for damaged */
     return status;
 }
 
@@ -125,6 +131,22 @@ static uint64_t app_state_bytes(void *data)
 {
     const struct node *node = data;
     return MAX(sm_space(node->sm).used, sm_measure_files(node->sm));
+}
+
+/* A state on another file system takes nothing from the log's, but makes it count as full with its own. */
+static uint64_t app_reserve_space(void *data, uint64_t log_bytes)
+{
+    const struct node *node = data;
+    char dir[1024];
+    struct stat log_info, state_info;
+    struct statvfs fs;
+    snprintf(dir, sizeof dir, "%s/state", node->config->data);
+    if (stat(node->config->data, &log_info) != 0 || stat(dir, &state_info) != 0 ||
+        log_info.st_dev == state_info.st_dev)
+        return sm_reserve_space(node->sm, log_bytes);
+    const uint64_t needed = sm_reserve_space(node->sm, log_bytes);
+    const bool full = statvfs(dir, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < needed;
+    return full ? INT64_MAX : log_bytes;
 }
 
 static bool app_is_behind(void *data)
@@ -208,7 +230,9 @@ static void app_event(void *data, int level, const char *event, const char *deta
 static void app_broken(void *data, const char *reason)
 {
     struct node *node = data;
-    log_write(&node->logger, LOG_ERROR, "broken", "reason=%s", reason);
+    char cause[512];
+    log_write(&node->logger, LOG_ERROR, "broken", "reason=%s",
+              exhaustion_explain(reason, cause, sizeof cause) ? cause : reason);
     _exit(NODE_EXIT_BROKEN);
 }
 
@@ -232,6 +256,7 @@ struct raftlog_app node_app(struct node *node)
                                 .restore = app_restore,
                                 .restored = app_restored,
                                 .is_behind = app_is_behind,
+                                .reserve_space = app_reserve_space,
                                 .prefers_checkpoint = app_prefers_checkpoint,
                                 .hold = app_hold,
                                 .write_checkpoint = app_write_checkpoint,

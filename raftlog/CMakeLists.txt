@@ -7,6 +7,7 @@ add_library(assent_raftlog STATIC
     raftlog_recall.c
     raftlog_room.c
     raftlog_snapshot.c
+    raftlog_space.c
     raftlog_stall.c
     raftlog_transfer.c
     raftlog_turn.c

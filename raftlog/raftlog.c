@@ -350,6 +350,7 @@ void raftlog_status(const struct raftlog *log, struct raftlog_status *out)
     out->memory_full = log->memory_full;
     out->resident_bytes = core_resident_bytes(log->core);
     out->free_bytes = log->free_bytes;
+    out->reserve_bytes = log->space.reserve_bytes;
     out->no_space = log->no_space;
     out->disk_stalled_ms = log->stall.stalled ? log->stall.waited_ms : 0;
     out->disk_hung = stall_is_hang(log);

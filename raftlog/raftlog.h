@@ -93,6 +93,9 @@ struct raftlog_app {
     uint64_t (*state_bytes)(void *data);
     /* True: call `apply` later.  Loop thread, never during a `restore`; may be NULL. */
     bool (*is_behind)(void *data);
+    /* Returns the disk space that must stay free: `log_bytes`, and what the application can still write
+     * without a further entry.  Loop thread, ten times a second, never during a `restore`; may be NULL. */
+    uint64_t (*reserve_space)(void *data, uint64_t log_bytes);
     /* A *checkpoint* is a snapshot that is cheap to take but serves only this node, through `restore`.  Peers
      * and raftlog_take_snapshot() get an image.  These three may be NULL.  `hold` takes the place of `pin`,
      * and `write_checkpoint` that of `dump`: it creates the directory `path`, durably. */
@@ -136,7 +139,7 @@ struct raftlog_config {
     uint64_t resident_bytes;  /* newest entries in memory; older ones are on the disk only; default 32 MiB */
     uint64_t queue_bytes_max; /* proposals waiting or uncommitted; beyond it BUSY; default 64 MiB */
     uint64_t applied;         /* what the application holds already (0: nothing) */
-    uint64_t min_free_bytes;  /* refuse proposals (NO_SPACE) when the file system has less; default 64 MiB */
+    uint64_t min_free_bytes;  /* lower bound of the reserve, see raftlog_space.c; default 64 MiB */
     /* TLS with the other nodes; NULL: none.  Unless `tls_only`, plain text is accepted too,
      * and spoken to a node that does not answer to TLS. */
     struct tls_identity *tls;

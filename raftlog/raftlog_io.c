@@ -1,6 +1,7 @@
 /* What the core wants done goes to disk, peers and the queue of effects; what disk and peers
  * say goes into the core. */
 #include <assert.h>
+#include <errno.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
@@ -85,10 +86,15 @@ static void io_send(void *data, uint64_t to, const char *address, const struct m
     struct raftlog *log = data;
     if (!log->transport_open)
         return;
-    if (m->type == MESSAGE_RAFT && m->raft.raft.type == RAFT_APPEND_ENTRIES)
+    if (m->type == MESSAGE_RAFT && m->raft.raft.type == RAFT_APPEND_ENTRIES) {
         send_append(log, to, address, m);
-    else
+    } else if (m->type == MESSAGE_RAFT && m->raft.raft.type == RAFT_APPEND_ENTRIES_RESULT) {
+        struct message result = *m;
+        result.raft.raft.append_entries_result.capacity = space_encode_capacity(log);
+        send_one(log, to, address, &result);
+    } else {
         send_one(log, to, address, m);
+    }
 }
 
 static void io_stage(void *data, uint64_t from, const struct snapshot_manifest *manifest)
@@ -264,9 +270,14 @@ static void on_recorded(void *data)
 static void on_disk_failed(void *data, int error, const char *what)
 {
     struct raftlog *log = data;
+    if (error == ENOMEM || error == EMFILE || error == ENFILE) { /* the disk is not at fault */
+        log_break(log, "%s", what);
+        return;
+    }
     log_event(log, 3, "disk_failed", "what=\"%s\" errno=%d", what, error);
-    log_break(log, "%s; nothing more is written, because a later sync may lie: repair the disk, then restart",
-              what);
+    log_break(log, "%s; nothing more is written, because a later sync may lie: %s, then restart", what,
+              error == ENOSPC || error == EDQUOT ? "the disk or the map is full, so free some space"
+                                                 : "repair the disk");
 }
 
 static void on_commit_us(void *data, uint64_t us, uint32_t entries, uint64_t bytes)
@@ -300,6 +311,8 @@ static void on_message(void *data, const struct message *m, const char *address)
     case MESSAGE_RAFT:
         if (m->raft.raft.type == RAFT_APPEND_ENTRIES)
             log->removed = false; /* a leader has taken it up again */
+        if (m->raft.raft.type == RAFT_APPEND_ENTRIES_RESULT)
+            space_note_capacity(log, m->from, m->raft.raft.append_entries_result.capacity);
         log_check(log, core_receive(log->core, log_now_ms(), m, address));
         break;
     case MESSAGE_VOLUME:

@@ -1,6 +1,7 @@
 /* Opening the log: defaults, identity of the directory, bootstrap, state of the
  * application, start. */
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "common/descriptors.h"
 #include "raftlog/raftlog_private.h"
 
 /* So much is written twice at a time, and the commit that does it is late by a few milliseconds.
@@ -270,6 +272,9 @@ static int restore_newest(struct raftlog *log, char *err, size_t err_size)
     snapshot_describe(log, &s->newest.m, &snapshot);
     /* The application verifies a checkpoint. */
     int rv = snapshot.size > 0 ? snapshot_checksum(snapshot.path, true, &crc, &size) : 0;
+    if (rv == ASSENT_NOMEM || rv == ASSENT_LIMIT)
+        return complain(err, err_size, rv, "snapshot %s cannot be read: %s", snapshot.path,
+                        strerror(rv == ASSENT_NOMEM ? ENOMEM : EMFILE));
     if (rv != 0 || crc != s->newest.m.crc || size != s->newest.m.size) {
         return complain(err, err_size, ASSENT_CORRUPT, "snapshot %s is %s. " DISK_REMEDY, snapshot.path,
                         rv != 0 ? "missing or unreadable" : "damaged (its checksum does not match)");
@@ -277,8 +282,7 @@ static int restore_newest(struct raftlog *log, char *err, size_t err_size)
     rv = log->app.restore(log->app.data, &snapshot);
     if (rv != 0) {
         return complain(err, err_size, ASSENT_CORRUPT, "snapshot %s could not be restored (%s). %s",
-                        snapshot.path, assent_error_name(rv),
-                        rv == ASSENT_UNSUPPORTED ? "Use the version of assent that wrote it" : DISK_REMEDY);
+                        snapshot.path, assent_error_name(rv), snapshots_choose_remedy(rv));
     }
     log->applied_index = s->newest.m.index;
     return 0;
@@ -451,7 +455,8 @@ static int open_transport(struct raftlog *log, char *err, size_t err_size)
                                  .names_n = log->config.tls_names_n,
                                  .level_oldest = log->config.level_oldest,
                                  .level_newest = log->config.level_newest,
-                                 .level = log->level};
+                                 .level = log->level,
+                                 .connections_max = descriptors_read_budget().inbound_peers};
     log_transport_callbacks(log, &callbacks);
     int rv = transport_open(&log->transport, log->loop, &c, &callbacks, err, err_size);
     log->transport_open = rv == 0;
@@ -501,7 +506,11 @@ static int start(struct raftlog *log, char *err, size_t err_size)
         if (rv != 0)
             complain(err, err_size, rv, "the log's writer could not be started (%s)", assent_error_name(rv));
     }
-    return rv == 0 ? start_core(log, err, err_size) : rv;
+    if (rv == 0)
+        rv = start_core(log, err, err_size);
+    if (rv == 0)
+        space_measure(log);
+    return rv;
 }
 
 static void on_failed_open_closed(void *data)

@@ -11,6 +11,7 @@
  *   raftlog_transfer.c  serve and pull snapshots
  *   raftlog_stall.c     notice a disk that completes no write
  *   raftlog_room.c      room on disk and in memory; a leader without any hands over
+ *   raftlog_space.c     the reserve of disk space, and which entries fit beside it
  *
  * One rule keeps this simple: the application is never called from inside the core.  What the
  * core wants done (apply, role, reads, membership) is queued as an *effect* and drained once
@@ -81,6 +82,20 @@ struct flight {
     uint32_t bytes;
 };
 
+struct peer_space {
+    uint64_t id;
+    uint16_t capacity; /* as it reported last */
+};
+
+struct space {
+    uint64_t needed_bytes;    /* what the log and the application can write without a further entry */
+    uint64_t reserve_bytes;   /* with less free space, the disk counts as full */
+    uint64_t unsettled_bytes; /* of entries whose effects the last measurement may have missed */
+    uint64_t accepted_bytes;  /* of entries since then */
+    uint64_t majority_bytes;  /* spare space that a majority of the voters has */
+    struct peer_space peers[ASSENT_NODES_MAX]; /* in the order of `servers` */
+};
+
 struct proposals {
     struct proposal_list staged; /* wait for the end of the turn, or for a free place in the pipeline */
     uint8_t *bytes;              /* their commands, end to end */
@@ -145,6 +160,7 @@ struct snapshots {
     /* pulling one */
     struct snapshot_pull *pull;
     uint64_t pull_from, pull_asked_ms, pull_offset;
+    uint64_t next_pull_ms; /* no pull begins earlier */
     bool pull_asked, pull_finishing, pull_abandoned;
     /* installing one */
     struct own_manifest installing;
@@ -232,6 +248,7 @@ struct raftlog {
     uint64_t mark_index, mark_ms;
     bool no_space, memory_full; /* raftlog_room.c */
     uint64_t free_bytes;        /* on the disk */
+    struct space space;
     struct handover handover;
     struct stall stall;
     struct stamp stamp;
@@ -291,6 +308,16 @@ bool log_recall(struct raftlog *log, uint64_t first);
 /* As core_io.apply: queue the entries, reading those that a start left on the disk. */
 void log_queue_committed(struct raftlog *log, struct entry *const *entries, uint32_t n);
 
+/* raftlog_space.c */
+void space_measure(struct raftlog *log);
+/* May a leader propose, or a follower store, so many bytes?  If so, they are counted. */
+bool space_admit_command(struct raftlog *log, uint64_t size);
+bool space_admit_entry(struct raftlog *log, uint64_t size);
+/* Does a leader's image fit, of which `fetched` bytes are here already? */
+bool space_admit_image(const struct raftlog *log, uint64_t size, uint64_t fetched);
+uint16_t space_encode_capacity(const struct raftlog *log);
+void space_note_capacity(struct raftlog *log, uint64_t id, uint16_t capacity);
+
 /* raftlog_room.c */
 /* May more be proposed?  OK, BUSY or NO_SPACE. */
 int log_room(const struct raftlog *log);
@@ -348,6 +375,8 @@ void snapshots_install(struct raftlog *log, const struct snapshot_manifest *m);
 void snapshots_log_replaced(struct raftlog *log);
 void snapshots_fail(struct raftlog *log, int status);
 void snapshots_close(struct raftlog *log);
+/* What the operator should do after a restore has failed with `status`. */
+const char *snapshots_choose_remedy(int status);
 void snapshot_describe(const struct raftlog *log, const struct snapshot_manifest *m,
                        struct raftlog_snapshot *out);
 

@@ -173,6 +173,8 @@ int raftlog_propose(struct raftlog *log, struct raftlog_propose *req, struct ass
         return room;
     if (p->bytes_used + p->flight_bytes + command.size > log->config.queue_bytes_max)
         return ASSENT_BUSY;
+    if (!space_admit_command(log, command.size))
+        return ASSENT_NO_SPACE;
     if (!stage_reserve(p, command.size))
         return ASSENT_NOMEM;
     memcpy(p->bytes + p->bytes_used, command.base, command.size);
@@ -380,8 +382,8 @@ bool apply_admits(struct raftlog *log, const struct entry *e)
     struct batch b;
     if (e->type != ENTRY_COMMAND)
         return true;
-    if (log->memory_full)
-        return false; /* the leader repeats it; a snapshot, own or fetched, makes room */
+    if (log->memory_full || !space_admit_entry(log, e->size))
+        return false; /* the leader repeats it until a snapshot or the operator has made room */
     const uint64_t now_ms = log_now_ms();
     const bool tell = now_ms - log->skew_event_ms >= 1000;
     if (!batch_decode(e, &b)) {

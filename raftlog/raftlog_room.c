@@ -36,15 +36,14 @@ int log_room(const struct raftlog *log)
 
 static void look_at_disk(struct raftlog *log)
 {
-    const uint64_t free_bytes = disk_free_bytes(log->disk);
-    const bool no_space = free_bytes < log->config.min_free_bytes;
-    log->free_bytes = free_bytes;
+    space_measure(log);
+    const bool no_space = log->free_bytes < log->space.reserve_bytes;
     if (no_space == log->no_space)
         return;
     log->no_space = no_space;
     log_event(log, no_space ? 3 : 1, no_space ? "disk_full" : "disk_free",
-              "free_bytes=%llu min_free_bytes=%llu", (unsigned long long)free_bytes,
-              (unsigned long long)log->config.min_free_bytes);
+              "free_bytes=%llu min_free_bytes=%llu reserve_bytes=%llu", (unsigned long long)log->free_bytes,
+              (unsigned long long)log->config.min_free_bytes, (unsigned long long)log->space.reserve_bytes);
 }
 
 static uint64_t limit_now(const struct raftlog *log)

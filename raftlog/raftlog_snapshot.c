@@ -463,6 +463,13 @@ static void restore_run(uv_work_t *work)
     r->status = r->restore(r->app_data, &r->snapshot);
 }
 
+const char *snapshots_choose_remedy(int status)
+{
+    if (status == ASSENT_NO_SPACE)
+        return "The disk is full: free some space, then start this node again";
+    return status == ASSENT_UNSUPPORTED ? "Use the version of assent that wrote it" : DISK_REMEDY;
+}
+
 static void restore_done(uv_work_t *work, int cancelled)
 {
     struct restore *r = work->data;
@@ -472,8 +479,9 @@ static void restore_done(uv_work_t *work, int cancelled)
     free(r);
     s->restoring = false;
     if (!log->stopped && status != 0) {
-        log_break(log, "the snapshot at index %llu could not be restored (%s). " DISK_REMEDY,
-                  (unsigned long long)s->installing.m.index, assent_error_name(status));
+        log_break(log, "the snapshot at index %llu could not be restored (%s). %s",
+                  (unsigned long long)s->installing.m.index, assent_error_name(status),
+                  snapshots_choose_remedy(status));
     } else if (!log->stopped) {
         remember_previous(log);
         own_manifest_clear(&s->newest);

@@ -13,6 +13,8 @@
 #define PULL_TIMEOUT_MS 1000
 /* A file is kept for a peer that pulls it as long as it keeps asking. */
 #define PIN_MS 30000
+/* After an image did not fit on the disk, offers are ignored for this long. */
+#define NO_SPACE_MS 5000
 
 /* ---- pulling ---- */
 
@@ -126,7 +128,14 @@ void snapshots_stage(struct raftlog *log, uint64_t from, const struct snapshot_m
             return; /* offered again after it */
         pull_drop(log);
     }
+    if (log_now_ms() < s->next_pull_ms)
+        return;
     int rv = snapshot_pull_begin(&s->pull, &s->dir, m);
+    if (rv == 0 && !space_admit_image(log, m->size, snapshot_pull_bytes(s->pull))) {
+        snapshot_pull_close(s->pull);
+        s->next_pull_ms = log_now_ms() + NO_SPACE_MS;
+        rv = ASSENT_NO_SPACE;
+    }
     if (rv != 0) {
         s->pull = NULL;
         log_event(log, 2, "snapshot_pull_failed", "index=%llu error=%s", (unsigned long long)m->index,
@@ -185,7 +194,7 @@ struct verification {
     uv_work_t work;
     struct raftlog *log;
     struct raftlog_snapshot snapshot;
-    bool intact;
+    bool damaged;
 };
 
 bool snapshots_need_replacement(const struct raftlog *log)
@@ -199,8 +208,10 @@ static void verify_file(uv_work_t *work)
     struct verification *v = work->data;
     uint32_t crc;
     uint64_t size;
-    v->intact = snapshot_checksum(v->snapshot.path, true, &crc, &size) == 0 && crc == v->snapshot.crc &&
-                size == v->snapshot.size;
+    const int status = snapshot_checksum(v->snapshot.path, true, &crc, &size);
+    /* A lack of memory or descriptors says nothing about the file. */
+    v->damaged = status == 0 ? crc != v->snapshot.crc || size != v->snapshot.size
+                             : status != ASSENT_NOMEM && status != ASSENT_LIMIT;
 }
 
 static void finish_verification(uv_work_t *work, int cancelled)
@@ -208,7 +219,7 @@ static void finish_verification(uv_work_t *work, int cancelled)
     struct verification *v = work->data;
     struct raftlog *log = v->log;
     log->snapshots.verifying = false;
-    if (!log->stopped && cancelled == 0 && !v->intact) {
+    if (!log->stopped && cancelled == 0 && v->damaged) {
         log->snapshots.health.damaged_index = v->snapshot.index;
         log_event(log, 3, "snapshot_damaged", "index=%llu", (unsigned long long)v->snapshot.index);
     }

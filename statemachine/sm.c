@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "statemachine/disk_space.h"
 #include "statemachine/sm_private.h"
 
 bool sm_polls(const struct sm *sm)
@@ -99,6 +100,11 @@ void sm_maintain(struct sm *sm)
 bool sm_is_behind(struct sm *sm)
 {
     return store_is_behind(sm->store);
+}
+
+uint64_t sm_reserve_space(struct sm *sm, uint64_t other_bytes)
+{
+    return store_reserve_space(sm->store, other_bytes);
 }
 
 uint64_t sm_measure_files(const struct sm *sm)

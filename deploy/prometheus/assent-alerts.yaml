@@ -292,13 +292,16 @@ groups:
   - name: assent-space
     rules:
       - alert: AssentDiskFills
-        expr: assent_disk_free_bytes < 2 * assent_raft_snapshot_bytes + 1073741824
+        expr: >-
+          assent_disk_free_bytes < 2 * assent_raft_snapshot_bytes + 1073741824
+          or assent_disk_free_bytes < 2 * assent_disk_reserve_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ humanize1024 $value }}B of free space left."
           description: >-
-            A node needs space for two more snapshots plus 1 GiB. Free some; no restart is needed.
+            A node needs space for two more snapshots plus 1 GiB, and for twice its reserve. Free some; no restart is
+            needed.
           runbook: docs/how-to/alerts.md#assentdiskfills
       - alert: AssentDiskStalled
         expr: assent_disk_stalled == 1

@@ -196,18 +196,16 @@ static void render(const struct log *log, enum log_level level, const char *even
 
 static void put(const struct log *log, const struct text *line)
 {
-    char lost[48];
-    struct text notice;
+    char lost[48], buffer[256];
+    struct text notice = TEXT_IN(buffer);
     pthread_mutex_lock(&output.mutex);
     bool taken = true;
     if (output.lost > output.told) {
         snprintf(lost, sizeof lost, "lines=%llu", (unsigned long long)(output.lost - output.told));
-        text_init(&notice, PIPE_BUF);
         render(log, LOG_WARNING, "log_lines_lost", lost, &notice);
         taken = put_line(log->fd, &notice);
         if (taken)
             output.told = output.lost;
-        text_close(&notice);
     }
     if (!taken || !put_line(log->fd, line))
         output.lost++;
@@ -240,8 +238,8 @@ void log_write(const struct log *log, enum log_level level, const char *event, c
     va_start(args, format);
     log_fields(details, sizeof details, format, args);
     va_end(args);
-    struct text line;
-    text_init(&line, PIPE_BUF);
+    char buffer[PIPE_BUF]; /* the line may be about exhausted memory */
+    struct text line = TEXT_IN(buffer);
     render(log, level, event, details, &line);
     if (line.overflow) {
         details[LOG_ESCAPED_BYTES] = 0;
@@ -251,5 +249,4 @@ void log_write(const struct log *log, enum log_level level, const char *event, c
     put(log, &line);
     if (level >= LOG_WARNING)
         keep_recent(level, event, details, &line);
-    text_close(&line);
 }

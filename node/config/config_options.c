@@ -119,7 +119,8 @@ const struct option_def config_options[] = {
     {OPTIONS_LIMITS, "queue-mb", UINT(queue_mb), "64", 1, 1 << 16, "MiB",
      "Maximum total size of uncommitted commands; beyond it, requests get BUSY."},
     {OPTIONS_STORAGE, "min-free-mb", UINT(min_free_mb), "64", 0, 1 << 20, "MiB",
-     "Reject commands with NO_SPACE when the file system has less free space than this."},
+     "Reject commands with NO_SPACE when the file system has less free space than this, or than flushes, "
+     "compactions and snapshots of the present state can write."},
     {OPTIONS_LIMITS, "hold-ms", UINT(hold_ms), "3000", 0, 60000, "ms",
      "How long an HTTP request waits for a leader before it gets 503."},
     {OPTIONS_LIMITS, "request-timeout-ms", UINT(request_timeout_ms), "10000", 100, 600000, "ms",

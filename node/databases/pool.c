@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/descriptors.h"
 
 /* Longest time that a session usually takes to be reset. */
 #define CLEANING_MS 20
@@ -161,6 +162,8 @@ static void on_connected(void *data, struct conn *conn, const struct conn_answer
 
 static struct slot *slot_open(struct pool *pool, struct databases_request *r)
 {
+    if (!descriptors_admit_outbound(descriptors_find_next()))
+        return NULL;
     struct slot *slot = calloc(1, sizeof *slot);
     if (slot == NULL)
         return NULL;
@@ -296,7 +299,7 @@ static bool serve(struct pool *pool, struct databases_request *r)
         return false;
     if (!idle)
         slot = slot_open(pool, r);
-    if (slot == NULL) /* no memory: the request waits, and fails in time */
+    if (slot == NULL) /* no memory or descriptor: the request waits, and fails in time */
         return false;
     if (r->patient)
         TAILQ_REMOVE(&pool->patient, r, waits);

@@ -50,7 +50,8 @@ struct raftlog_status {
     bool memory_full;         /* nothing more is taken */
     uint64_t resident_bytes;  /* of these entries, in memory */
     uint64_t free_bytes;      /* on the disk */
-    bool no_space;            /* it has less than min_free_bytes */
+    uint64_t reserve_bytes;   /* what must stay free there */
+    bool no_space;            /* it has less */
     uint64_t disk_stalled_ms; /* how long a stalled disk has worked on one commit; 0: it is not stalled */
     bool disk_hung;           /* too long for a disk that is merely busy */
     uint64_t configuration_index;

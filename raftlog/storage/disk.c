@@ -19,7 +19,6 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "assent/error.h"
@@ -34,8 +33,6 @@
 #else
 #define MAP_BYTES_MAX UINT64_MAX
 #endif
-/* How old the answer of disk_free_bytes() may be. */
-#define FREE_AGE_MS 500
 
 int disk_refuse(int error, char *err, size_t err_size, const char *format, ...)
 {
@@ -623,16 +620,6 @@ uint64_t disk_map_bytes(const struct disk *disk)
 
 uint64_t disk_free_bytes(const struct disk *disk)
 {
-    /* A cache inside a handle that is const to the caller: asked for each proposal, answered by
-     * the kernel twice a second. */
-    struct disk *d = (struct disk *)(uintptr_t)disk;
-    struct timespec now;
     struct statvfs info;
-    clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    if ((d->free_at_ms == 0 || now_ms - d->free_at_ms >= FREE_AGE_MS) && fstatvfs(d->lock_fd, &info) == 0) {
-        d->free_bytes = (uint64_t)info.f_bavail * info.f_frsize;
-        d->free_at_ms = now_ms;
-    }
-    return d->free_bytes;
+    return fstatvfs(disk->lock_fd, &info) == 0 ? (uint64_t)info.f_bavail * info.f_frsize : 0;
 }

@@ -156,8 +156,7 @@ void disk_compact(struct disk *disk, uint64_t index);
 uint64_t disk_queued_bytes(const struct disk *disk);
 /* A number that identifies the commit in progress; 0: the writer is idle. */
 uint64_t disk_current_commit(const struct disk *disk);
-/* Bytes of pages that hold entries, and bytes free on the file system (at most half a second
- * old; any time, cheap). */
+/* Bytes of pages that hold entries, and bytes free on the file system. */
 uint64_t disk_used_bytes(const struct disk *disk);
 uint64_t disk_free_bytes(const struct disk *disk);
 /* The size of the map: less than configured if the process lacks the address space. */

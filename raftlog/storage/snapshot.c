@@ -44,6 +44,9 @@ static int error_of(int error)
         return ASSENT_NO_SPACE;
     case ENOMEM:
         return ASSENT_NOMEM;
+    case EMFILE:
+    case ENFILE:
+        return ASSENT_LIMIT;
     default: /* every other errno means that a call on a file failed */
         return ASSENT_IO;
     }

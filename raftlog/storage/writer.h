@@ -107,7 +107,6 @@ struct disk {
     bool started, closing;
     void (*closed)(void *data);
     void *closed_data;
-    uint64_t free_bytes, free_at_ms;
     /* Both threads use these, under the mutex. */
     pthread_mutex_t mutex;
     pthread_cond_t work, durable;

@@ -9,12 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "assent/error.h"
 #include "common/codec/bytes.h"
+#include "common/descriptors.h"
 #include "statemachine/store/failure.h"
 #include "statemachine/store/store.h"
 
@@ -27,6 +29,12 @@
 /* At either number, writers should pause. */
 #define UNFLUSHED_MEMTABLES_MAX 2
 #define LEVEL0_FILES_MAX        24
+/* So much is still written when a flush would not fit, so that a new leader can apply its first entry. */
+#define OVERDRAFT_BYTES 262144
+/* RocksDB limits a compaction below level 0 to this many files of the target size. */
+#define COMPACTION_FILES 25
+/* A compaction may move the blobs of the oldest tenth of the blob files, which differ in size. */
+#define COLLECTED_BLOBS_DIVISOR 8
 
 static const char fixed_options[] =
     "create_if_missing=true;avoid_flush_during_shutdown=true;avoid_unnecessary_blocking_io=true;"
@@ -34,7 +42,7 @@ static const char fixed_options[] =
     "info_log_level=HEADER_LEVEL;keep_log_file_num=1;"
     "stats_dump_period_sec=0;stats_persist_period_sec=0;"
     "manifest_preallocation_size=65536;max_manifest_file_size=16777216;"
-    "max_open_files=512;table_cache_numshardbits=2;max_file_opening_threads=1;"
+    "table_cache_numshardbits=2;max_file_opening_threads=1;"
     "max_background_jobs=2;allow_concurrent_memtable_write=false;"
     /* Files reach the disk in pieces, so that syncs of the Raft log stay short. */
     "bytes_per_sync=1048576;compaction_readahead_size=1048576;"
@@ -58,6 +66,10 @@ struct rocks {
     rocksdb_readoptions_t *read_options;
     rocksdb_writeoptions_t *write_options;
     rocksdb_writebatch_t *batch;
+    uint64_t file_bytes;      /* the size of a memtable, and the target size of a table file */
+    uint64_t kept_bytes;      /* of the disk, for others */
+    uint64_t overdraft_bytes; /* written since a flush last fitted */
+    bool compactions_paused;
     char path[PATH_MAX - 32];
 };
 
@@ -78,6 +90,11 @@ static int classify_error(const char *error)
 {
     if (strstr(error, "No space left") != NULL || strstr(error, "quota exceeded") != NULL)
         return ASSENT_NO_SPACE;
+    /* RocksDB reports some failed system calls of its open as corruption. */
+    if (strstr(error, "Cannot allocate memory") != NULL || strstr(error, "Memory limit reached") != NULL)
+        return ASSENT_NOMEM;
+    if (strstr(error, "Too many open files") != NULL)
+        return ASSENT_IO;
     const bool is_io = bytes_have_prefix(bytes_of(error), bytes_of("IO error"));
     return is_io && strstr(error, "No such file") == NULL ? ASSENT_IO : ASSENT_CORRUPT;
 }
@@ -136,17 +153,90 @@ static bool lacks_space(const char *path, uint64_t bytes)
     return statvfs(path, &disk) == 0 && disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < bytes;
 }
 
+/* ---- disk space ---- */
+
+static uint64_t estimate_flush(const struct rocks *rocks)
+{
+    return OPEN_BYTES + read_property(rocks, "rocksdb.cur-size-all-mem-tables");
+}
+
+/* Level 0 and the first other level with files, which one compaction may merge completely.  After two lines
+ * of headings, each line has a level, its number of files and its size, rounded to MiB. */
+static uint64_t measure_top_levels(const struct rocks *rocks)
+{
+    char *text = rocksdb_property_value(rocks->db, "rocksdb.levelstats");
+    char *at = text != NULL ? strstr(text, "-\n") : NULL;
+    if (at == NULL)
+        store_fail("this version of RocksDB lacks a property", "rocksdb.levelstats");
+    uint64_t mib = 0;
+    for (at++; at != NULL && at[1] != 0; at = strchr(at, '\n')) {
+        const uint64_t level = strtoull(at + 1, &at, 10);
+        const bool has_files = strtoull(at, &at, 10) > 0;
+        mib += strtoull(at, &at, 10) + has_files;
+        if (level > 0 && has_files)
+            break;
+    }
+    rocksdb_free(text);
+    return mib << 20;
+}
+
+/* One compaction runs at a time, and its input stays until its output is complete. */
+static uint64_t estimate_compaction(const struct rocks *rocks)
+{
+    const uint64_t tables = read_property(rocks, "rocksdb.live-sst-files-size");
+    const uint64_t top = measure_top_levels(rocks);
+    return MIN(tables, MAX(COMPACTION_FILES * rocks->file_bytes, top)) +
+           read_property(rocks, "rocksdb.live-blob-file-size") / COLLECTED_BLOBS_DIVISOR;
+}
+
+/* RocksDB survives a compaction that fills the disk, but the writes of others at that moment fail. */
+uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes)
+{
+    static const char *const names[] = {"disable_auto_compactions"};
+    const uint64_t bytes = kept_bytes + estimate_flush(rocks) + estimate_compaction(rocks);
+    const bool paused = lacks_space(rocks->path, bytes);
+    rocks->kept_bytes = kept_bytes;
+    /* The change writes to the manifest.  If it fails, the next call tries again. */
+    if (paused != rocks->compactions_paused && !lacks_space(rocks->path, OPEN_BYTES)) {
+        const char *const values[] = {paused ? "true" : "false"};
+        char *error = NULL;
+        rocksdb_set_options(rocks->db, 1, names, values, &error);
+        if (report_error(error, NULL, 0) == ASSENT_OK)
+            rocks->compactions_paused = paused;
+    }
+    return bytes;
+}
+
+/* A memtable that is full is flushed without a check, so it must stop growing in time. */
+static bool is_overdrawn(struct rocks *rocks)
+{
+    if (!lacks_space(rocks->path, rocks->kept_bytes + estimate_flush(rocks))) {
+        rocks->overdraft_bytes = 0;
+        return false;
+    }
+    return rocks->overdraft_bytes > OVERDRAFT_BYTES || lacks_space(rocks->path, OPEN_BYTES);
+}
+
+/* A compaction may begin during the open, before its size is known. */
+static bool might_fill_disk(const char *dir)
+{
+    const uint64_t tables = rocks_measure_directory(dir, ".sst");
+    const uint64_t blobs = rocks_measure_directory(dir, ".blob");
+    return tables != UINT64_MAX && blobs != UINT64_MAX && lacks_space(dir, 2 * tables + blobs);
+}
+
 /* ---- open and close ---- */
 
 /* Half of the memory is the block cache, and each memtable takes an eighth.  Indexes and filters are in
  * partitions, so that they may outgrow the cache. */
-static rocksdb_options_t *create_options(uint64_t memory_bytes, char **error)
+static rocksdb_options_t *create_options(const struct rocks *rocks, uint64_t memory_bytes, char **error)
 {
-    char text[sizeof fixed_options + 160];
+    char text[sizeof fixed_options + 256];
     snprintf(text, sizeof text,
              "%swrite_buffer_size=%" PRIu64 ";target_file_size_base=%" PRIu64
-             ";max_bytes_for_level_base=%" PRIu64,
-             fixed_options, memory_bytes / 8, memory_bytes / 8, memory_bytes / 2);
+             ";max_bytes_for_level_base=%" PRIu64 ";max_open_files=%u;disable_auto_compactions=%s",
+             fixed_options, rocks->file_bytes, rocks->file_bytes, memory_bytes / 2,
+             descriptors_read_budget().store_files, rocks->compactions_paused ? "true" : "false");
     rocksdb_options_t *defaults = rocksdb_options_create(), *options = rocksdb_options_create();
     rocksdb_get_options_from_string(defaults, text, options, error);
     rocksdb_options_destroy(defaults);
@@ -194,7 +284,7 @@ void rocks_start_threads(void)
 static bool lacks_blobs(const struct rocks *rocks, const char *dir)
 {
     const uint64_t expected = read_property(rocks, "rocksdb.live-blob-file-size");
-    return rocks_measure_blob_files(dir) < expected &&
+    return rocks_measure_directory(dir, ".blob") < expected &&
            read_property(rocks, "rocksdb.live-blob-file-size") == expected;
 }
 
@@ -212,7 +302,9 @@ static int open_database(struct rocks *rocks, const char *dir, uint64_t memory_b
         return ASSENT_NO_SPACE;
     }
     (void)mkdir(rocks->path, 0700); /* RocksDB would let others read it */
-    rocksdb_options_t *options = create_options(memory_bytes, &error);
+    rocks->file_bytes = memory_bytes / 8;
+    rocks->compactions_paused = might_fill_disk(dir);
+    rocksdb_options_t *options = create_options(rocks, memory_bytes, &error);
     const bool configured = error == NULL;
     if (configured)
         rocks->db = rocksdb_open(options, rocks->path, &error);
@@ -240,6 +332,8 @@ int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char 
     rocks->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(rocks->write_options, true);
     rocks->batch = rocksdb_writebatch_create();
+    if (rocks->compactions_paused)
+        (void)rocks_reserve_space(rocks, 0);
     *out = rocks;
     return ASSENT_OK;
 }
@@ -387,6 +481,7 @@ void rocks_write(struct rocks *rocks)
     rocksdb_write(rocks->db, rocks->write_options, rocks->batch, &error);
     check_error(rocks, "write rows", error);
     (void)rocksdb_writebatch_data(rocks->batch, &size);
+    rocks->overdraft_bytes += size;
     rocksdb_writebatch_clear(rocks->batch);
     if (size <= KEPT_BATCH_BYTES)
         return;
@@ -397,7 +492,7 @@ void rocks_write(struct rocks *rocks)
 /* After a failed flush RocksDB refuses all writes, which ends the process. */
 static bool can_flush(const struct rocks *rocks)
 {
-    return !lacks_space(rocks->path, OPEN_BYTES + read_property(rocks, "rocksdb.cur-size-all-mem-tables"));
+    return !lacks_space(rocks->path, estimate_flush(rocks));
 }
 
 static char *flush_memtable(struct rocks *rocks, bool wait)
@@ -451,14 +546,15 @@ bool rocks_is_behind(struct rocks *rocks)
     /* After a failed flush it would never catch up.  Only a write tells the cause. */
     if (read_property(rocks, "rocksdb.background-errors") > 0)
         rocks_write(rocks);
-    return read_property(rocks, "rocksdb.num-immutable-mem-table") >= UNFLUSHED_MEMTABLES_MAX ||
+    return is_overdrawn(rocks) ||
+           read_property(rocks, "rocksdb.num-immutable-mem-table") >= UNFLUSHED_MEMTABLES_MAX ||
            read_property(rocks, "rocksdb.num-files-at-level0") >= LEVEL0_FILES_MAX;
 }
 
 bool rocks_start_compaction(struct rocks *rocks)
 {
     char *error = NULL;
-    if (read_property(rocks, "rocksdb.num-immutable-mem-table") > 0 ||
+    if (rocks->compactions_paused || read_property(rocks, "rocksdb.num-immutable-mem-table") > 0 ||
         read_property(rocks, "rocksdb.num-running-compactions") > 0)
         return false;
     rocksdb_suggest_compact_range(rocks->db, NULL, 0, NULL, 0, &error);

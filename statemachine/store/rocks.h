@@ -56,7 +56,10 @@ int rocks_flush(struct rocks *rocks);
 /* ANY THREAD: flush, and link the files into the new directory `path`.  NO_SPACE, IO. */
 int rocks_write_checkpoint(struct rocks *rocks, const char *path);
 
-/* Flushes or compactions do not keep up, so nothing more should be written for now. */
+/* Leave `kept_bytes` of the disk to others.  Returns their sum with what a flush and a compaction can write.
+ * While less than that is free, no compaction begins. */
+uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes);
+/* Flushes or compactions do not keep up, or a flush would not fit: nothing more should be written for now. */
 bool rocks_is_behind(struct rocks *rocks);
 /* Have every file compacted into the next level.  False: compactions are under way, so nothing was done. */
 bool rocks_start_compaction(struct rocks *rocks);
@@ -75,8 +78,8 @@ int rocks_adopt_checkpoint(const char *dir, const char *checkpoint);
 bool rocks_has_predecessor(const char *dir);
 /* Remove that state, and a database that was set aside. */
 void rocks_remove_predecessor(const char *dir);
-/* The bytes of all blob files in the directory; UINT64_MAX: it cannot be read. */
-uint64_t rocks_measure_blob_files(const char *dir);
+/* The bytes of the database's files with this suffix; UINT64_MAX: the directory cannot be read. */
+uint64_t rocks_measure_directory(const char *dir, const char *suffix);
 
 #define ROCKS_DIRECTORY "rocksdb"
 

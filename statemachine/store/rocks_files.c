@@ -113,7 +113,7 @@ int rocks_adopt_checkpoint(const char *dir, const char *checkpoint)
     return error;
 }
 
-uint64_t rocks_measure_blob_files(const char *dir)
+uint64_t rocks_measure_directory(const char *dir, const char *suffix)
 {
     char path[PATH_MAX];
     struct stat info;
@@ -122,7 +122,7 @@ uint64_t rocks_measure_blob_files(const char *dir)
     if (files == NULL)
         return UINT64_MAX;
     for (const struct dirent *d; (d = readdir(files)) != NULL;)
-        if (has_suffix(d->d_name, ".blob") && fstatat(dirfd(files), d->d_name, &info, 0) == 0)
+        if (has_suffix(d->d_name, suffix) && fstatat(dirfd(files), d->d_name, &info, 0) == 0)
             bytes += (uint64_t)info.st_size;
     closedir(files);
     return bytes;

@@ -215,6 +215,8 @@ int store_image_check(const char *path, uint64_t offset, struct store_image *out
 /* A checkpoint is a directory of hard links to the store's files, so its cost does not grow with the state.
  * It is worthwhile once the state is large. */
 bool store_is_large(const struct store *store);
+/* See sm_reserve_space(). */
+uint64_t store_reserve_space(struct store *store, uint64_t other_bytes);
 /* Fix the content of the next checkpoint.  Until that is written, no read transaction may begin. */
 void store_hold(struct store *store);
 /* ANY THREAD, after store_hold().  `path` must not exist; NULL cancels.  NO_SPACE, IO. */

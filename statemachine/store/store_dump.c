@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 #include <zstd.h>
 
@@ -58,6 +59,7 @@ static int io_code(int error)
 struct sink {
     int fd;
     int error; /* errno of the first failure */
+    const struct store *store;
     struct image_header header;
     uint64_t synced, evicted; /* bytes of the stored body */
     size_t used;
@@ -84,6 +86,10 @@ static void write_all(struct sink *s, const uint8_t *p, size_t size)
 /* An error must be kept: a later fsync() does not report it again. */
 static void write_body(struct sink *s, const uint8_t *p, size_t size)
 {
+    struct statvfs disk;
+    if (s->error == 0 && fstatvfs(s->fd, &disk) == 0 && disk.f_blocks > 0 &&
+        disk.f_bavail * disk.f_frsize < s->store->reserve_bytes + size)
+        s->error = ENOSPC; /* a full disk would end the process at another write */
     write_all(s, p, size);
     s->header.stored_size += size;
     if (s->error != 0 || s->header.stored_size - s->synced < SYNC_BYTES)
@@ -233,6 +239,7 @@ int store_dump(struct store_txn *read, const char *path, bool compress, uint64_t
                char *err, size_t err_size)
 {
     struct sink s = {.fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600),
+                     .store = read->store,
                      .header = {.compressed = compress,
                                 .index = read->place.index,
                                 .time_us = read->place.time_us,

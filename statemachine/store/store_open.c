@@ -128,6 +128,16 @@ struct store_space store_space(struct store_txn *txn)
     return (struct store_space){measure_rows(txn->store), txn->store->limit_bytes};
 }
 
+/* A commit of LMDB copies each page that it changes, and the old ones are free two commits later. */
+uint64_t store_reserve_space(struct store *s, uint64_t other_bytes)
+{
+    const uint64_t rows = live_measure_rows(s->live), file = live_measure_file(s->live);
+    const uint64_t peak = rows + 2 * MIN(rows, BATCH_CHANGES_MAX * UINT64_C(4096));
+    const uint64_t kept = other_bytes + (peak - MIN(peak, file)) + cache_measure_changes(s->history.cache);
+    s->reserve_bytes = rocks_reserve_space(s->rocks, kept);
+    return s->reserve_bytes;
+}
+
 uint64_t store_bytes(const struct store *s)
 {
     return rocks_measure_files(s->rocks) + live_measure_file(s->live);

@@ -43,6 +43,8 @@ struct store {
     bool unsettled;        /* a transaction has begun since the last batch */
     uint64_t changes, changes_settled, changes_flushed;
     uint64_t commits_unsettled;
+    /* Disk space that an image must leave free. */
+    _Atomic uint64_t reserve_bytes;
     bool behind;          /* as RocksDB said last */
     atomic_bool held;     /* a checkpoint is being taken, so no batch may be written */
     uint32_t compactions; /* still to be started, to free the space of deleted rows */

@@ -106,25 +106,28 @@ static void write_much(void)
                              json_pack("{s:i, s:s}", "timeoutMs", 0, "customData", text)));
 }
 
-/* The node's disk fills to the last byte under load; it stops, the others go on, it
- * comes back. */
+/* Something else fills the node's disk to the last byte.  The node waits, the others go on, and it catches
+ * up without a restart. */
 static void fill_and_come_back(struct cluster_node *node)
 {
-    start_load();
+    assert_int_equal(cluster_tick(&c), 1);
+    assert_true(cluster_agrees(&c));
     fill(node, 0);
-    step_until(write_much(), cluster_log_has(node, "\"broken\""));
-    assert_int_equal(cluster_wait_exit(node), EXIT_BROKEN);
-    assert_true(cluster_log_has(node, "full"));
-    assert_true(load_goes_on(&load, 50));
+    assert_true(cluster_log_gets(node, "disk_full"));
+    wait_until(cluster_leader(&c) != node);
+    for (int i = 0; i < 80; i++) /* more than the journal holds */
+        write_much();
+    start_load();
     make_room(node);
-    cluster_start(&c, node);
+    assert_true(cluster_log_gets(node, "disk_free"));
     assert_true(load_goes_on(&load, 20));
     load_end(&load, &c);
     assert_true(cluster_agrees(&c));
+    assert_false(cluster_log_has(node, "\"broken\""));
     passed = true;
 }
 
-static void a_follower_with_a_full_disk_stops_and_comes_back(void **state)
+static void a_follower_with_a_full_disk_waits_and_catches_up(void **state)
 {
     (void)state;
     if (!mounts)
@@ -144,6 +147,20 @@ static void a_leader_with_a_full_disk_gives_way(void **state)
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
     fill_and_come_back(leader);
+}
+
+/* The leader learns of a follower's space with its next response, and refuses commands until then. */
+static long long tick_after_refusals(void)
+{
+    struct endpoints e;
+    char error[512];
+    json_t *body = json_object(), *data = NULL;
+    cluster_endpoints(&c, 0, &e);
+    wait_until(cluster_call(&e, "POST", "/lamport/tick", body, PATIENCE_MS, &data, error, sizeof error));
+    const long long value = json_integer_value(json_object_get(data, "value"));
+    json_decref(body);
+    json_decref(data);
+    return value;
 }
 
 /* Others have room: one of them leads, and commands go on. */
@@ -204,7 +221,7 @@ static void a_cluster_short_of_space_refuses_commands_by_name(void **state)
         make_room(&c.nodes[i]);
     for (uint32_t i = 0; i < c.n; i++)
         assert_true(cluster_log_gets(&c.nodes[i], "disk_free"));
-    const long long next = cluster_tick(&c);
+    const long long next = tick_after_refusals();
     assert_in_range(next, value + 1, acknowledged + unknown + 1);
     assert_true(cluster_agrees(&c));
     passed = true;
@@ -242,8 +259,8 @@ static void a_snapshot_on_a_full_disk_fails_without_ending_the_node(void **state
         make_room(&c.nodes[i]);
     for (uint32_t i = 0; i < c.n; i++)
         assert_true(cluster_log_gets(&c.nodes[i], "disk_free"));
+    assert_int_equal(tick_after_refusals(), value + 1);
     assert_int_equal(save_snapshot(leader), 0);
-    assert_int_equal(cluster_tick(&c), value + 1);
     assert_true(cluster_agrees(&c));
     assert_false(cluster_log_has(leader, "\"broken\""));
     passed = true;
@@ -403,7 +420,7 @@ int main(void)
 {
 #define T(f) cmocka_unit_test_teardown(f, teardown)
     static const struct CMUnitTest tests[] = {
-        T(a_follower_with_a_full_disk_stops_and_comes_back),
+        T(a_follower_with_a_full_disk_waits_and_catches_up),
         T(a_leader_with_a_full_disk_gives_way),
         T(a_leader_short_of_space_hands_over),
         T(a_cluster_short_of_space_refuses_commands_by_name),

@@ -271,6 +271,14 @@ tests:
       - {expr: *firing, eval_time: 16m}
       - {expr: *firing, eval_time: 17m, exp_samples: [{labels: '{alertname="AssentDiskFills"}', value: 1}]}
       - {expr: *firing, eval_time: 31m}
+  - name: a disk approaches a large reserve
+    interval: 1m
+    input_series:
+      - {series: 'assent_disk_free_bytes{job="assent", instance="a"}', values: 9000000000x9 7000000000x20}
+      - {series: 'assent_disk_reserve_bytes{job="assent", instance="a"}', values: 4000000000x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m}
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="AssentDiskFills"}', value: 1}]}
   - name: a disk is stalled
     interval: 1m
     input_series:

@@ -160,15 +160,15 @@ static void calls_are_bounded_by_descriptors_and_memory(void **state)
         uint32_t calls;
         bool warns;
     } rows[] = {
-        {1048576, 65536, 0, 16384, false}, {16384, 65536, 0, 10240, false},    {1024, 65536, 0, 256, true},
-        {1024, 65536, 200, 256, false},    {16384, 65536, 20000, 10240, true}, {65536, 512, 0, 2048, false},
+        {1048576, 65536, 0, 16384, false}, {16384, 65536, 0, 10376, false},    {1024, 65536, 0, 256, true},
+        {1024, 65536, 200, 256, false},    {16384, 65536, 20000, 10376, true}, {65536, 512, 0, 2048, false},
     };
     (void)state;
     assert_true(capacity_read_limits().memory > 0);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct config config = {
             .http_connections = 4096, .rpc_connections = 1024, .branch_calls = rows[i].configured};
-        const struct capacity_limits limits = {rows[i].files, rows[i].memory_mb << 20};
+        const struct capacity_limits limits = {(uint32_t)rows[i].files, rows[i].memory_mb << 20};
         char line[LOG_LINE_BYTES_MAX] = "";
         FILE *file = tmpfile();
         assert_non_null(file);

@@ -232,8 +232,11 @@ void sim_store_copy(const char *from, const char *to)
         kept_put(to, k->root);
 }
 
+static uint32_t nodes_behind; /* a bit each */
+
 void sim_store_reset(void)
 {
+    nodes_behind = 0;
     while (kept != NULL)
         sim_store_unlink(kept->path);
 }
@@ -488,10 +491,20 @@ int rocks_write_checkpoint(struct rocks *rocks, const char *path)
     return rocks_flush(rocks);
 }
 
-bool rocks_is_behind(struct rocks *rocks)
+uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes)
 {
     (void)rocks;
-    return false;
+    return kept_bytes;
+}
+
+void sim_store_fall_behind(uint32_t node, bool behind)
+{
+    nodes_behind = (nodes_behind & ~(1u << node)) | (uint32_t)behind << node;
+}
+
+bool rocks_is_behind(struct rocks *rocks)
+{
+    return nodes_behind != 0 && (nodes_behind >> strtoul(strrchr(rocks->dir, '/') + 1, NULL, 10) & 1) != 0;
 }
 
 bool rocks_start_compaction(struct rocks *rocks)

@@ -9,8 +9,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/descriptors.h"
 #include "node/api/http/http_private.h"
-#include "node/base/descriptors.h"
 #include "node/replica/context.h"
 
 #define ACCEPTS_PER_TURN 16
@@ -60,7 +60,7 @@ static bool accept_one(struct listener *l)
             uv_poll_stop(&l->accept_poll); /* or the loop would spin; the sweep resumes it */
         return false;
     }
-    const bool scarce = exhausted || descriptor_is_scarce(fd);
+    const bool scarce = exhausted || !descriptors_admit_client(fd);
     if (scarce)
         warn_of_descriptors(http);
     http->next_is_reserved = scarce || http->metrics.connections >= http->node->config->http_connections;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/descriptors.h"
 #include "node/api/http/request_http.h"
 #include "node/archive/writer.h"
 #include "node/base/log_recent.h"
@@ -223,6 +224,10 @@ void local_open_backup(struct node *node, uint64_t index, struct response *respo
 {
     static const char gone[] = "this node has no such snapshot (any more); take a new one";
     struct raftlog_status status;
+    if (!descriptors_admit_outbound(descriptors_find_next())) { /* a slow reader keeps the file open */
+        response_error(response, ASSENT_BUSY, bytes_of("this node has too many open files"));
+        return;
+    }
     struct response_file *file = malloc(sizeof *file);
     if (file == NULL)
         abort();

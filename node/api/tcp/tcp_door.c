@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/descriptors.h"
 #include "common/tls/tls_identity.h"
-#include "node/base/descriptors.h"
 #include "node/replica/context.h"
 #include "node/security/certificates.h"
 #include "node/security/clients.h"
@@ -148,7 +148,7 @@ static void on_connection(uv_stream_t *server, int status)
     uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&peer, &size);
     uv_os_fd_t fd = 0;
     uv_fileno((uv_handle_t *)&c->tcp, &fd);
-    if (door->metrics.connections > door->connections_max || descriptor_is_scarce(fd) ||
+    if (door->metrics.connections > door->connections_max || !descriptors_admit_client(fd) ||
         !clients_admit(node->clients, (struct sockaddr *)&peer)) {
         door->metrics.refused++;
         tcp_connection_close(c);

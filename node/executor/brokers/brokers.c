@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/codec/bytes.h"
+#include "common/descriptors.h"
 #include "node/executor/brokers/link.h"
 #include "node/executor/transport/networks.h"
 
@@ -381,6 +382,8 @@ static bool define_link(struct link *link, const struct sm_resource *resource)
 static bool start_thread(struct link *link)
 {
     sigset_t all, before;
+    if (!descriptors_admit_outbound(descriptors_find_next()))
+        return false;
     link->target.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (link->target.wake_fd < 0)
         return false;

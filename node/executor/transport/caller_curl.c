@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "common/curl_pem.h"
+#include "common/descriptors.h"
 #include "node/executor/transport/caller_private.h"
 
 #define PLAIN_BUFFER_BYTES 4096L  /* of each call in flight; responses are short */
@@ -112,7 +113,11 @@ static int duplicate_socket(int fd)
     /* It does not see libuv close a descriptor, and only socket() makes it forget the number's last user. */
     return dup3(fd, socket(AF_UNIX, SOCK_STREAM, 0), O_CLOEXEC);
 #else
-    return fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    const int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (copy < 0 || descriptors_admit_outbound(copy))
+        return copy;
+    close(copy);
+    return -1;
 #endif
 }
 
@@ -292,10 +297,14 @@ static curl_socket_t on_open(void *data, curlsocktype purpose, struct curl_socka
     if (l->refused)
         return CURL_SOCKET_BAD;
     const int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
-    l->refused = fd < 0 && (errno == EMFILE || errno == ENFILE); /* which is not the host's fault */
-    if (l->refused)
-        snprintf(l->refusal, sizeof(l->refusal), "this node has too many open files");
-    return fd;
+    /* Neither is the host's fault. */
+    l->refused = fd < 0 ? errno == EMFILE || errno == ENFILE : !descriptors_admit_outbound(fd);
+    if (!l->refused)
+        return fd;
+    if (fd >= 0)
+        close(fd);
+    snprintf(l->refusal, sizeof(l->refusal), "this node has too many open files");
+    return CURL_SOCKET_BAD;
 }
 
 static void on_tls_state(const SSL *ssl, int where, int value)
