@@ -68,6 +68,7 @@
     X(BREAKER_OPENS_AGAIN, SELDOM, "it did not answer the one call after that either")                       \
     X(BREAKER_CLOSES, SELDOM, "it answered again")                                                           \
     /* the simulator itself */                                                                               \
+    X(APPLY_RESUMES, SELDOM, "a store caught up while committed entries waited for it")                      \
     X(SNAPSHOT_OF_OPEN, OFTEN, "another node's snapshot was installed with transactions open")
 
 enum mark {

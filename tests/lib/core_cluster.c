@@ -233,6 +233,7 @@ void cluster_start(struct cluster *c, uint32_t id)
         .recall = io_recall,
         .newest_snapshot = io_newest_snapshot,
         .apply = io_apply,
+        .apply_room = io_apply_room,
         .admit = io_admit,
         .servers = io_servers,
         .role = io_role,

@@ -31,6 +31,8 @@ struct cluster_app {
     void (*role)(void *data, uint32_t node, enum raftlog_role role, uint64_t term, uint64_t leader,
                  bool ready);
     bool (*admit)(void *data, uint32_t node, const struct entry *entry);
+    /* True: the node applies nothing for now. */
+    bool (*is_behind)(void *data, uint32_t node);
     /* The node begins to install this snapshot: it is not durable yet. */
     void (*installing)(void *data, uint32_t node, uint64_t index);
     /* `term`: of the leader that confirmed it; `local`: the node itself. */

@@ -264,6 +264,7 @@ void stand_forget(struct cluster *c, struct node *n);
 /* ---- core_cluster_watch.c ---- */
 
 void io_apply(void *data, struct entry *const *entries, uint32_t count);
+bool io_apply_room(void *data);
 bool io_admit(void *data, const struct entry *entry);
 void io_servers(void *data, const struct raft_configuration *configuration);
 void io_role(void *data, enum raftlog_role role, uint64_t term, uint64_t leader, bool ready);

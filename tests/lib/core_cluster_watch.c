@@ -53,6 +53,13 @@ void io_apply(void *data, struct entry *const *entries, uint32_t count)
         app->apply(app->data, n->id, entries, count);
 }
 
+bool io_apply_room(void *data)
+{
+    const struct node *n = data;
+    const struct cluster_app *app = n->cluster->o.app;
+    return app == NULL || app->is_behind == NULL || !app->is_behind(app->data, n->id);
+}
+
 bool io_admit(void *data, const struct entry *entry)
 {
     const struct node *n = data;

@@ -47,6 +47,9 @@ endforeach()
 add_test(NAME sim_seeds COMMAND assent-sim --from 101 --seeds 100) # sim_marks runs the first 100
 # In these seeds, followers get true and false signals that the leader's process has ended.
 add_test(NAME sim_refusals COMMAND assent-sim --from 1000 --seeds 30)
+# In half of these, stores fall behind, and their nodes pause applying.
+add_test(NAME sim_apply_pauses COMMAND assent-sim --from 2000 --seeds 30)
+set_tests_properties(sim_apply_pauses PROPERTIES TIMEOUT 300 LABELS sim)
 add_test(NAME sim_repeats COMMAND assent-sim --seed 4711)
 # A machine burns while its leader, which nobody knows yet, takes another voter out.
 add_test(NAME sim_burns_in_a_change COMMAND assent-sim --seed 3888415798)

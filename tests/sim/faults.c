@@ -8,6 +8,9 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "common/mark.h"
+#include "sim_store.h"
+
 #define MS UINT64_C(1000)
 
 static uint64_t pick(struct world *w, uint64_t n)
@@ -160,6 +163,30 @@ static void fault_slow_disk(struct world *w)
 static void fault_sync_error(struct world *w)
 {
     cluster_fail_disk(w->cluster, some_node(w));
+}
+
+static void on_caught_up(void *data, uint64_t node)
+{
+    struct world *w = data;
+    struct sim_node *n = &w->nodes[node];
+    MARK_IF(APPLY_RESUMES, n->sm != NULL && sm_is_behind(n->sm) &&
+                               cluster_status(w->cluster, n->id).commit_index > n->applied);
+    sim_store_fall_behind(n->id, false);
+}
+
+/* Flushes or compactions do not keep up: on one node, or on all, which have the same load. */
+static void fault_apply_pause(struct world *w)
+{
+    const uint32_t node = some_node(w);
+    const bool all = pick(w, 4) == 0;
+    for (uint32_t i = 1; i <= w->servers; i++) {
+        if (!all && i != node)
+            continue;
+        sim_store_fall_behind(i, true);
+        if (w->nodes[i].sm != NULL)
+            sm_maintain(w->nodes[i].sm); /* the store notices */
+        cluster_at(w->cluster, some_while(w, 20000 * MS), on_caught_up, w, i);
+    }
 }
 
 /* ---- links ---- */
@@ -451,6 +478,8 @@ void faults_round(struct world *w)
         faults[i].apply(w);
     else if (!faults[i].on && k->refusals && i % 4 == 0 && world_fault(w, "false refusals"))
         signal_refusals(w, cluster_leader(w->cluster));
+    else if (!faults[i].on && k->apply_pauses && i % 2 == 1 && world_fault(w, "apply pause"))
+        fault_apply_pause(w);
 }
 
 /* ---- starting again ---- */
@@ -507,6 +536,7 @@ static void heal_node(struct world *w, uint32_t node, bool resume)
     struct sim_node *n = &w->nodes[node];
     sim_clock_right(n);
     sim_rate(n, 0);
+    sim_store_fall_behind(node, false);
     cluster_slow_disk(w->cluster, node, 0);
     cluster_freeze_disk(w->cluster, node, false);
     cluster_crash_inside(w->cluster, node, 0);

@@ -22,15 +22,15 @@ static uint64_t mix(uint64_t x)
 #field, offsetof(struct knobs, field), false                                                         \
     }
 const struct knob_class knob_classes[] = {
-    FLAG(crashes),    FLAG(inner_crashes),    FLAG(power_cuts),  FLAG(install_crashes),
-    FLAG(pauses),     FLAG(clocks),           FLAG(members),     FLAG(wipes),
-    FLAG(snapshots),  FLAG(freezes),          FLAG(slow_disks),  FLAG(sync_errors),
-    FLAG(partitions), FLAG(swizzles),         FLAG(clogs),       FLAG(captive),
-    FLAG(core_only),  NUMBER(drop),           NUMBER(duplicate), NUMBER(stale),
-    NUMBER(corrupt),  NUMBER(reply_lost),     NUMBER(late),      NUMBER(refuse),
-    NUMBER(error),    NUMBER(ongoing),        NUMBER(twice),     FLAG(outages),
-    FLAG(wild),       NUMBER(report_lazy_ms), FLAG(hangs),       FLAG(damaged_snapshots),
-    FLAG(volumes),    FLAG(refusals),
+    FLAG(crashes),    FLAG(inner_crashes),    FLAG(power_cuts),   FLAG(install_crashes),
+    FLAG(pauses),     FLAG(clocks),           FLAG(members),      FLAG(wipes),
+    FLAG(snapshots),  FLAG(freezes),          FLAG(slow_disks),   FLAG(sync_errors),
+    FLAG(partitions), FLAG(swizzles),         FLAG(clogs),        FLAG(captive),
+    FLAG(core_only),  NUMBER(drop),           NUMBER(duplicate),  NUMBER(stale),
+    NUMBER(corrupt),  NUMBER(reply_lost),     NUMBER(late),       NUMBER(refuse),
+    NUMBER(error),    NUMBER(ongoing),        NUMBER(twice),      FLAG(outages),
+    FLAG(wild),       NUMBER(report_lazy_ms), FLAG(hangs),        FLAG(damaged_snapshots),
+    FLAG(volumes),    FLAG(refusals),         FLAG(apply_pauses),
 };
 const uint32_t knob_classes_n = sizeof knob_classes / sizeof knob_classes[0];
 #undef FLAG
@@ -101,6 +101,7 @@ void knobs_draw(struct knobs *k, uint64_t seed)
     k->damaged_snapshots = HALF;
     k->volumes = HALF && !k->wipes && !k->core_only; /* those two need every remaining node to vote */
     k->refusals = seed / 1000 % 4 == 1;              /* not below 1000, where tests expect certain findings */
+    k->apply_pauses = HALF && seed >= 1000;          /* likewise */
 #undef DRAW
 #undef HALF
 }

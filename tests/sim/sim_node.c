@@ -519,6 +519,12 @@ static bool app_admit(void *data, uint32_t id, const struct entry *entry)
     return entry->type != ENTRY_COMMAND || batch_decode(entry, &b);
 }
 
+static bool app_is_behind(void *data, uint32_t id)
+{
+    const struct world *w = data;
+    return w->nodes[id].sm != NULL && sm_is_behind(w->nodes[id].sm);
+}
+
 struct cluster_app sim_nodes_app(struct world *w)
 {
     return (struct cluster_app){.data = w,
@@ -530,6 +536,7 @@ struct cluster_app sim_nodes_app(struct world *w)
                                 .restore = app_restore,
                                 .role = app_role,
                                 .admit = app_admit,
+                                .is_behind = app_is_behind,
                                 .installing = faults_installing};
 }
 

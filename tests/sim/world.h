@@ -46,6 +46,7 @@ struct knobs {
     /* Disks. */
     bool freezes, slow_disks, sync_errors;
     bool hangs;             /* of a leader's disk, for seconds; and once more when all else is healed */
+    bool apply_pauses;      /* the store is behind for a while, so committed entries wait */
     bool damaged_snapshots; /* of all nodes, when those that are behind return */
     /* Links. */
     bool partitions, swizzles, clogs;
