@@ -51,8 +51,8 @@ class OutcomeTest {
             new Event("ROLLBACK", (c, url) -> c.prepareStatement("-- undo\nrollback").execute(), THROWN, THROWN),
             new Event("caught ROLLBACK", ignoring((c, url) -> c.createStatement().execute("rollback")), ROLLED_BACK, ROLLED_BACK),
             new Event("caught rollback()", ignoring((c, url) -> c.rollback()), ROLLED_BACK, ROLLED_BACK),
-            new Event("caught rollback() by a statement", ignoring((c, url) -> c.createStatement().getConnection().rollback()),
-                    ROLLED_BACK, ROLLED_BACK),
+            new Event("caught rollback() by a result", ignoring((c, url) -> c.createStatement().executeQuery("select 1")
+                    .getStatement().getConnection().rollback()), ROLLED_BACK, ROLLED_BACK),
             new Event("caught COMMIT", ignoring((c, url) -> c.createStatement().execute("commit")), COMMITTED, COMMITTED),
             new Event("hidden COMMIT", (c, url) -> c.createStatement().execute("select 1; commit; begin"), THROWN, THROWN),
             new Event("prepared COMMIT", (c, url) -> c.prepareStatement("/* /* */ */ end").execute(), THROWN, THROWN),

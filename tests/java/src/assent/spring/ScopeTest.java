@@ -58,8 +58,11 @@ import org.springframework.transaction.support.TransactionTemplate;
 class ScopeTest {
     private static final List<String> URLS = List.of(POSTGRESQL, MARIADB);
     private static final List<String> RESOURCES = List.of("bank-a", "bank-b");
-    /** Each letter is a method of a handler: r changes an entity although it is read-only, l only loads it, and w writes. */
-    private static final List<String> HANDLERS = List.of("r", "w", "rw", "wr", "lw", "rlr");
+    /**
+     * Each letter is a method of a handler: r changes an entity although it is read-only, l only loads it, and w writes. s is
+     * like r, but has the propagation SUPPORTS.
+     */
+    private static final List<String> HANDLERS = List.of("r", "w", "rw", "wr", "lw", "rlr", "s", "ws");
     private static final List<Stack> STACKS = new ArrayList<>();
     private static ConfigurableApplicationContext starter;
     private static ConfigurableApplicationContext local;
@@ -242,11 +245,18 @@ class ScopeTest {
     }
 
     private static void handle(Stack stack, String methods, int account) {
-        methods.chars().forEach(method -> run(manager, method != 'w', () -> {
-            stack.load(account).balance += method == 'w' ? 1 : method == 'r' ? 100 : 0;
-            run(manager, false, () -> SharedEntityManagerCreator.createSharedEntityManager(stack.unit)
-                    .createQuery("select count(*) from " + Account.class.getName()).getSingleResult());
-        }));
+        for (char method : methods.toCharArray()) {
+            TransactionTemplate template = new TransactionTemplate(manager);
+            template.setReadOnly(method != 'w');
+            template.setPropagationBehaviorName(method == 's' ? "PROPAGATION_SUPPORTS" : "PROPAGATION_REQUIRED");
+            Runnable count = () -> run(manager, method == 's', () -> SharedEntityManagerCreator.createSharedEntityManager(
+                    stack.unit).createQuery("select count(*) from " + Account.class.getName()).getSingleResult());
+            template.executeWithoutResult(status -> {
+                count.run();
+                stack.load(account).balance += method == 'w' ? 1 : method == 'l' ? 0 : 100;
+                count.run();
+            });
+        }
     }
 
     /** Does what the servlet filter does, and commits. The request gets the step that ends its handler. */

@@ -1,8 +1,10 @@
 package assent.client;
 
+import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -18,6 +20,8 @@ import org.springframework.util.ReflectionUtils;
 
 /** A {@link LocalTransaction} of the application's transaction manager. This class is loaded only if Spring is present. */
 final class SpringTransaction {
+    private static final System.Logger LOG = System.getLogger("assent.client");
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -29,6 +33,10 @@ final class SpringTransaction {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
         boolean jta = manager instanceof JtaTransactionManager;
+        if (TransactionSynchronizationManager.isActualTransactionActive() && !WARNED.getAndSet(true)) {
+            LOG.log(Level.WARNING, "The guard was called within a transaction, which it suspends. Entities and connections of "
+                    + "that transaction do not commit with the guard rows: obtain them within the effect");
+        }
         TransactionStatus status;
         try {
             status = manager.getTransaction(DEFINITION);

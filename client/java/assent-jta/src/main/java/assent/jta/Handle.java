@@ -5,6 +5,7 @@ import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import javax.sql.DataSource;
@@ -30,7 +31,6 @@ final class Handle implements InvocationHandler {
     @Override
     public Object invoke(Object self, Method method, Object[] args) throws Throwable {
         String name = method.getName();
-        Class<?> type = method.getReturnType();
         if (name.equals("equals")) {
             return self == args[0];
         } else if (name.equals("unwrap") && args[0] == Framework.Enlisted.class) {
@@ -40,19 +40,29 @@ final class Handle implements InvocationHandler {
         } else if (name.equals("rollback")) {
             throw lease.refuseRollback();
         }
-        boolean createsStatement = Statement.class.isAssignableFrom(type);
-        String wrongRoute = createsStatement ? framework.explainWrongRoute((Framework.Enlisted) self, pool) : null;
+        String wrongRoute = !Statement.class.isAssignableFrom(method.getReturnType()) ? null
+                : framework.explainWrongRoute((Framework.Enlisted) self, pool);
         if (wrongRoute != null) {
             throw lease.fail(new SQLException(wrongRoute, "25000"));
         }
-        Object result = Session.forward(target, method, args);
-        if (!createsStatement && type != DatabaseMetaData.class) {
+        return wrap(Session.forward(target, method, args), method.getReturnType(), self, self);
+    }
+
+    /** Wraps the objects from which the application could reach Agroal's connection. {@code parent} has returned this one. */
+    private static Object wrap(Object result, Class<?> type, Object parent, Object connection) {
+        if (result == null
+                || type != ResultSet.class && type != DatabaseMetaData.class && !Statement.class.isAssignableFrom(type)) {
             return result;
         }
-        return Session.createProxy(type, (proxy, call, values) -> switch (call.getName()) {
-            case "equals" -> proxy == values[0];
-            case "getConnection" -> self;
-            default -> Session.forward(result, call, values);
+        return Session.createProxy(type, (self, method, args) -> {
+            Class<?> returned = method.getReturnType();
+            if (returned == Connection.class) {
+                return connection;
+            } else if (returned == Statement.class && parent instanceof Statement) {
+                return parent;
+            }
+            return method.getName().equals("equals") ? self == args[0]
+                    : wrap(Session.forward(result, method, args), returned, self, connection);
         });
     }
 }

@@ -1,6 +1,8 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.TransactionDefinition;
@@ -20,10 +22,12 @@ final class JoinedMethods implements TransactionSynchronization {
     private final AssentJta jta;
     /** Null without Hibernate. */
     private final JoinedSessions sessions;
-    private TransactionStatus outermost;
-    private boolean readOnly;
-    /** The outermost method would have had no transaction, so that a method within it would have begun one. */
-    private boolean optional;
+    /** The running methods that decide whether changes are written, with the innermost first. */
+    private final Deque<Method> open = new ArrayDeque<>();
+
+    /** An {@code optional} method would have had no transaction, so that a method within it would have begun one. */
+    private record Method(TransactionStatus status, boolean readOnly, boolean optional) {
+    }
 
     private JoinedMethods(AssentJta jta, ListableBeanFactory beans) {
         this.jta = jta;
@@ -42,28 +46,38 @@ final class JoinedMethods implements TransactionSynchronization {
     }
 
     void enter(TransactionStatus status, TransactionDefinition definition) {
-        boolean supports = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_SUPPORTS;
-        if (outermost != null && (outermost.isCompleted() || optional && !supports)) {
-            leave(outermost);
+        Method method = new Method(status, definition.isReadOnly(),
+                definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_SUPPORTS);
+        leaveCompleted();
+        Method outer = open.peek();
+        boolean decides = outer == null ? method.readOnly || !method.optional
+                : outer.optional && !method.optional && !method.readOnly;
+        if (decides) {
+            switchSessions(outer, method);
+            open.push(method);
         }
-        if (outermost != null || supports && !definition.isReadOnly()) {
-            return;
-        }
-        if (usesSessions()) {
-            sessions.enterMethod(definition.isReadOnly());
-        }
-        outermost = status;
-        readOnly = definition.isReadOnly();
-        optional = supports;
     }
 
-    /** Spring does not report the end of a method that fails, so the next call to this class makes up for that. */
     void leave(TransactionStatus status) {
-        if (status != null && status == outermost) {
-            outermost = null;
-            if (usesSessions()) {
-                sessions.leaveMethod(readOnly);
-            }
+        leaveCompleted();
+        if (!open.isEmpty() && open.peek().status == status) {
+            switchSessions(open.pop(), open.peek());
+        }
+    }
+
+    /** Spring does not report the end of a method that fails. */
+    private void leaveCompleted() {
+        while (!open.isEmpty() && open.peek().status.isCompleted()) {
+            switchSessions(open.pop(), open.peek());
+        }
+    }
+
+    private void switchSessions(Method from, Method to) {
+        if (from != null && usesSessions()) {
+            sessions.leaveMethod(from.readOnly);
+        }
+        if (to != null && usesSessions()) {
+            sessions.enterMethod(to.readOnly);
         }
     }
 
@@ -75,7 +89,7 @@ final class JoinedMethods implements TransactionSynchronization {
     /** The handler has ended. */
     @Override
     public void beforeCommit(boolean ignored) {
-        leave(outermost);
+        leaveCompleted();
         if (usesSessions()) {
             sessions.leaveHandler();
         }
