@@ -20,7 +20,7 @@ from processes import PATIENCE_S, free_ports, is_listening, until
 HERE = Path(__file__).resolve().parent
 NAMES = ("first", "middle", "last")
 KEY = "k" * 32
-HEADER = "Assent-Transaction"
+HEADER, CLUSTER_HEADER = "Assent-Transaction", "Assent-Cluster"
 COMMITTED, UNCHANGED = (-3, 1, 1, 1), (0, 0, 0, 0)
 TRANSFERS_MAX = 300
 # The cluster waits this long for a dead first service.
@@ -63,9 +63,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         transfer = chain.find_transfer(self.path, body) if self.command == "POST" else None
         step = f"{source} {self.path.partition('?')[0].rpartition('/')[2] if destination == 'api' else 'calls ' + destination}"
         if transfer:
-            transfer.pass_step(f"before {step}")
             if destination != "api":
                 transfer.requests.append((self.path, headers))
+            transfer.pass_step(f"before {step}")
         if self.path.endswith("/tree") and source == "last":
             chain.lock_polls += 1
         if source in chain.dead:
@@ -309,6 +309,22 @@ def check_headers(chain):
     assert repeat() == 409 and chain.read_changes(transfer) == [UNCHANGED]
 
 
+def check_clusters(chain):
+    """A caller names its cluster.  A service refuses another before it begins anything, and accepts a caller without one."""
+    for via in "builder", "feign":
+        transfer = chain.create_transfer("before first calls last")
+        outcome = chain.threads.submit(chain.run, transfer, to="last/credit", via=via)
+        until(lambda: transfer.is_stopped, "the request is on its way")
+        target, headers = transfer.requests[0]
+        status, _, body = send(chain.ports["last"], target, headers | {CLUSTER_HEADER: "0123456789abcdef"})
+        assert status == 409 and f"this service uses the cluster {headers[CLUSTER_HEADER]}" in body.decode(), body
+        del headers[CLUSTER_HEADER]
+        transfer.released.set()
+        assert outcome.result() == "committed"  # so the refusal has not used up the header
+        chain.await_end()
+        assert chain.read_changes(transfer) == [(-3, 0, 1, 1)]
+
+
 def stop_transfer(chain, step, timeout):
     """Returns a transfer that waits at `step`, and its future outcome.  On a slow machine it may time out on its way."""
     for attempt in 1, 4, 12:
@@ -351,7 +367,7 @@ def run_chain(servers, java, environment):
         try:
             chain.start(*NAMES)
             failed = []
-            for check in check_outcomes, check_calls, check_required, check_locks, check_headers, check_kills:
+            for check in check_outcomes, check_calls, check_required, check_locks, check_headers, check_clusters, check_kills:
                 try:
                     check(chain)
                 except AssertionError:  # the others still run, since the services are slow to start

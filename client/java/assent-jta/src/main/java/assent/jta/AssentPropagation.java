@@ -31,6 +31,7 @@ import java.util.function.UnaryOperator;
  */
 public final class AssentPropagation {
     public static final String TRANSACTION_HEADER = "Assent-Transaction";
+    public static final String CLUSTER_HEADER = "Assent-Cluster";
     public static final String VOTE_HEADER = "Assent-Vote";
     public static final String REFUSAL_HEADER = "Assent-Refusal";
     private static final int KEY_BYTES_MIN = 32;
@@ -82,15 +83,22 @@ public final class AssentPropagation {
         }
     }
 
+    /** Like {@link #join(String, String, String, List)}, without comparing the clusters. */
+    public Joined join(String header, String method, List<String> targets) throws JoinException {
+        return join(header, null, method, targets);
+    }
+
     /**
      * Verifies the header and gives this thread a transaction that is nested in the caller's.
      *
+     * @param cluster the value of {@link #CLUSTER_HEADER}, or null
      * @param targets the request's path and query, still percent-encoded, in each form that the caller may have used
      */
-    public Joined join(String header, String method, List<String> targets) throws JoinException {
+    public Joined join(String header, String cluster, String method, List<String> targets) throws JoinException {
         Invitation invitation = Invitation.verify(header, keys, method, targets);
         Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout().toMillis()));
         try {
+            verifyCluster(cluster);
             jta.begin(timeout, beginNested(invitation, timeout));
             return new Joined(requireTransaction());
         } catch (AssentException e) {
@@ -99,6 +107,16 @@ public final class AssentPropagation {
             throw new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
         } catch (NotSupportedException | SystemException e) {
             throw new JoinException(500, "cannot join the transaction: " + e, e);
+        }
+    }
+
+    /** A caller or a cluster older than version 0.4 has no identity. */
+    private void verifyCluster(String callers) throws JoinException {
+        String own = callers == null || callers.isEmpty() ? null : jta.client().clusterIdentity();
+        if (own != null && !own.equals(callers)) {
+            throw new JoinException(409, "cannot join the transaction: this service uses the cluster " + own + ", but its caller "
+                    + "uses " + (callers.matches("[0-9a-f]{1,32}") ? callers : "another")
+                    + "; both services must use the same cluster", null);
         }
     }
 
@@ -132,6 +150,7 @@ public final class AssentPropagation {
         private final String xid = Completion.makeXid();
         private final String name;
         private final String header;
+        private final String cluster;
 
         private Call(GlobalTransaction transaction, String method, URI uri) {
             Completion completion = transaction.completion;
@@ -141,12 +160,19 @@ public final class AssentPropagation {
             this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
                     TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()))
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());
+            this.cluster = jta.client().clusterIdentity();
             completion.children().add(header);
         }
 
         /** The value of {@link #TRANSACTION_HEADER}. */
         public String header() {
             return header;
+        }
+
+        /** All headers of the request: {@link #TRANSACTION_HEADER}, and {@link #CLUSTER_HEADER} if the identity is known. */
+        public Map<String, String> headers() {
+            return cluster == null ? Map.of(TRANSACTION_HEADER, header)
+                    : Map.of(TRANSACTION_HEADER, header, CLUSTER_HEADER, cluster);
         }
 
         /** No response has arrived. */

@@ -41,7 +41,7 @@ public final class AssentFeignCapability implements Capability {
         }
         Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
         headers.putAll(request.headers());
-        headers.put(AssentPropagation.TRANSACTION_HEADER, List.of(call.header()));
+        call.headers().forEach((name, value) -> headers.put(name, List.of(value)));
         Response response = null;
         try {
             response = client.execute(Request.create(request.httpMethod(), request.url(), headers, request.body(),

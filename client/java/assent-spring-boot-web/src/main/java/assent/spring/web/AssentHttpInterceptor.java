@@ -37,7 +37,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (call == null) {
             return execution.execute(request, body);
         }
-        request.getHeaders().set(AssentPropagation.TRANSACTION_HEADER, call.header());
+        call.headers().forEach(request.getHeaders()::set);
         ClientHttpResponse response = null;
         try {
             response = execution.execute(request, body);

@@ -58,7 +58,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             if (propagation == null) {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
-            joined = propagation.join(header, request.getMethod(), listTargets(request));
+            joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
+                    listTargets(request));
             ContentCachingResponseWrapper buffer = new ContentCachingResponseWrapper(response);
             try {
                 handle(joined, request, buffer, chain);
