@@ -226,6 +226,21 @@ class PoolTest {
         assertEquals(UNMOVED, balances(account));
     }
 
+    @ParameterizedTest
+    @ValueSource(strings = {"abort()", "call undo_all()", "begin not atomic rollback; end"})
+    void workThatTheApplicationHasTriedToDiscardIsNotCommitted(String attempt) throws Exception {
+        World.sql(MARIADB).execute("create or replace procedure undo_all() rollback");
+        open();
+        beginTransfer();
+        if (attempt.equals("abort()")) {
+            b.getConnection().abort(Runnable::run);
+        } else {
+            assertThrows(DataAccessException.class, () -> new JdbcTemplate(b).execute(attempt));
+        }
+        assertThrows(RollbackException.class, jta::commit);
+        assertEquals(UNMOVED, balances(account));
+    }
+
     @Test
     void aSearchPathThatAFunctionHasChangedIsRestored() throws Exception {
         open();

@@ -39,6 +39,8 @@ final class Handle implements InvocationHandler {
             return true;
         } else if (name.equals("rollback")) {
             throw lease.refuseRollback();
+        } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
+            lease.fail(new SQLException("the application has aborted a connection of the transaction", "08003"));
         }
         String wrongRoute = !Statement.class.isAssignableFrom(method.getReturnType()) ? null
                 : framework.explainWrongRoute((Framework.Enlisted) self, pool);

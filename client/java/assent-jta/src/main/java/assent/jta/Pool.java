@@ -41,7 +41,8 @@ final class Pool {
     private static final Map<Integer, String> ISOLATIONS = Map.of(
             Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
-    private static final Pattern ROLLBACK = Pattern.compile("(?i)\\brollback\\b");
+    /** MariaDB refuses a commit and a rollback with the same error. These statements may have attempted the latter. */
+    private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
@@ -179,8 +180,8 @@ final class Pool {
                     release(false);
                     throw refusal;
                 }
-                if (session.isMysql() && "XAE07".equals(e.getSQLState()) && sql != null && ROLLBACK.matcher(sql).find()) {
-                    fail(e); // the server has refused a rollback within a script
+                if (session.isMysql() && "XAE07".equals(e.getSQLState()) && (sql == null || MAY_ROLL_BACK.matcher(sql).find())) {
+                    fail(e);
                 }
                 throw deadlock != null ? deadlock : e;
             }
