@@ -490,6 +490,15 @@ def test_a_second_request_for_a_row_fails_with_the_cause(caller):
     caller.check_rollback()
 
 
+@for_services("fastapi-pymysql")
+def test_a_second_request_fails_without_the_privilege_to_see_locks(caller, service, monkeypatch):
+    monkeypatch.setattr(_lock_waits, "BLOCKED_SECONDS", 0)
+    for sql in "create user if not exists plain@localhost", "grant all on bank.* to plain@localhost":
+        service.server.run(sql)
+    sqlalchemy.event.listen(service.engine, "do_connect", lambda _, __, ___, options: options.update(user="plain"))
+    test_a_second_request_for_a_row_fails_with_the_cause(caller)
+
+
 @for_services("fastapi-psycopg", "fastapi-pymysql")
 def test_a_second_request_may_wait_for_another_transaction(caller, service, client, monkeypatch):
     polls, original = threading.Semaphore(0), _lock_waits.LockWatch._end_wait

@@ -3,6 +3,7 @@
 Each row calls the action as the coordinator would, and compares the account with the outcome that it would report.
 """
 import contextlib
+import functools
 import secrets
 
 import django.db.transaction
@@ -271,6 +272,25 @@ def test_a_guard_in_a_dependency_follows_the_response(sqlite):
         for status in 503, 200:
             assert http.post(f"{url}/{status}", headers=make_request("action", "x").headers).status_code == status
     assert sqlite.run("select id from account") == [("200",)]
+
+
+def test_a_fastapi_endpoint_may_be_any_callable(sqlite):
+    def refuse(request: assent.fastapi.Incoming):
+        with orm.Session(engine) as session, UNSIGNED.enter(session, request):
+            return fastapi.Response(status_code=409)
+
+    class Endpoint:
+        async def __call__(self, request: assent.fastapi.Incoming):
+            return refuse(request)
+
+    app, engine = fastapi.FastAPI(), sqlalchemy.create_engine(sqlite.url)
+    app.post("/partial")(functools.partial(refuse))
+    app.post("/instance")(Endpoint())
+    with serve_asgi(app) as url, httpx.Client(trust_env=False, verify=False, timeout=90) as http:
+        for path in "partial", "instance":
+            assert http.post(f"{url}/{path}", headers=make_request("action", path).headers).status_code == 409
+    engine.dispose()
+    assert sqlite.run("select * from assent_branch") == []
 
 
 @pytest.mark.parametrize("is_async", [False, True])

@@ -172,6 +172,10 @@ def test_the_end_of_the_other_transaction_decides(run_test, stack):
         assert await blocks.strict_guard(run_statements(READ, then="commit")) == "KeyError"
         assert await blocks.guard(run_statements(UPDATE, "commit", then="rollback")) == "flagged"
         assert read_balance() == 2
+        for sql in "create table t{} (n int)", "drop table t{}":  # MariaDB commits these by itself
+            if stack.server != "sqlite":
+                then = "rollback" if stack.server == "mariadb" else "commit"
+                assert await blocks.guard(run_statements(sql, then=then)) == "flagged"
 
     run_test(test)
 
@@ -196,6 +200,8 @@ def test_djangos_other_ways_to_write(run_test, stack):
             stacks.DjangoAccount.objects.using("bank").create(id=account + "+", balance=0)
 
         works = [write_many, write_in_sql_transaction, create_object, *([call_routine] if stack.server != "sqlite" else [])]
+        for work in works:  # a refusal must not spoil the session for the same work
+            assert work is write_in_sql_transaction or await blocks.strict_guard(work) == "Error"
         assert [await blocks.guard(work) for work in works] == ["flagged"] * len(works)
         assert read_balance() == len(works)
 

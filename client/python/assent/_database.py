@@ -13,7 +13,7 @@ import functools
 import math
 import re
 import secrets
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
 from ._blocking import is_blocking, resolve, shield
@@ -29,7 +29,8 @@ ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-# The part of a statement that names what it writes.  It ends before any value, unless it begins with WITH.
+# The part of a statement that names what it writes.  It ends before any value, unless it begins with WITH.  The server
+# counts an AT branch's changes itself, and needs this text only to excuse those of allowed tables.
 WRITE_HEAD = re.compile(
     r"(?:\s|/\*.*?\*/|(?:--|#)[^\n]*\n)*+(with\b.*|"
     r"(?:insert|replace|update|delete|load|call|prepare|execute)\b(?:(?!\s(?:select|values|where)\s)[^='\"(])*)",
@@ -56,6 +57,11 @@ def check_table_name(table: str) -> str:
     if not re.fullmatch(r"([A-Za-z_]\w*\.)?[A-Za-z_]\w*", table, re.ASCII):
         raise ValueError(f"{table!r} is not the name of a table: write NAME or SCHEMA.NAME")
     return table
+
+
+def read_start(sql: str | bytes) -> str:
+    start = sql[:4096]
+    return start if isinstance(start, str) else start.decode(errors="replace")
 
 
 def is_interruption(error: BaseException) -> bool:
@@ -87,7 +93,8 @@ class Database:
     )
     FOR_UPDATE: ClassVar[str] = " for update"
     NOW: ClassVar[str]
-    UNMARK: ClassVar[str]
+    MARK: ClassVar[str] = "savepoint assent_work"
+    UNMARK: ClassVar[str] = "release savepoint assent_work"
     KINDS: ClassVar[tuple[str, ...]] = ()  # of the resources at which it can be a branch
 
     def __init__(self, connection: Any, is_async: bool) -> None:
@@ -100,6 +107,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
+        self.wait_ms: int | None = None  # limits a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
@@ -174,9 +182,9 @@ class Database:
         if is_fenced:
             self._replace_method("rollback", self._record_rollback)
 
-    async def mark(self, wait_ms: int | None) -> None:
-        """Call it before the application's work in a branch.  No wait for a lock then takes longer than `wait_ms`."""
-        raise NotImplementedError
+    async def mark(self) -> None:
+        """Call it before the application's work in a branch."""
+        await self.execute(self.MARK)
 
     async def begin_discarding(self) -> None:
         """What the application writes until `end_discarding()` is not committed."""
@@ -284,8 +292,9 @@ class PostgreSql(Database):
         "where pg_catalog.current_setting('lock_timeout')::interval not between '1 ms' and '{0} ms'"
     )
 
-    async def mark(self, wait_ms: int | None) -> None:
-        await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
+    async def mark(self) -> None:
+        limit = f"; {self.LIMIT_WAIT.format(min(self.wait_ms, 2**31 - 1))}" if self.wait_ms else ""
+        await self.execute(self.MARK + limit)
 
     async def enter_at(self, prepared_id: str) -> None:
         try:
@@ -460,9 +469,8 @@ class MySql(Database):
     )
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
-    UNMARK = "release savepoint assent_work"
     LIMIT_WAIT = (
-        "set @assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout, "
+        ", @assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout, "
         "innodb_lock_wait_timeout = least(@@innodb_lock_wait_timeout, {0}), "
         "lock_wait_timeout = least(@@lock_wait_timeout, {0})"
     )
@@ -483,15 +491,17 @@ class MySql(Database):
     async def has_transaction(self) -> bool:
         # The drivers do not update their status after an error or a result set, and MySQL has no @@in_transaction.
         # This assignment changes nothing, and both servers refuse it in a transaction.
+        limit = self.LIMIT_WAIT.format(math.ceil(self.wait_ms / 1000)) if self.wait_ms else ""  # saves a round trip
         try:
             await self.execute(
                 "set /*M! @@tx_read_only = @@tx_read_only */ "
-                "/*!80000 @@transaction_read_only = @@transaction_read_only */"
+                "/*!80000 @@transaction_read_only = @@transaction_read_only */" + limit
             )
         except Exception as error:
             if error.args[:1] != (ER_CANT_CHANGE_TX_CHARACTERISTICS,):
                 raise
             return True
+        self._has_wait_limit, self.wait_ms = self._has_wait_limit or bool(limit), None
         return False
 
     def is_autocommitting(self) -> bool:
@@ -515,12 +525,6 @@ class MySql(Database):
         if self._xid:
             self._replace_method("query", self._send_async if self.is_async else self._send)
 
-    async def mark(self, wait_ms: int | None) -> None:
-        if wait_ms:
-            await self.execute(self.LIMIT_WAIT.format(math.ceil(wait_ms / 1000)))
-            self._has_wait_limit = True
-        await self.execute("savepoint assent_work")
-
     async def _restore_session(self) -> None:
         if self._has_wait_limit:
             await self.execute(self.RESTORE_WAIT)
@@ -528,25 +532,28 @@ class MySql(Database):
 
     def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
         """All three drivers send every statement with `query()`."""
-        with self._observe_statement(sql):
+        self._record_head(sql)
+        try:
             return query(sql, *args, **options)
+        except Exception as error:
+            self._record_refusal(sql, error)
+            raise
 
     async def _send_async(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
-        with self._observe_statement(sql):
-            return await query(sql, *args, **options)
-
-    @contextlib.contextmanager
-    def _observe_statement(self, sql: str | bytes) -> Iterator[None]:
-        start = sql[:4096]
-        text = start if isinstance(start, str) else start.decode(errors="replace")
-        if self._writes is not None and (head := WRITE_HEAD.match(text)):
-            self._writes.add(head[1])
+        self._record_head(sql)
         try:
-            yield
+            return await query(sql, *args, **options)
         except Exception as error:
-            # The server refuses COMMIT, ROLLBACK and DDL with the same error.
-            self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,) and "rollback" in text.lower()
+            self._record_refusal(sql, error)
             raise
+
+    def _record_head(self, sql: str | bytes) -> None:
+        if self._writes is not None and (head := WRITE_HEAD.match(read_start(sql))):
+            self._writes.add(head[1])
+
+    def _record_refusal(self, sql: str | bytes, error: Exception) -> None:
+        """The server refuses COMMIT, ROLLBACK and DDL with the same error."""
+        self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,) and "rollback" in read_start(sql).lower()
 
     async def _prepare(self) -> None:
         await self.execute(f"xa end {self._xid}")

@@ -3,7 +3,7 @@
     the connection          how
     has a transaction       the server's count of writes is compared before the commit
     commits each statement  it is read-only.  A statement that the server refuses is a write; if the block
-                            permits that, the statement is sent again
+                            permits that, the statement is sent again.  For MySQL, such a block compares the counts
 
 The frameworks' hooks call this module with DB-API connections, for asyncio in SQLAlchemy's greenlet.
 """
@@ -84,6 +84,9 @@ class Server:
     def allow_writes(self) -> None:
         pass
 
+    def note_refusal(self) -> None:
+        """Call it after one of `REFUSALS`."""
+
 
 class PostgreSql(Server):
     # The last two: a statement that cannot run in a transaction, and a procedure that commits.
@@ -91,11 +94,12 @@ class PostgreSql(Server):
     # A transaction also gets an id for locking rows, and sometimes for advancing a sequence.
     COUNT = """
         select case when pg_catalog.txid_current_if_assigned() is null then 0 else (
-            select coalesce(sum(1 + pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
-                + pg_stat_get_xact_tuples_deleted(c.oid)), 0)
-            from pg_catalog.pg_locks l join pg_catalog.pg_class c on c.oid = l.relation
-            where l.pid = pg_backend_pid() and l.mode not in ('AccessShareLock', 'RowShareLock')
-                and c.relpersistence <> 't' and c.relkind not in ('S', 'i')) end
+            select coalesce(sum(1 + pg_stat_get_xact_tuples_inserted(relation)
+                + pg_stat_get_xact_tuples_updated(relation) + pg_stat_get_xact_tuples_deleted(relation)), 0)
+            from pg_catalog.pg_locks
+            where pid = pg_backend_pid() and locktype = 'relation' and mode not in ('AccessShareLock', 'RowShareLock')
+                and not exists (select from pg_catalog.pg_class c
+                    where c.oid = relation and (relpersistence = 't' or relkind in ('S', 'i')))) end
     """
 
     def has_transaction(self) -> bool | None:
@@ -158,9 +162,15 @@ class MySql(SessionServer):
     SET_READ_ONLY = "set session transaction read only"
     SET_READ_WRITE = "set session transaction read write"
     # They include the statements of routines and triggers.  MySQL's Handler_write also counts the work of queries.
-    WRITES = ("insert", "insert_select", "replace", "replace_select", "load", "truncate",
+    DDL = ("truncate", "create_table", "alter_table", "rename_table", "drop_table")
+    WRITES = (*DDL, "insert", "insert_select", "replace", "replace_select", "load",
               "update", "update_multi", "delete", "delete_multi")  # fmt: skip
-    COMMITS = ("commit", "truncate")
+    COMMITS = (*DDL, "commit")
+
+    def note_refusal(self) -> None:
+        """MariaDB caches the refused statement of a procedure without its triggers, and then fails every call."""
+        self._was_read_only = None
+        self._discard()
 
     def count(self) -> Counts:
         names = ", ".join(f"'Com_{name}'" for name in (*self.WRITES, "commit"))
@@ -197,30 +207,28 @@ class Watch:
         self.server = server
         self._scope: Scope | None = None  # in which the open transaction has run a statement
         self._start: Counts | None = None  # None while its statements are not watched
+        self._commits_alone = False  # the statements since then form no transaction
         self._has_written = False
 
     def run_statement(
         self, scope: Scope | None, is_autocommit: bool, sql: object, cursor: Any, send: Callable[[], T]
     ) -> T:
         """`scope` is None for a statement that is not watched.  `send` may be called twice."""
-        if scope is not self._scope and self._start is not None:
-            self._update(self.server.count())
-            self._start = None
-        if scope is None:
-            self.server.allow_writes()
-            return send()
         # A BEGIN cannot run within our own transaction.
         begins = isinstance(sql, str) and sql.lstrip()[:5].lower() in ("begin", "start")
-        has_transaction = self.server.has_transaction()
-        if (
-            is_autocommit
-            and not begins
-            and not (self._start is not None if has_transaction is None else has_transaction)
-        ):
+        if (has_transaction := self.server.has_transaction()) is None:
+            has_transaction = self._start is not None and not self._commits_alone
+        commits_alone = is_autocommit and not begins and not has_transaction
+        if self._start is not None and (scope is not self._scope or commits_alone != self._commits_alone):
+            self._update(self.server.count())
+            self._start = None
+        if scope is not None and commits_alone and (scope.is_strict or not self.server.COUNTS_COMMITS):
             return self._run_alone(scope, cursor, send)
         self.server.allow_writes()
+        if scope is None:
+            return send()
         if self._start is None:
-            self._scope, self._start = scope, self.server.count()
+            self._scope, self._start, self._commits_alone = scope, self.server.count(), commits_alone
         start, result = self._start, send()
         if self.server.may_have_committed(start):
             self.reset()
@@ -238,6 +246,7 @@ class Watch:
         except Exception as error:
             if read_error_code(error) not in self.server.REFUSALS:
                 raise
+            self.server.note_refusal()
         else:
             if not self.server.REFUSALS and has_changed_rows(cursor):
                 scope.record_write(self.name)
@@ -250,9 +259,13 @@ class Watch:
 
     def _update(self, counts: Counts) -> None:
         if self._scope is not None and self._start is not None and counts.writes > self._start.writes:
-            self._has_written = True
-            if counts.commits > self._start.commits:
+            self._has_written = not self._commits_alone
+            if self._commits_alone or counts.commits > self._start.commits:
                 self._scope.record_write(self.name)
+
+    def note_end_of_block(self) -> None:
+        if self._commits_alone:
+            self.note_rollback()
 
     def check_commit(self) -> None:
         """Call it before a commit, and roll back if it fails."""
@@ -274,7 +287,7 @@ class Watch:
         self.reset()
 
     def reset(self) -> None:
-        self._scope, self._start, self._has_written = None, None, False
+        self._scope, self._start, self._commits_alone, self._has_written = None, None, False, False
 
 
 def has_changed_rows(cursor: Any) -> bool:

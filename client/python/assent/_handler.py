@@ -14,7 +14,7 @@ import functools
 import inspect
 import json
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
@@ -123,8 +123,30 @@ class Handler:
                 await self._conclude(None)
                 raise
 
-    def _classify(self, response: object) -> Result:
-        return classify_response(*self._describe(response))
+    def call(self, view: Callable[[], Any]) -> Any:
+        """If `view` returns an awaitable, so does this method."""
+        with self._run_here(is_async=False):
+            try:
+                response = view()
+                if inspect.isawaitable(response):
+                    return self._await_response(response)
+                result = classify_response(*self._describe(response))
+            except BaseException as error:
+                run(self._conclude(classify_exception(error)))
+                raise
+            run(self._conclude(result))
+        return response
+
+    async def _await_response(self, pending: Awaitable[Any]) -> Any:
+        with self._run_here(is_async=True):
+            try:
+                response = await pending
+                result = classify_response(*self._describe(response))
+            except BaseException as error:
+                await self._conclude(classify_exception(error))
+                raise
+            await self._conclude(result)
+        return response
 
 
 current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar("assent_handler", default=None)
@@ -135,30 +157,11 @@ def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None
 
     @functools.wraps(view)
     def call(*args: Any, **options: Any) -> Any:
-        if (handler := get_handler()) is None:
-            return view(*args, **options)
-        with handler._run_here(is_async=False):
-            try:
-                response = view(*args, **options)
-                result = handler._classify(response)
-            except BaseException as error:
-                run(handler._conclude(classify_exception(error)))
-                raise
-            run(handler._conclude(result))
-        return response
+        handler = get_handler()
+        return view(*args, **options) if handler is None else handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)
     async def call_async(*args: Any, **options: Any) -> Any:
-        if (handler := get_handler()) is None:
-            return await view(*args, **options)
-        with handler._run_here(is_async=True):
-            try:
-                response = await view(*args, **options)
-                result = handler._classify(response)
-            except BaseException as error:
-                await handler._conclude(classify_exception(error))
-                raise
-            await handler._conclude(result)
-        return response
+        return await call(*args, **options)
 
     return call_async if inspect.iscoroutinefunction(view) else call

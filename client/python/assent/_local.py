@@ -101,7 +101,7 @@ class Local:
         """After a commit, run the framework's hooks."""
 
 
-async def open_local(handle: object) -> Local:
+async def open_local(handle: object, wait_ms: int | None = None) -> Local:
     """Take a connection, session or alias that has no transaction.  The caller must call `release()`."""
     packages = {package for package, _ in list_classes(handle)}
     if "sqlalchemy" in packages:
@@ -114,6 +114,7 @@ async def open_local(handle: object) -> Local:
         local = await open_django_block(handle)
     else:
         local = Local(handle, wrap_connection(handle))
+    local.database.wait_ms = wait_ms
     try:
         await local.check_idle()
     except BaseException:

@@ -26,12 +26,28 @@ SECOND_DATABASE = "the session uses a second database: for XA or AT, see assent.
 
 # For each connection that is in a block, the sessions that have used it there.
 sessions: weakref.WeakKeyDictionary[Connection, list[Session]] = weakref.WeakKeyDictionary()
+# The sessions that were passed to a block.  Adding listeners to each of them would be slower.
+blocks: dict[Session, "SessionLocal"] = {}
+
+
+@event.listens_for(Session, "before_commit")
+def check_commit(session: Session) -> None:
+    if local := blocks.get(session):
+        local.check_commit()
+
+
+@event.listens_for(Session, "after_transaction_create")
+def check_transaction(session: Session, transaction: SessionTransaction) -> None:
+    if local := blocks.get(session):
+        local.check_transaction()
 
 
 @event.listens_for(Session, "after_begin")
 def record_session(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
     if connection in sessions and session not in sessions[connection]:
         sessions[connection].append(session)
+    if local := blocks.get(session):
+        local.check_connection(connection)
 
 
 class AdaptedTransaction:
@@ -128,7 +144,7 @@ class ConnectionLocal(Local):
     async def release(self) -> None:
         self._listeners.close()
         self._delist()
-        if not self.database.is_begun and not self.database.is_closed():
+        if not self.database.is_begun and await self.database.release():
             return
         is_usable = False
         try:
@@ -158,17 +174,17 @@ class SessionLocal(ConnectionLocal):
         if owns_connection and self.database.is_async != is_blocking.get():
             self.source = connection.engine.pool
 
-    def _check_commit(self, session: Session) -> None:
-        if not self._is_flushing and not session.in_nested_transaction():
+    def check_commit(self) -> None:
+        if not self._is_flushing and not self._session.in_nested_transaction():
             self._refusal = Error("CONFLICT", f"{NO_COMMIT}: call flush() inside it, not commit()")
             raise self._refusal
 
-    def _check_transaction(self, session: Session, transaction: SessionTransaction) -> None:
-        if session.get_transaction() is not self._transaction:
+    def check_transaction(self) -> None:
+        if self._transaction is not None and self._session.get_transaction() is not self._transaction:
             self._refusal = Error("CONFLICT", ENDED)
             raise self._refusal
 
-    def _check_connection(self, session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    def check_connection(self, connection: Connection) -> None:
         if connection is not self._connection:
             self._refusal = self._refusal or Error("CONFLICT", SECOND_DATABASE)
             raise self._refusal
@@ -176,10 +192,9 @@ class SessionLocal(ConnectionLocal):
     def _join(self) -> None:
         session, mode = self._session, self._session.join_transaction_mode
         self._listeners.enter_context(mute_after_commit(session))
-        self._listen(session, "before_commit", self._check_commit)
-        self._listen(session, "after_begin", self._check_connection)
+        blocks[session] = self
+        self._listeners.callback(blocks.pop, session)
         self._transaction = session.begin()
-        self._listen(session, "after_transaction_create", self._check_transaction)
         session.join_transaction_mode = "rollback_only"
         try:
             session.connection({"bind": self._connection})  # which from now on also stands for its engine

@@ -85,6 +85,8 @@ def listen_to_statements(name: str) -> None:
             return False
         if watch is None:
             watch = connection.info[WATCH] = Watch(describe_engine(engine), create_server(connection))
+        if scope is not None and not engine.dialect.is_async:
+            scope.call_at_end(watch, watch.note_end_of_block)
         watch.run_statement(scope, is_autocommit(connection), sql, cursor, functools.partial(send, cursor, sql, *rest))
         return True
 
@@ -103,7 +105,8 @@ def reset_watch(connection: Connection) -> None:
 
 
 @event.listens_for(Engine, "commit")
-def check_commit(connection: Connection) -> None:
+@event.listens_for(Engine, "prepare_twophase")
+def check_commit(connection: Connection, *xid: object) -> None:
     if watch := find_watch(connection):
         del connection.info[WATCH]
         try:

@@ -388,7 +388,7 @@ class AsyncTransaction(BaseTransaction):
             return
         is_xa = self._mode == "XA"
         try:
-            local = await open_local(connection)
+            local = await open_local(connection, self._get_remaining_ms())
         except BaseException as error:
             if not isinstance(error, TypeError | ValueError):  # after a refused argument, the caller may pass another
                 self._incomplete += 1
@@ -406,7 +406,7 @@ class AsyncTransaction(BaseTransaction):
         await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
             await local.database.enter_at(registered["preparedId"])
-        await local.database.mark(self._get_remaining_ms())
+        await local.database.mark()
         local.is_working = True
         self._incomplete -= 1
 

@@ -29,9 +29,7 @@ def _wrap_endpoint(route: Any) -> None:
     """A dependency does not see the response.  FastAPI lets integrations replace the function that a route calls."""
     endpoint = route.dependant.call
     streams = inspect.isgeneratorfunction(endpoint) or inspect.isasyncgenfunction(endpoint)
-    # FastAPI looks through decorators in order to decide whether to await the result.
-    is_plain = inspect.iscoroutinefunction(endpoint) or not inspect.iscoroutinefunction(inspect.unwrap(endpoint))
-    if inspect.isroutine(endpoint) and is_plain and not streams and vars(route).get(_WRAPPED) is None:
+    if not streams and _WRAPPED not in vars(route):
         route.dependant.call = vars(route)[_WRAPPED] = wrap_view(endpoint, current_handler.get)
 
 
