@@ -1,6 +1,6 @@
 # AT mode on servers the tests start themselves; 77: the server is not installed, skipped.
 # The statements of earlier releases, whose tables have to go on working.
-foreach(release 1 2 3 4 5)
+foreach(release 1 2 3 4 5 6)
     set(released ${CMAKE_CURRENT_BINARY_DIR}/released/${release})
     set(archive ${CMAKE_SOURCE_DIR}/tests/released/at-${release}.tar.xz)
     add_custom_command(OUTPUT ${released}/at_install.h VERBATIM
@@ -23,7 +23,7 @@ foreach(kind postgresql mariadb)
             databases/at_claims_random.c databases/at_claims_released.c databases/at_claims_seata.c
             databases/at_claims_writers.c databases/at_claims_exact.c databases/at_claims_dump.c
             databases/at_claims_property.c databases/at_claims_postgresql.c databases/at_claims_schema.c
-            databases/at_claims_migration.c
+            databases/at_claims_migration.c databases/at_claims_unrecorded.c
             LIBS guard_server assent_at at_released PkgConfig::GUARD_${package} Threads::Threads
             TIMEOUT 900 LABEL database)
         target_include_directories(test_at_${kind} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/databases)

@@ -23,7 +23,7 @@
  *   ZA003  restore: a row was changed since, or cannot be written back; the message names it, and nothing
  *          is restored
  *   ZA004  it cannot be done; the message says why and what to do
- *   ZA005  check_try: the session has changed rows since its reset, and the branch has recorded none */
+ *   ZA005  check_try: the session has changed rows, and the branch has recorded none */
 #ifndef NODE_DATABASES_AT_H
 #define NODE_DATABASES_AT_H
 
@@ -55,6 +55,8 @@ struct at_sql {
     /* (text of the branch's statements) before the commit: fails if a rollback would not undo them.  NULL: the
      * commit itself fails then, with ZA004. */
     const char *check_try;
+    /* () just before `begin`: check_try counts the session's writes from here on.  NULL: not needed. */
+    const char *count;
 
     /* The next two commit by themselves: call them outside a transaction.  They wait at most about
      * 2 s for a lock, and may be repeated. */

@@ -33,7 +33,7 @@ begin not atomic
 create or replace procedure assent_at_check_release() reads sql data
 begin
 --end
-    if (select max(number) from assent_at_release) > 6 then
+    if (select max(number) from assent_at_release) > 7 then
         signal sqlstate 'ZA004' set message_text = 'a newer version of assent has installed its procedures here';
     end if;
 end
@@ -43,8 +43,8 @@ call assent_at_check_release()
 --end
 --//
 -- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see assent_at_release_rows();
--- state 8: see assent_at_flag_unrecorded().  `calls` is 0 once assent_at_check() has passed the branch, and -1 if it has
--- found a write that no rollback undoes.
+-- state 8: see assent_at_flag_unrecorded().  `calls` is 0 once assent_at_check() has passed the branch, and -1 if the
+-- branch may have made a change that no rollback undoes (mariadb_unrecorded.sql).
 create table if not exists assent_at_branch (
     xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null,
     calls int not null default 1, create_time datetime(6) not null default now(6),
@@ -113,139 +113,6 @@ create or replace function assent_at_has_triggers(t varchar(64) charset utf8mb4,
     return (select count(distinct event_manipulation) >= if(max(action_statement like '%assent\_at\_logged%'), 2, 3)
             from information_schema.triggers where event_object_schema = database() and event_object_table = t
             and action_timing = 'AFTER' and trigger_name like concat('assent\_at\_', n, '\_%'))
---//
--- Is this a table whose changes no trigger records, although a rollback should undo them?  Guard rows and DTM's barrier are
--- meant to stay, and so are the rows of a table whose comment says so.
-create or replace function assent_at_is_unrecorded(s varchar(64) charset utf8mb4, t varchar(64) charset utf8mb4) returns bool
-reads sql data
-begin
-    declare n, found int;
-    select max(id) into n from assent_at_enrolled where tbl = if(@@lower_case_table_names = 1, lower(t), t) and s = database();
-    if case when left(t, 10) = 'assent_at_' or t = 'assent_database' then true
-            when n is not null then assent_at_has_triggers(t, n) end then
-        return false;
-    end if;
-    select count(*) into found from information_schema.tables where table_schema = s and table_name = t
-        and table_type in ('BASE TABLE', 'SYSTEM VERSIONED') and table_comment not like '%assent:no-rollback%';
-    if found then
-        select sum(column_name in ('xid', 'branch', 'state', 'token')) < 4 and sum(column_name in ('gid', 'branch_id', 'barrier_id')) < 3
-            into found from information_schema.columns where table_schema = s and table_name = t;
-    end if;
-    return found;
-end
---//
--- The statements, followed by the bodies of the procedures that they call; without comments and literals.
-create or replace procedure assent_at_expand_calls(inout statements longtext charset utf8mb4) reads sql data
-begin
-    declare more, calls longtext charset utf8mb4;
-    declare depth int default 0;
-    set more = statements, statements = '';
-    while more is not null and depth < 8 do
-        set calls = regexp_replace(more, '(?s)''(?:[^''\\\\]++|\\\\.)*+''|"(?:[^"\\\\]++|\\\\.)*+"|/[*].*?[*]/|(?:--\\s|#)[^\\n]*', ' ');
-        set statements = concat(statements, ';', calls), more = null, depth = depth + 1;
-        if locate('call', calls) then
-            set group_concat_max_len = 16777216;
-            select group_concat(routine_definition separator '\n;') into more from information_schema.routines
-                where routine_schema = database() and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%'
-                and calls regexp concat('(?i)\\bcall\\s+(\\S+[.])?`?\\Q', convert(routine_name using utf8mb4), '\\E\\b');
-        end if;
-    end while;
-end
---//
--- Call it last in a branch that has run `statements`.  It refuses a branch that a rollback would not undo:
---   ZA004  the target of a statement has replaced an enrolled table
---   ZA005  the branch has recorded nothing, but the session's counters show writes, and no allowed target explains them
--- Otherwise a target that was never enrolled marks the branch, so that its rollback gets state 8.
--- The counters are those since assent_at_begin(), or else since the session was reset.  They also count rows of temporary
--- tables and inserts that met a duplicate, and on MySQL the temporary tables of queries.
-create or replace procedure assent_at_check(statements longtext charset utf8mb4) modifies sql data
-begin
-    declare part text charset utf8mb4 default '(?:`[^`]+`|[\\w$]+)';
-    declare name text charset utf8mb4 default concat(part, '(?:[.]', part, ')?');
-    declare pattern text charset utf8mb4 default concat('(?i)\\b(?:(?:insert|replace|delete(?=[\\s\\w]*\\sfrom\\s))',
-        '(?:\\s+(?:low_priority|delayed|high_priority|quick|ignore|into|from)\\b)*+\\s+', name, '|into\\s+table\\s+', name,
-        '|update(?:\\s+(?:low_priority|ignore)\\b)*+\\s+', name, '(?=(?:\\s+as)?(?:\\s+', part, ')?\\s+set\\b))');
-    declare rest, head, target, said longtext charset utf8mb4;
-    declare s, t varchar(64) charset utf8mb4;
-    declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
-    declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
-    declare recorded, known bool;
-    declare explained, opaque, unrecorded bool default false;
-    declare writes, temporaries bigint default 0;
-    if x is null then
-        signal sqlstate 'ZA004' set message_text =
-            'the branch has ended early, so later changes were not recorded: do not commit inside it or write to another database';
-    end if;
-    select exists (select 1 from assent_at_undo where xid = x and branch = b)
---if mariadb
-        or exists (select 1 from assent_at_lock force index (xid) where xid = x and seq is not null and ifnull(branch, b) = b)
---end
-        into recorded;
-    if not recorded then
-        select sum(if(variable_name like 'HANDLER%', variable_value, 0)) - ifnull(@assent_at_writes, 0)
---if mariadb
-            into writes from information_schema.session_status
---else
-            , sum(if(variable_name like 'HANDLER%', 0, variable_value)) - ifnull(@assent_at_temporaries, 0)
-            into writes, temporaries from performance_schema.session_status
---end
-            where variable_name in ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE', 'CREATED_TMP_TABLES');
-    end if;
-    call assent_at_expand_calls(statements);
-    set rest = statements;
-    each_target: loop
-        set head = regexp_substr(rest, pattern);
-        if ifnull(head, '') = '' then
-            leave each_target;
-        end if;
-        set rest = substring(rest, regexp_instr(rest, pattern) + char_length(head));
-        set target = replace(regexp_substr(head, concat(name, '$')), '`', '');
-        set t = substring_index(target, '.', -1), s = if(locate('.', target), substring_index(target, '.', 1), database());
-        select exists (select 1 from assent_at_enrolled e straight_join assent_at_lock l force index (xid)
-                       on l.xid = x and l.tbl = e.id where e.tbl = t and s = database()) into known;
-        if not known then
-            select assent_at_is_unrecorded(s, t) into known;
-            if known then
-                select count(*) into known from assent_at_enrolled
-                    where tbl = if(@@lower_case_table_names = 1, lower(t), t) and s = database();
-                if known then
-                    set said = concat('table ', t, ' has lost its triggers of AT mode: enrol it again');
-                    signal sqlstate 'ZA004' set message_text = said;
-                elseif writes > 1 then
-                    set said = concat('table ', t, ' is not enrolled, so a rollback would not restore it: run assentctl at enrol');
-                    signal sqlstate 'ZA005' set message_text = said;
-                end if;
-                set unrecorded = true;
-            end if;
-        end if;
-        if writes > 1 then -- one is the row of the branch
-            select count(*) into known from information_schema.views where table_schema = s and table_name = t;
-            select opaque or known, explained or not known and (head regexp '(?i)^(insert|into)' or count(*) = 0)
-                into opaque, explained from assent_at_enrolled where tbl = t and s = database();
-        end if;
-    end loop;
-    -- A statement that names several tables does not show which it writes.
-    select min(e.tbl) into said from assent_at_enrolled e where case
-        when not locate(lower(e.tbl), lower(statements) collate utf8mb4_nopad_bin) then false
-        when exists (select 1 from assent_at_lock l force index (xid) where l.xid = x and l.tbl = e.id) then false
-        when lower(statements) collate utf8mb4_nopad_bin regexp concat('\\b(update|delete)\\b[^,=(;]*\\b\\Q', lower(e.tbl), '\\E\\b')
-            then not assent_at_has_triggers(e.tbl, e.id) end;
-    if said is not null then
-        set said = concat('table ', said, ' has lost its triggers of AT mode: enrol it again');
-        signal sqlstate 'ZA004' set message_text = said;
-    end if;
-    if writes > 1 and not explained then
-        if temporaries = 0 or opaque or regexp_replace(statements, pattern, '') regexp '(?i)(?<!for )\\b(update|delete|call)\\b' then
-            signal sqlstate 'ZA005' set message_text =
-                'the branch has changed rows, but no trigger has recorded them for a rollback: enrol its tables (assentctl at enrol)';
-        end if;
-    end if;
-    update assent_at_branch set calls = if(unrecorded, -1, least(calls, 0)) where xid = x and branch = b;
-end
---//
--- The name that nodes of release 5 call.
-create or replace procedure assent_at_check_try(statements longtext charset utf8mb4) modifies sql data
-    call assent_at_check(statements)
 --//
 create or replace function assent_at_hash(t int, k text charset utf8mb4) returns binary(16) deterministic
     return unhex(md5(concat(t, ' ', k)))
@@ -403,14 +270,18 @@ begin
         resignal;
     end;
     -- What assent_at_turns() gives, and where assent_at_check() counts from.
-    select sum(if(variable_name like 'COM%', variable_value, 0)), sum(if(variable_name like 'COM%', 0, variable_value))
-        into turns, @assent_at_writes from information_schema.session_status where variable_name in (
-            'COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START', 'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE');
+    select sum(if(variable_name like 'COM%', variable_value, 0)), sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
+           sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)),
+           sum(if(variable_name like 'HANDLER%ROLLBACK', variable_value, 0))
+        into turns, @assent_at_writes, @assent_at_changes, @assent_at_undone from information_schema.session_status where variable_name in (
+            'COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START', 'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE',
+            'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK');
     if @assent_at_turns <> turns then
         set @assent_at_xid = null;
     end if;
     call assent_at_enter(x, b, token);
-    set @assent_at_turns = turns;
+    set @assent_at_turns = turns, @assent_at_second = null; -- the triggers compare the columns of their tables again
+    savepoint assent_at_branch; -- see assent_at_check()
 end
 --//
 --end

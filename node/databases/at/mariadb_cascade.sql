@@ -192,3 +192,16 @@ begin
     end loop;
     set plan = concat_ws('; ', 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''', plan);
 end
+--//
+-- The same plan for those who run it.  Open branches that have met a foreign key without its check are marked before that
+-- check exists, and once more for those that commit meanwhile.
+create or replace procedure assent_at_plan_renewal(t varchar(64) charset utf8mb4, dropped int,
+    out plan longtext charset utf8mb4, out outdated longtext charset utf8mb4) modifies sql data
+begin
+    declare marks longtext charset utf8mb4;
+    call assent_at_plan_cascades(t, dropped, plan, outdated);
+    if outdated is not null then
+        call assent_at_compare_keys(null, marks);
+        set plan = concat_ws('; ', substring_index(plan, '; ', 1), marks, plan, marks);
+    end if;
+end

@@ -369,7 +369,7 @@ create or replace function assent_at_note_gap(n int) returns text charset utf8mb
 create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int) reads sql data
 begin
     declare cascades, outdated longtext charset utf8mb4;
-    call assent_at_plan_cascades(t, 0, cascades, outdated);
+    call assent_at_plan_renewal(t, 0, cascades, outdated);
     select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
     union all select assent_at_drop_strays(t, n)
     union all select assent_at_holder(t, n)
@@ -404,7 +404,7 @@ begin
 --end
         call assent_at_plan(t, (select id from assent_at_enrolled where tbl = t));
     else
-        call assent_at_plan_cascades(null, 0, cascades, outdated);
+        call assent_at_plan_renewal(null, 0, cascades, outdated);
         select cascades as statement from dual where outdated is not null;
     end if;
     commit;
@@ -459,7 +459,7 @@ begin
     if said is not null then
         signal sqlstate 'HY000' set mysql_errno = 1205, message_text = said;
     end if;
-    call assent_at_plan_cascades(t, n, cascades, outdated);
+    call assent_at_plan_renewal(t, n, cascades, outdated);
     select assent_at_drop_trigger(concat('assent_at_', n, '_insert')) as statement
     union all select assent_at_drop_trigger(concat('assent_at_', n, '_update'))
     union all select assent_at_drop_trigger(concat('assent_at_', n, '_delete'))

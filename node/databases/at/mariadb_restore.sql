@@ -6,13 +6,15 @@
 --
 -- Make the row with key `k` of the enrolled table `n` what `want` says; NULL: absent.  `had`: there is a row with this
 -- key.  `pin`: the user's triggers may not change it, see assent_at_pin().  `failure`: why a constraint or a trigger has
--- refused it; NULL: none has.
+-- refused it; NULL: none has.  Unless @assent_at_surplus is NULL, it becomes true if the statement has written more than its
+-- row, the lock and the record.
 create or replace procedure assent_at_write_row(n int, t varchar(140) charset utf8mb4, k text charset utf8mb4,
     want longtext charset utf8mb4, had bool, pin bool, out failure text charset utf8mb4) modifies sql data
 begin
     declare command longtext charset utf8mb4;
     declare cells longtext charset utf8mb4;
     declare i int default 1;
+    declare writes_before, writes_after, unused bigint;
     declare exit handler for 1062, 1451, 1452, 1586, 1644, 3819, 4025 begin
         get diagnostics condition 1 failure = message_text;
         set @assent_at_pinned = null;
@@ -40,8 +42,19 @@ begin
         when want is null then concat('delete from ', t, ' where ', k)
         when had then concat('update ', t, ' set ', want, ' where ', k)
         else concat('insert into ', t, ' set ', want) end;
+    if not @assent_at_surplus then
+        call assent_at_read_counters(writes_before, unused, unused, unused);
+    end if;
     execute immediate command;
     set @assent_at_pinned = null;
+    if not @assent_at_surplus then
+        call assent_at_read_counters(writes_after, unused, unused, unused);
+--if mariadb
+        set @assent_at_surplus = writes_after - writes_before > 3;
+--else
+        set @assent_at_surplus = writes_after - writes_before > 4;
+--end
+    end if;
 end
 --//
 -- InnoDB does not delete a row that refers to itself.  Delete this one without its checks if no other row refers to it.
@@ -302,10 +315,10 @@ create or replace procedure assent_at_restore_rows_once(x varchar(128) charset u
     out again bool) modifies sql data
 begin
     declare said text charset utf8mb4;
+    declare bodies longtext charset utf8mb4;
     declare differing, altered int;
---if mariadb
-    call assent_at_collect_changes(x);
---end
+    call assent_at_read_fired_triggers(x, 'any', bodies);
+    set @assent_at_surplus = if(bodies is null, null, false);
     each_altered: loop
         set altered = (select min(e.id) from (select distinct tbl, shape from assent_at_undo where xid = x) u
                        join assent_at_enrolled e on e.id = u.tbl where not u.shape <=> assent_at_shape(e.tbl));
@@ -330,58 +343,6 @@ begin
     end if;
 end
 --//
--- Could a branch without records have changed something?  It could in a table without triggers, also of another database,
--- or after a procedure had committed it.
-create or replace function assent_at_may_miss_changes() returns bool reads sql data
-begin
-    declare s, t varchar(64) charset utf8mb4;
-    declare found bool;
-    declare all_tables cursor for select table_schema, table_name from information_schema.tables
-        where table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys');
-    select count(*) > 0 into found from information_schema.routines where routine_schema = database()
-        and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%'
-        and lower(routine_definition) regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;';
-    open all_tables;
-    begin
-        declare exit handler for not found begin end;
-        while not found do
-            fetch all_tables into s, t;
-            select assent_at_is_unrecorded(s, t) into found;
-        end while;
-    end;
-    return found;
-end
---//
--- No trigger runs when a branch commits.  One that has not passed assent_at_check() gets state 8 if it may have made
--- changes that no rollback undoes: it has no records, or an enrolled table has lost its triggers.
-create or replace procedure assent_at_flag_unrecorded(x varchar(128) charset utf8mb4) modifies sql data
-work: begin
-    declare gap int;
-    declare doubtful bool;
-    declare idle longtext charset utf8mb4;
-    if not exists (select 1 from assent_at_branch where xid = x and state = 1 and calls > 0) then
-        leave work;
-    end if;
-    select least(0, ifnull(min(tbl), 0)) into gap from assent_at_lock force index (xid) where xid = x;
-    select gap = -2 or count(*) > 0 into doubtful from assent_at_enrolled e where case
-        when number = 0 or exists (select 1 from assent_at_lock l force index (xid) where l.xid = x and l.tbl = e.id) then false
-        else assent_at_is_unrecorded(database(), e.tbl) end;
-    set group_concat_max_len = 16777216;
-    select group_concat(hex(g.branch)) into idle from assent_at_branch g where g.xid = x and g.state = 1 and g.calls > 0
---if mariadb
-        and not exists (select 1 from assent_at_lock l force index (xid)
-                        where l.xid = x and l.seq is not null and ifnull(l.branch, g.branch) = g.branch)
---end
-        and not exists (select 1 from assent_at_undo u where u.xid = x and u.branch = g.branch);
-    if idle is not null and gap = 0 then
-        select if(assent_at_may_miss_changes(), idle, null) into idle;
-    end if;
-    if doubtful or idle is not null then
-        update assent_at_branch force index (primary) set state = 8, update_time = now(6)
-            where xid = x and state = 1 and calls > 0 and (doubtful or find_in_set(hex(branch), idle));
-    end if;
-end
---//
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
@@ -391,6 +352,7 @@ begin
     declare s int;
     declare again bool;
     declare causes text charset utf8mb4 default '';
+    declare target, unused text charset utf8mb4;
     declare wait_s int default @@innodb_lock_wait_timeout;
     declare zone varchar(64) default @@time_zone;
     declare checks bool default @@foreign_key_checks;
@@ -408,6 +370,10 @@ begin
         insert into assent_at_branch (xid, branch, state, token) values (x, b, 4, 0) on duplicate key update calls = calls;
         set s = (select state from assent_at_branch where xid = x and branch = b for update), again = false;
         if s = 1 then
+--if mariadb
+            call assent_at_collect_changes(x);
+--end
+            call assent_at_compare_keys(x, unused);
             call assent_at_flag_unrecorded(x);
             update assent_at_branch set state = if(calls < 0, 8, 3), update_time = now(6) where xid = x and state = 1;
             insert into assent_at_branch (xid, branch, state, token) values (x, '', 1, -connection_id());
@@ -418,6 +384,10 @@ begin
         end if;
     until not again end repeat;
     if s = 1 then
+        if @assent_at_surplus is not null then
+            call assent_at_find_trigger_target(x, target);
+            update assent_at_branch set state = 8 where xid = x and branch = b and target is not null;
+        end if;
         delete from assent_at_branch where xid = x and branch = '';
         delete from assent_at_undo where xid = x;
         set s = (select state from assent_at_branch where xid = x and branch = b);
@@ -472,4 +442,4 @@ drop procedure if exists assent_at_put
 drop procedure if exists assent_at_restore_rows
 --//
 --end
-insert ignore into assent_at_release (number) values (6)
+insert ignore into assent_at_release (number) values (7)

@@ -79,14 +79,14 @@ begin
     if @assent_at_turns is not null and not @assent_at_turns <=> assent_at_turns() then
         set @assent_at_xid = null;
     end if;
-    select sum(if(variable_name like 'HANDLER%', variable_value, 0)), sum(if(variable_name like 'HANDLER%', 0, variable_value))
-        into @assent_at_writes, @assent_at_temporaries from performance_schema.session_status
-        where variable_name in ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE', 'CREATED_TMP_TABLES');
+    call assent_at_read_counters(@assent_at_writes, @assent_at_changes, @assent_at_undone, @assent_at_temporaries);
     call assent_at_enter(x, b, token);
     set @assent_at_turns = assent_at_turns(); -- without autocommit the transaction may only just have begun
     if @assent_at_turns is null then
         call assent_at_report_missing_turns();
     end if;
+    set @assent_at_second = null;
+    savepoint assent_at_branch;
 end
 --//
 -- The JSON value that an image holds as text.  As in a dump, the text does not tell a DECIMAL from a double or a date

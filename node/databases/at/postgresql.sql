@@ -17,7 +17,7 @@
 -- of a table stay as they are until it is enrolled again.  A line of `--//` separates the statements.
 do $$ begin
     if to_regclass('assent_at.release') is not null then
-        if (select max(number) from assent_at.release) > 6 then
+        if (select max(number) from assent_at.release) > 7 then
             raise exception 'a newer version of assent has installed its functions here' using errcode = 'ZA004';
         end if;
     end if;
@@ -226,41 +226,53 @@ begin
             from pg_attribute where attrelid = rel and not attisdropped);
 end $$
 --//
--- Could a rule or trigger of another table that this transaction has written be the writer of `rel`?  A rollback fires
--- those again.  It goes by the text of the trigger's function and of the functions that it names.
-create or replace function assent_at.is_written_by_trigger(rel regclass) returns boolean language plpgsql
+-- The relations that the open transaction has locked in order to write their rows, and those that it has locked against
+-- all writers, as TRUNCATE and ALTER TABLE do.  The latter include the catalogs of objects that it has dropped.
+create or replace function assent_at.read_locks(out for_rows oid[], out exclusive oid[]) language plpgsql
 set search_path = pg_catalog, pg_temp as $$
-declare
-    root oid := coalesce(pg_partition_root(rel), rel);
-    names text := (select string_agg(regexp_replace(relname, '\W', '.', 'g'), '|') from pg_class where oid in (rel, root));
-    written oid[] := array(select relation from pg_locks where pid = pg_backend_pid() and mode = 'RowExclusiveLock'
-                           and relation not in (rel, root));
 begin
-    return exists (
-        with recursive reached (source) as (
-            select p.prosrc from pg_trigger t join pg_proc p on p.oid = t.tgfoid
-            where t.tgrelid = any (written) and not t.tgisinternal and p.pronamespace <> 'assent_at'::regnamespace
-            union select p.prosrc from reached r join pg_proc p on p.oid >= 16384 and p.provolatile = 'v'
-                and p.pronamespace <> 'assent_at'::regnamespace and strpos(lower(r.source), lower(p.proname::text)) > 0)
-        select from reached where source = ''
-            or source ~* ('\mexecute\M|\m(into|update|delete\s+from)\s+(only\s+)?(\S+\.)?"?(' || names || ')\M'))
-        or exists (select from pg_rewrite r join pg_depend d on d.classid = 'pg_rewrite'::regclass and d.objid = r.oid
-                   where r.ev_class = any (written) and r.ev_type <> '1' and d.refobjid in (rel, root));
+    select array_agg(relation) filter (where mode = 'RowExclusiveLock'),
+           array_agg(coalesce(relation, classid)) filter (where mode in ('ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))
+        into for_rows, exclusive from pg_locks where pid = pg_backend_pid() and locktype in ('relation', 'object');
 end $$
 --//
--- The tables that the open transaction has written and whose changes no trigger records.  The counters alone would
--- not do, because they include the session's earlier transactions until it reports them.
-create or replace function assent_at.unrecorded_writes() returns setof regclass language plpgsql
+-- Those of them whose rows it has written, by whatever means, and that a rollback should restore but cannot.  The counters
+-- alone would not do, because they include the session's earlier transactions until it reports them.
+create or replace function assent_at.find_unrecorded(for_rows oid[]) returns regclass[] language plpgsql
 set search_path = pg_catalog, pg_temp as $$
 begin
-    return query select c.oid::regclass from pg_locks l join pg_class c on c.oid = l.relation
-        where l.pid = pg_backend_pid() and l.locktype = 'relation' and l.mode = 'RowExclusiveLock'
-        and c.relkind in ('r', 'f') and c.relpersistence <> 't'
+    return array(select w from (select c.oid::regclass w from unnest(for_rows) l join pg_class c on c.oid = l
+        where c.relkind in ('r', 'f') and c.relpersistence <> 't'
         and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
         and (c.relkind = 'f' or not current_setting('track_counts')::boolean or pg_stat_get_xact_tuples_inserted(c.oid)
              + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
         and not exists (select from pg_trigger t where t.tgrelid = c.oid and t.tgenabled in ('O', 'A')
-                        and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged'));
+                        and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged')) offset 0) u
+        where not assent_at.is_exempt(w));
+end $$
+--//
+-- Has it changed data in a way that fires no row trigger?  TRUNCATE and ALTER TABLE leave rows of its own in the catalogs,
+-- which tells them from LOCK TABLE.  A new partition or large object harms nobody.  A relation that is gone may have been
+-- a temporary one.
+create or replace function assent_at.has_bypassed_rows(for_rows oid[], exclusive oid[]) returns boolean language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+declare
+    objects oid := 'pg_largeobject'::regclass;
+begin
+    if objects = any (exclusive)
+       or objects = any (for_rows) and pg_stat_get_xact_tuples_updated(objects) + pg_stat_get_xact_tuples_deleted(objects) > 0 then
+        return true;
+    elsif exclusive is null then
+        return false;
+    end if;
+    return exists (select from unnest(exclusive) l left join pg_class c on c.oid = l where l >= 16384 and case
+        when c.oid is null then pg_my_temp_schema() = 0
+        when c.relkind not in ('r', 'p', 'm') or c.relpersistence = 't' or c.relnamespace = 'assent_at'::regnamespace
+            or assent_at.is_exempt(l) then false
+        when c.relispartition and exists (select from assent_at.enrolled e where e.tbl = pg_partition_root(l)) then false
+        else c.relkind = 'm' or c.relkind = 'r' and age(c.xmin) <= 0
+            or exists (select from pg_attribute a where a.attrelid = l and age(a.xmin) <= 0)
+            or exists (select from pg_trigger t where t.tgrelid = l and t.tgname = 'RI_assent_at_capture' and age(t.xmin) <= 0) end);
 end $$
 --//
 -- A row here queues check_commit() once more, and is deleted at once.
@@ -297,12 +309,14 @@ end $$
 --   - it has recorded nothing, but changed rows: most often a table was never enrolled;
 --   - it has written a table that has replaced an enrolled one;
 --   - begin() was all of its transaction, because the connection commits every statement.
--- Any other branch without a record gets a warning, once a second in each session.  One with records is marked if it has
--- also written a table that is not enrolled, other than by a trigger.
+-- Any other branch without a record gets a warning, once a second in each session.  A branch that is not refused is marked
+-- if it has made a change that no trigger records.
 create or replace function assent_at.check_commit() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp as $$
 declare
     recorded boolean := coalesce(current_setting('assent_at.worked', true), '') <> '';
+    queued text := new.xid || ':' || new.branch;
+    locks record;
     written regclass[];
     rel regclass;
 begin
@@ -315,19 +329,27 @@ begin
     if assent_at.postpone_check(new.xid, new.branch) then
         return null;
     end if;
+    locks := assent_at.read_locks();
+    -- The user's deferred triggers were queued after this one, and may write too.
+    if current_setting('assent_at.queued_last', true) is distinct from queued and exists (
+            select from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
+            where t.tgdeferrable and not t.tgisinternal and t.tgname <> 'check_commit') then
+        perform set_config('assent_at.queued_last', queued, true);
+        perform assent_at.queue_check(new.xid, new.branch, false);
+        return null;
+    end if;
     recorded := recorded or exists (select from assent_at.lock l where l.xid = new.xid and l.branch = new.branch)
         or exists (select from assent_at.undo u where u.xid = new.xid and u.branch = new.branch);
-    written := array(select w from assent_at.unrecorded_writes() w where not assent_at.is_exempt(w));
+    written := assent_at.find_unrecorded(locks.for_rows);
     select w into rel from unnest(written) w where not recorded
         or coalesce(pg_partition_root(w), w) in (select successor from assent_at.replaced_tables()) limit 1;
     if found then
         raise exception 'the branch has changed %, which has no triggers of AT mode, so it could not be rolled back: '
             'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004',
             hint = 'If its rows should survive a rollback, put assent:no-rollback into the comment of the table.';
+    elsif cardinality(written) > 0 or assent_at.has_bypassed_rows(locks.for_rows, locks.exclusive) then
+        update assent_at.branch g set calls = -1 where g.xid = new.xid and g.branch = new.branch;
     elsif recorded then
-        if exists (select from unnest(written) w where not assent_at.is_written_by_trigger(w)) then
-            update assent_at.branch g set calls = -1 where g.xid = new.xid and g.branch = new.branch;
-        end if;
         return null;
     elsif current_setting('assent_at.lone_begin', true) = 'true' and assent_at.is_lone_begin() is not false then
         raise exception 'begin a transaction first: a branch is one transaction' using errcode = 'ZA004';

@@ -260,6 +260,9 @@ begin
                       and tgname = 'RI_assent_at_capture' and tgenabled in ('O', 'A')) then
         raise exception 'table % has lost its primary key or its triggers: enrol it again', rel using errcode = 'ZA004';
     end if;
+    -- A foreign key that is newer than the enrolment must not carry a delete to the rows of others.
+    perform assent_at.correct_cascade_check(root) from (select coalesce(pg_catalog.pg_partition_root(rel), rel) root) r
+        where exists (select from assent_at.unrecorded_cascades(root));
     if added is not null then
         perform assent_at.widen_images(xid, rel, added);
     end if;
@@ -300,8 +303,9 @@ end $$
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
 --
--- A branch that check_commit() has marked gets state 8.  Only a caller that sets `assent_at.report_unrecorded` gets the
--- result UNRECORDED for it, because nodes of release 4 and earlier would read that as COMMITTED.
+-- A branch that check_commit() has marked gets state 8, and so does this one if the user's triggers write a table without
+-- records during the rollback.  Only a caller that sets `assent_at.report_unrecorded` gets the result UNRECORDED for it,
+-- because nodes of release 4 and earlier would read that as COMMITTED.
 create or replace function assent_at.restore_exactly(x text, b text) returns table (xid text, branch text, result text)
 language plpgsql set lock_timeout = '2s' set enable_seqscan = off set jit = off as $$
 #variable_conflict use_column
@@ -314,8 +318,11 @@ begin
         perform from assent_at.branch g where g.xid = x order by g.branch for update;
         update assent_at.branch g set state = case when g.calls < 0 then 8 else 3 end, update_time = now()
             where g.xid = x and g.state = 1;
-        select g.state into s from assent_at.branch g where g.xid = x and g.branch = b;
         perform assent_at.restore_rows(x);
+        if cardinality(assent_at.find_unrecorded((assent_at.read_locks()).for_rows)) > 0 then
+            update assent_at.branch g set state = 8 where g.xid = x and g.branch = b;
+        end if;
+        select g.state into s from assent_at.branch g where g.xid = x and g.branch = b;
         delete from assent_at.lock l where l.xid = x;
         delete from assent_at.undo u where u.xid = x;
         perform assent_at.no_newcomer(x);
@@ -358,7 +365,7 @@ do $$ declare f regprocedure; begin
     end loop;
 end $$
 --//
-drop function if exists assent_at.replay_changes(text)
+drop function if exists assent_at.replay_changes(text), assent_at.is_written_by_trigger, assent_at.unrecorded_writes
 --//
 -- These wait for open branches, so they come after all that a rollback needs.  Releases up to 4 checked only one
 -- commit a second, by means of the table `watched`, which had no key.
@@ -376,4 +383,4 @@ do $$ begin
     drop function if exists assent_at.watch, assent_at.branch_commits cascade;
 end $$
 --//
-insert into assent_at.release (number) values (6) on conflict do nothing
+insert into assent_at.release (number) values (7) on conflict do nothing

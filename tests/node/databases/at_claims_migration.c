@@ -195,7 +195,7 @@ static void a_write_beside_recorded_ones_is_flagged(void **state)
     assert_string_equal(at_table(conn, "toll"), "1\n");
     assert_string_equal(at_do(conn, "select v from paid where id = 1"), "10\n");
     if (!at_is_postgresql()) /* whose counters may still include the writes above */
-        run_checked(conn, "select 1", "delete from toll where v = 99", "UNRECORDED");
+        run_checked(conn, "select 1", "delete from toll where v = 99", "DONE");
     run_checked(conn, debit, "select 'delete from toll' from toll for update", "DONE");
 
     at_do(conn, "create temporary table scratch (v int)");
@@ -214,7 +214,7 @@ static void a_write_beside_recorded_ones_is_flagged(void **state)
                     "DONE");
     }
     at_trigger(conn, "log_paid", "after update on paid", "insert into toll values (new.v - old.v)");
-    run_checked(conn, debit, "select 1", "DONE");
+    run_checked(conn, debit, "select 1", "UNRECORDED");
     assert_string_equal(at_do(conn, "select count(*), sum(v) from toll"), "3|1\n");
     assert_string_equal(at_do(conn, "select v from paid where id = 1"), "10\n");
     remove_table(conn, "paid");
