@@ -221,6 +221,7 @@ add_library(assent_node STATIC
     leader/binder.c
     leader/archive_check.c
     leader/commit_check.c
+    leader/decision_check.c
     leader/evidence.c
     leader/fault_call.c
     leader/forward.c

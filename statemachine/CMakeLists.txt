@@ -73,6 +73,7 @@ add_library(assent_statemachine STATIC
     transactions/business_query.c
     transactions/database.c
     transactions/database_use.c
+    transactions/decision.c
     transactions/doubt.c
     transactions/fate.c
     transactions/import.c

@@ -26,7 +26,7 @@ struct act {
     const char *verb, *xid, *by, *reason, *branch;
     const char *url, *payload; /* of correct */
     const char *decision;      /* of settle */
-    bool all;
+    bool all, override;
     struct fields body;
 };
 
@@ -46,6 +46,8 @@ static enum exit_code take(struct act *act, int argc, char **argv)
         const char *value;
         if (strcmp(argv[i], "--all") == 0)
             continue;
+        else if (strcmp(argv[i], "--override") == 0)
+            act->override = true;
         else if ((value = ctl_option(argc, argv, &i, "--by")) != NULL)
             act->by = value;
         else if ((value = ctl_option(argc, argv, &i, "--reason")) != NULL)
@@ -78,7 +80,7 @@ static enum exit_code put_options(struct act *act)
     for (size_t i = 0; i < sizeof options / sizeof *options && code == EXIT_DONE; i++)
         if (options[i].value != NULL)
             code = fields_set(&act->body, options[i].name, options[i].value);
-    return code;
+    return code == EXIT_DONE && act->override ? fields_set_named(&act->body, "override:=true") : code;
 }
 
 static void post_act(const struct ctl *ctl, const char *path, const struct act *act, struct answer *a)

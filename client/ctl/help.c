@@ -20,6 +20,10 @@
 #define ON_ALL                                                                                               \
     RECORD " With --all FIELD=VALUE... instead of XID it applies to every unfinished transaction that "      \
            "matches; those that refuse are counted and skipped."
+#define CHECKED                                                                                              \
+    "An action that contradicts the evidence of the databases is refused. --override performs it and "       \
+    "leaves a "                                                                                              \
+    "heuristic outcome.\n\n"
 
 /* What a row leaves out is absent. */
 #pragma GCC diagnostic push
@@ -41,17 +45,17 @@ static const struct help others[] = {
      "--broker-ca-file FILE has the CAs for amqps. --position FILE stores the last event that the broker has "
      "confirmed; the next run resumes there."},
     {"txn", "retry", "XID", "retry pending calls now; resume if suspended", FILTERS, ON_ALL},
-    {"txn", "skip", "XID --branch NAME", "mark a failing branch as done", NULL, RECORD},
+    {"txn", "skip", "XID --branch NAME", "mark a failing branch as done", NULL, CHECKED RECORD},
     {"txn", "correct", "XID --branch NAME [--url URL] [--payload JSON]",
      "change the URL or payload of a failing branch", NULL, RECORD},
     {"txn", "pause", "XID", "suspend a transaction's calls and timeout", FILTERS, ON_ALL},
     {"txn", "resume", "XID", "resume a suspended transaction and reset its retry counts", FILTERS, ON_ALL},
-    {"txn", "back", "XID", "roll back an undecided transaction", FILTERS, ON_ALL},
-    {"txn", "force", "XID", "stop a transaction permanently, without rollback", FILTERS, ON_ALL},
+    {"txn", "back", "XID", "roll back an undecided transaction", FILTERS, CHECKED ON_ALL},
+    {"txn", "force", "XID", "stop a transaction permanently, without rollback", FILTERS, CHECKED ON_ALL},
     {"txn", "settle", "XID --decision DECISION", "resolve an in-doubt or heuristic transaction", FILTERS,
      "For a transaction in doubt after a restore, DECISION is commit, rollback or continue (from the "
      "restored state). The decision reviewed clears a heuristic or unverified outcome once you have checked "
-     "the data. Find them with 'txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED'.\n\n" ON_ALL},
+     "the data. Find them with 'txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED'.\n\n" CHECKED ON_ALL},
     {"member", "replace", "OLD NEW ADDRESS", "replace a failed node", NULL,
      "Start NEW with --join first; ADDRESS is its peer address. It is added and promoted, then OLD is "
      "removed. Tries for ten minutes, or for --timeout if that is longer. After an interruption, repeat the "

@@ -202,6 +202,10 @@ void *query_respell(const struct command *c, struct assent_bytes *bytes);
 /* If `*bytes`, which `c` was decoded from, has a field `by`, it becomes a copy that says `by` there: who
  * asked, known by the login, whatever the client claims.  Gives its memory to free(), else NULL. */
 void *command_sign(const struct command *c, const char *by, struct assent_bytes *bytes);
+/* `*bytes`, which `c` was decoded from, becomes a copy with this value in field `at`.  Gives its memory to
+ * free(). */
+void *command_set_field(const struct command *c, uint32_t at, struct assent_bytes encoded,
+                        struct assent_bytes *bytes);
 
 /* Arguments with defaults for absent ones. */
 uint64_t arg_uint(const struct command *c, uint32_t i, uint64_t absent);

@@ -129,15 +129,9 @@ void *command_respell(const struct command *c, struct assent_bytes *bytes)
     return take(&w, bytes);
 }
 
-void *command_sign(const struct command *c, const char *by, struct assent_bytes *bytes)
+void *command_set_field(const struct command *c, uint32_t at, struct assent_bytes encoded,
+                        struct assent_bytes *bytes)
 {
-    const struct field *fields = command_schema(c->type)->fields;
-    uint32_t at = 0;
-    while (fields[at].name != NULL && strcmp(fields[at].name, "by") != 0)
-        at++;
-    /* who lets a freeze go without a name is no operator */
-    if (fields[at].name == NULL || (c->type == COMMAND_UNFREEZE && !arg_present(c, at)))
-        return NULL;
     const uint32_t n = codec_size(c->args);
     const uint8_t *list = c->args_bytes.base, *end = bytes->base + bytes->size;
     const uint8_t *value = first_of(list);
@@ -148,7 +142,7 @@ void *command_sign(const struct command *c, const char *by, struct assent_bytes 
     for (uint32_t i = 0; i < n || i <= at; i++) {
         size_t size = i < n ? codec_skip((struct assent_bytes){value, (size_t)(end - value)}) : 0;
         if (i == at)
-            codec_cstr(&w, by);
+            codec_raw(&w, encoded);
         else if (i < n)
             codec_raw(&w, (struct assent_bytes){value, size});
         else
@@ -156,4 +150,21 @@ void *command_sign(const struct command *c, const char *by, struct assent_bytes 
         value += size;
     }
     return take(&w, bytes);
+}
+
+void *command_sign(const struct command *c, const char *by, struct assent_bytes *bytes)
+{
+    const struct field *fields = command_schema(c->type)->fields;
+    uint32_t at = 0;
+    while (fields[at].name != NULL && strcmp(fields[at].name, "by") != 0)
+        at++;
+    /* who lets a freeze go without a name is no operator */
+    if (fields[at].name == NULL || (c->type == COMMAND_UNFREEZE && !arg_present(c, at)))
+        return NULL;
+    struct codec_writer name;
+    codec_writer_init(&name);
+    codec_cstr(&name, by);
+    void *copy = command_set_field(c, at, codec_written(&name), bytes);
+    codec_writer_close(&name);
+    return copy;
 }

@@ -10,6 +10,7 @@
 #include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 #include "node/archive/decisions.h"
+#include "node/leader/decision_check.h"
 #include "node/leader/repeat_check.h"
 #include "node/replica/context.h"
 
@@ -213,10 +214,14 @@ static int propose_settle(struct archive_check *check, const json_t *pair)
 static void propose_next(struct archive_check *check)
 {
     const json_t *pair = json_array_get(check->contradicted, 0);
-    const int status = pair != NULL
-                           ? propose_settle(check, pair)
-                           : raftlog_propose(check->node->log, check->req,
-                                             (struct assent_bytes){check->bytes, check->size}, check->cb);
+    if (!check->node->ready) { /* it no longer leads, so its state may be replaced while it is read */
+        end_check(check, ASSENT_NOT_LEADER, bytes_of(""));
+        return;
+    }
+    const int status =
+        pair != NULL ? propose_settle(check, pair)
+                     : decision_check_propose(check->node, check->req,
+                                              (struct assent_bytes){check->bytes, check->size}, check->cb);
     node_wake(check->node);
     if (status != ASSENT_OK)
         end_check(check, status, bytes_of(""));
@@ -279,14 +284,14 @@ int archive_check_propose(struct node *node, struct raftlog_propose *req, struct
 {
     const uint32_t type = command_type(command);
     struct sm_archive archive;
-    if (node->role != RAFTLOG_LEADER ||
-        (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT && type != COMMAND_TXN_ACT_MANY))
+    if (node->role != RAFTLOG_LEADER || (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT &&
+                                         type != COMMAND_TXN_ACT_MANY && type != COMMAND_TXN_RESUME))
         return repeat_check_propose(node, req, command, cb);
     if (!node->ready ||
         upgrade_holds_calls(&node->upgrade)) /* its state does not show yet what is in doubt */
         return ASSENT_NO_LEADER;
-    if (!sm_archive_load(node->sm, &archive) || archive.previous_stream == 0)
-        return raftlog_propose(node->log, req, command, cb);
+    if (type == COMMAND_TXN_RESUME || !sm_archive_load(node->sm, &archive) || archive.previous_stream == 0)
+        return decision_check_propose(node, req, command, cb);
     struct archive_check *check = malloc(sizeof *check + command.size);
     if (check == NULL)
         return ASSENT_NOMEM;
@@ -301,7 +306,7 @@ int archive_check_propose(struct node *node, struct raftlog_propose *req, struct
     const int status = start_check(check, &archive);
     if (status != ASSENT_OK)
         free_check(check);
-    return status == ASSENT_NOT_FOUND ? raftlog_propose(node->log, req, command, cb) : status;
+    return status == ASSENT_NOT_FOUND ? decision_check_propose(node, req, command, cb) : status;
 }
 
 void archive_checks_cancel(struct node *node)

@@ -13,8 +13,8 @@
 
 struct node;
 
-/* raftlog_propose() with that check.  When `cb` gets an error, its `result` is empty or a message that a zero
- * byte follows. */
+/* decision_check_propose() with that check.  When `cb` gets an error, its `result` is empty or a message
+ * that a zero byte follows. */
 int archive_check_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
                           raftlog_propose_cb cb);
 

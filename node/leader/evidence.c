@@ -1,8 +1,9 @@
 /* Collects evidence with one database request at a time:
  *
  *   1. for a transaction in doubt, the archive is asked for its decision;
- *   2. each registered branch is inspected where it is;
- *   3. for XA and AT, each resource is searched for branches whose registration a restore has lost:
+ *   2. the database of an undecided message's sender is queried, which bars a sender that has not committed;
+ *   3. each registered branch is inspected where it is;
+ *   4. for XA and AT, each resource is searched for branches whose registration a restore has lost:
  *      among its prepared transactions, in its guard table and in its table of AT branches. */
 #include "node/leader/evidence.h"
 
@@ -12,6 +13,7 @@
 
 #include "assent/guard.h"
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/archive/decisions.h"
 #include "node/leader/prepared_row.h"
 #include "node/replica/context.h"
@@ -19,9 +21,7 @@
 
 #define BRANCHES_MAX  200u
 #define SCAN_ROWS_MAX 10000u
-/* For one request, and for all together; below what an HTTP request may take. */
-#define REQUEST_MS 2000u
-#define TOTAL_MS   6000u
+#define REQUEST_MS    2000u
 
 enum search { SEARCH_PREPARED, SEARCH_GUARD, SEARCH_AT, SEARCH_NR };
 
@@ -30,7 +30,7 @@ struct finding {
     char resource[RESOURCE_NAME_BYTES_MAX + 1];
     char detail[DATABASES_ERROR_BYTES_MAX];
     enum databases_evidence evidence;
-    bool registered;
+    bool registered, unreadable;
     bool commit_began; /* it is prepared, and has the guard row that a leader writes before it commits */
 };
 
@@ -40,10 +40,13 @@ struct evidence {
     struct incarnation incarnation;
     char status[16];
     int64_t created_us; /* 0: the archive is not to be asked, or has been */
-    bool searches, more;
-    uint64_t until_ms;                          /* loop time */
-    uint32_t ordinal;                           /* of the next registered branch */
-    char resource[RESOURCE_NAME_BYTES_MAX + 1]; /* that is being searched */
+    bool searches, more, asks_sender;
+    struct evidence_summary *summary;            /* NULL: it is for the operator to read */
+    bool nested;                                 /* in the transaction of the summary */
+    char only_branch[ASSENT_NAME_BYTES_MAX + 1]; /* empty: all */
+    uint64_t until_ms;                           /* loop time */
+    uint32_t ordinal;                            /* of the next registered branch */
+    char resource[RESOURCE_NAME_BYTES_MAX + 1];  /* that is being searched */
     enum search next;
     uint32_t n;
     struct finding findings[BRANCHES_MAX];
@@ -111,14 +114,52 @@ static void ask_archive(struct resource_call *call)
     e->created_us = 0;
 }
 
+/* ---- the sender of a message ---- */
+
+static void on_sender(void *data, const struct databases_answer *answer)
+{
+    struct resource_call *call = data;
+    struct finding *f = &call->evidence->findings[call->evidence->n - 1];
+    f->unreadable = answer->outcome != SM_OUTCOME_SUCCESS && answer->outcome != SM_OUTCOME_FAILURE;
+    if (!f->unreadable)
+        f->evidence = answer->outcome == SM_OUTCOME_SUCCESS ? DATABASES_COMMITTED : DATABASES_ROLLED_BACK;
+    snprintf(f->detail, sizeof f->detail, "%s",
+             answer->outcome == SM_OUTCOME_SUCCESS ? "the sender's transaction has committed"
+                                                   : answer->error);
+    proceed(call);
+}
+
+static void ask_sender(struct resource_call *call)
+{
+    const size_t scheme = sizeof "xa://" - 1;
+    struct evidence *e = call->evidence;
+    struct sm *sm = call->node->sm;
+    struct sm_work_cursor cursor = {.size = 0};
+    struct sm_work work;
+    if (call->request != NULL || !e->asks_sender)
+        return;
+    e->asks_sender = false;
+    sm_work_begin(sm, &cursor);
+    if (sm_work_of_sender(sm, &cursor, stored_xid(e), &work)) {
+        const struct assent_bytes resource = {work.url.base + scheme, work.url.size - scheme};
+        struct finding *f = add_finding(e, work.branch, resource);
+        assert(f != NULL); /* only the archive comes before it */
+        f->registered = f->unreadable = true;
+        call->request = databases_call(call->node->databases, &work, REQUEST_MS, on_sender, call);
+    }
+    sm_work_end(sm, &cursor);
+}
+
 /* ---- registered branches ---- */
 
 static void on_inspected(void *data, const struct databases_answer *answer)
 {
     struct resource_call *call = data;
     struct finding *f = &call->evidence->findings[call->evidence->n - 1];
-    if (answer->outcome == SM_OUTCOME_SUCCESS)
+    if (answer->outcome == SM_OUTCOME_SUCCESS) {
         f->evidence = answer->evidence;
+        f->unreadable = false;
+    }
     snprintf(f->detail, sizeof f->detail, "%s", answer->error);
     proceed(call);
 }
@@ -132,7 +173,10 @@ static void inspect_branch(struct resource_call *call, struct sm_work *work)
     struct finding *f = add_finding(call->evidence, work->branch, resource);
     if (f == NULL)
         return;
+    struct sm_resource registered;
     f->registered = true;
+    f->unreadable = database && !(sm_resource(call->node->sm, resource, &registered) &&
+                                  !sm_resource_is_database(&registered));
     uint8_t *payload = database ? malloc(work->payload.size + 1) : NULL;
     size_t size = 0;
     uint32_t key;
@@ -157,7 +201,11 @@ static void inspect_next(struct resource_call *call)
     while (call->request == NULL && !e->more &&
            sm_work_of_branch(sm, &cursor, stored_xid(e), e->ordinal, &work)) {
         e->ordinal++;
-        inspect_branch(call, &work);
+        /* A decision lists no services, so that many of them do not crowd out the databases. */
+        if (e->summary == NULL ||
+            (database_url(work.url) &&
+             (e->only_branch[0] == 0 || bytes_equal(work.branch, bytes_of(e->only_branch)))))
+            inspect_branch(call, &work);
     }
     sm_work_end(sm, &cursor);
 }
@@ -170,6 +218,7 @@ static void add_found(struct evidence *e, struct assent_bytes branch, enum datab
     struct finding *f = add_finding(e, branch, bytes_of(e->resource));
     if (f != NULL) {
         f->evidence = evidence;
+        f->unreadable = evidence == DATABASES_UNKNOWN;
         snprintf(f->detail, sizeof f->detail, "%s", detail);
     }
 }
@@ -321,12 +370,52 @@ static const char *suggest(const struct evidence *e)
     return committed ? (rolled_back ? "MIXED" : "COMMIT") : rolled_back ? "ROLLBACK" : "";
 }
 
+static const struct {
+    const char *name;
+    uint32_t found;
+} kinds[] = {
+    [DATABASES_UNKNOWN] = {"UNKNOWN", 0},
+    [DATABASES_PREPARED] = {"PREPARED", SM_FOUND_PREPARED},
+    [DATABASES_COMMITTED] = {"COMMITTED", SM_FOUND_COMMITTED},
+    [DATABASES_ROLLED_BACK] = {"ROLLED_BACK", SM_FOUND_ROLLED_BACK},
+    [DATABASES_ABSENT] = {"ABSENT", SM_FOUND_ABSENT},
+    [DATABASES_UNFINISHABLE] = {"PREPARED", SM_FOUND_PREPARED},
+};
+
+/* The detail names the first finding of each kind, so that it stays short and shows what matters. */
+static void add_to_summary(struct evidence_summary *s, uint32_t found, const char *text)
+{
+    const size_t used = strlen(s->detail);
+    if ((found & ~s->found) != 0 && used + 2 < EVIDENCE_DETAIL_BYTES_MAX) {
+        const struct assent_bytes cut = text_cut(bytes_of(text), EVIDENCE_DETAIL_BYTES_MAX - used - 2);
+        snprintf(s->detail + used, sizeof s->detail - used, "%s%.*s", used > 0 ? "; " : "", (int)cut.size,
+                 (const char *)cut.base);
+    }
+    s->found |= found;
+}
+
+/* A nested transaction may roll back alone, so its rollback says nothing about the one around it. */
+static void summarize(const struct evidence *e)
+{
+    const uint32_t ignored = e->nested ? SM_FOUND_ROLLED_BACK | SM_FOUND_ABSENT : 0;
+    char text[ASSENT_NAME_BYTES_MAX + RESOURCE_NAME_BYTES_MAX + 64];
+    for (const struct finding *f = e->findings; f < e->findings + e->n; f++) {
+        const uint32_t found = kinds[f->evidence].found | (f->commit_began ? SM_FOUND_COMMITTED : 0) |
+                               (f->unreadable ? SM_FOUND_UNREADABLE : 0);
+        if (f->unreadable)
+            snprintf(text, sizeof text, "%.*s has not responded", RESOURCE_NAME_BYTES_MAX, f->resource);
+        else
+            snprintf(text, sizeof text, "%.*s at %.*s is %s", ASSENT_NAME_BYTES_MAX,
+                     strcmp(f->branch, SM_WHOLE) == 0 ? "the sender" : f->branch, RESOURCE_NAME_BYTES_MAX,
+                     f->resource, f->commit_began ? "being committed" : kinds[f->evidence].name);
+        add_to_summary(e->summary, found & ~ignored, text);
+    }
+    if (e->more)
+        add_to_summary(e->summary, SM_FOUND_UNREADABLE, "not all branches could be read");
+}
+
 static void write_result(struct codec_writer *w, const struct evidence *e)
 {
-    static const char *const names[] = {
-        [DATABASES_UNKNOWN] = "UNKNOWN",     [DATABASES_PREPARED] = "PREPARED",
-        [DATABASES_COMMITTED] = "COMMITTED", [DATABASES_ROLLED_BACK] = "ROLLED_BACK",
-        [DATABASES_ABSENT] = "ABSENT",       [DATABASES_UNFINISHABLE] = "PREPARED"};
     codec_writer_init(w);
     codec_list(w, 3);
     codec_uint(w, ASSENT_OK);
@@ -342,7 +431,7 @@ static void write_result(struct codec_writer *w, const struct evidence *e)
         codec_pair_cstr(w, "branch", f->branch);
         codec_pair_cstr(w, "resource", f->resource);
         codec_pair_bool(w, "registered", f->registered);
-        codec_pair_cstr(w, "evidence", names[f->evidence]);
+        codec_pair_cstr(w, "evidence", kinds[f->evidence].name);
         codec_pair_cstr(w, "detail", f->detail);
     }
 }
@@ -350,11 +439,14 @@ static void write_result(struct codec_writer *w, const struct evidence *e)
 static void finish(struct resource_call *call, int status)
 {
     struct codec_writer w;
-    if (status == ASSENT_OK)
+    const bool written = status == ASSENT_OK && call->evidence->summary == NULL;
+    if (written)
         write_result(&w, call->evidence);
+    else if (status == ASSENT_OK)
+        summarize(call->evidence);
     free(call->evidence);
     resource_call_unlist(call);
-    call->cb(call, status, status == ASSENT_OK ? &w : NULL, NULL);
+    call->cb(call, status, written ? &w : NULL, NULL);
 }
 
 static void proceed(struct resource_call *call)
@@ -366,6 +458,7 @@ static void proceed(struct resource_call *call)
     } else if (call->node->role == RAFTLOG_LEADER && call->node->ready) {
         /* No snapshot is installed meanwhile.  The requests take the state's lock themselves. */
         ask_archive(call);
+        ask_sender(call);
         inspect_next(call);
         if (e->searches)
             search_next(call);
@@ -397,7 +490,8 @@ static int load_transaction(struct evidence *e, struct node *node)
                                   incarnation = codec_as_bytes(codec_get(r.data, "incarnation"));
         copy_text(e->status, sizeof e->status, codec_as_bytes(codec_get(r.data, "status")));
         (void)incarnation_read(&e->incarnation, (const char *)incarnation.base, incarnation.size);
-        if (bytes_equal(codec_as_bytes(codec_get(r.data, "outcome")), bytes_of("IN_DOUBT")))
+        e->asks_sender = bytes_equal(codec_as_bytes(codec_get(r.data, "outcome")), bytes_of("IN_DOUBT"));
+        if (e->asks_sender)
             e->created_us = codec_as_int(codec_get(r.data, "createdUs"));
         e->searches = bytes_equal(mode, bytes_of("XA")) || bytes_equal(mode, bytes_of("AT"));
     }
@@ -407,23 +501,46 @@ static int load_transaction(struct evidence *e, struct node *node)
     return status;
 }
 
-void evidence_collect(struct resource_call *call, struct node *node, struct assent_bytes xid,
-                      resource_call_cb cb)
+/* NULL: the call has ended. */
+static struct evidence *open_evidence(struct resource_call *call, struct node *node, struct assent_bytes xid,
+                                      uint64_t until_ms, resource_call_cb cb)
 {
     resource_call_enlist(call, node, cb);
     struct evidence *e = call->evidence = calloc(1, sizeof *e);
     if (e == NULL || node->databases == NULL) {
         finish(call, e == NULL ? ASSENT_NOMEM : ASSENT_SHUTDOWN);
-        return;
+        return NULL;
     }
     assert(xid.size <= sizeof e->xid);
     memcpy(e->xid, xid.base, xid.size);
     e->xid_size = (uint32_t)xid.size;
-    e->until_ms = uv_now(node->loop) + TOTAL_MS;
+    e->until_ms = until_ms;
     e->next = SEARCH_NR;
     const int status = load_transaction(e, node);
     if (status == ASSENT_OK)
+        return e;
+    finish(call, status);
+    return NULL;
+}
+
+void evidence_collect(struct resource_call *call, struct node *node, struct assent_bytes xid,
+                      resource_call_cb cb)
+{
+    if (open_evidence(call, node, xid, uv_now(node->loop) + EVIDENCE_TOTAL_MS, cb) != NULL)
         proceed(call);
-    else
-        finish(call, status);
+}
+
+void evidence_summarize(struct resource_call *call, struct node *node, const struct sm_subject *subject,
+                        uint64_t until_ms, struct evidence_summary *summary, resource_call_cb cb)
+{
+    struct evidence *e = open_evidence(call, node, subject->xid, until_ms, cb);
+    if (e == NULL)
+        return;
+    e->summary = summary;
+    e->nested = subject->nested;
+    e->created_us = 0;
+    e->asks_sender = true;
+    e->searches = e->searches && subject->restored;
+    copy_text(e->only_branch, sizeof e->only_branch, subject->branch);
+    proceed(call);
 }

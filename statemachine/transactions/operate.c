@@ -10,14 +10,16 @@
  *   settle   decide one that is in doubt, or mark a heuristic outcome as reviewed (doubt.h)
  *
  * Nobody acts without a name and a reason, and every act that is not refused is on
- * record (audit.h). */
+ * record (audit.h).  What decides or stops a transaction is checked against the evidence (decision.h). */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/planted.h"
 #include "statemachine/audit.h"
+#include "statemachine/sm.h"
 #include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/shrink.h"
@@ -77,6 +79,7 @@ struct order {
     struct assent_bytes by, branch, why;
     struct assent_bytes decision; /* of settle */
     struct assent_bytes change;   /* of correct, for the audit log */
+    uint32_t override_at; /* the position of that field, which the evidence follows; 0: there is none */
 };
 
 static enum act act_by_name(const struct apply *a, struct assent_bytes name)
@@ -87,6 +90,50 @@ static enum act act_by_name(const struct apply *a, struct assent_bytes name)
         if (bytes_equal(name, bytes_of(acts[i].name)))
             return (enum act)i;
     return (enum act)0;
+}
+
+/* Of a TXN_ACT, TXN_ACT_MANY or TXN_RESUME. */
+static struct order read_order(const struct apply *a)
+{
+    const struct command *c = a->command;
+    if (c->type == COMMAND_TXN_ACT)
+        return (struct order){.act = act_by_name(a, arg_bytes(c, TXN_ACT_ACT)),
+                              .decision = arg_bytes(c, TXN_ACT_DECISION),
+                              .by = arg_bytes(c, TXN_ACT_BY),
+                              .branch = arg_bytes(c, TXN_ACT_BRANCH),
+                              .why = arg_bytes(c, TXN_ACT_REASON),
+                              .override_at = TXN_ACT_OVERRIDE};
+    if (c->type == COMMAND_TXN_ACT_MANY)
+        return (struct order){.act = act_by_name(a, arg_bytes(c, TXN_ACT_MANY_ACT)),
+                              .decision = arg_bytes(c, TXN_ACT_MANY_DECISION),
+                              .by = arg_bytes(c, TXN_ACT_MANY_BY),
+                              .why = arg_bytes(c, TXN_ACT_MANY_REASON),
+                              .override_at = TXN_ACT_MANY_OVERRIDE};
+    return (struct order){.act = act_by_name(a, arg_bytes(c, TXN_RESUME_MOVE)),
+                          .by = arg_bytes(c, TXN_RESUME_BY),
+                          .branch = arg_bytes(c, TXN_RESUME_BRANCH),
+                          .why = arg_bytes(c, TXN_RESUME_REASON),
+                          .override_at = TXN_RESUME_OVERRIDE};
+}
+
+static struct decision read_decision(const struct apply *a, const struct order *o)
+{
+    const enum doubt_decision settled =
+        o->act == ACT_SETTLE ? doubt_find_decision(o->decision) : DOUBT_CONTINUE;
+    struct decision d = {.kind = DECIDES_NOTHING, .branch = o->branch};
+    if (o->act == ACT_SKIP)
+        d.kind = DECIDES_SKIP;
+    else if (o->act == ACT_FORCE)
+        d.kind = DECIDES_STOP;
+    else if (o->act == ACT_BACK || settled == DOUBT_ROLLBACK)
+        d.kind = DECIDES_ROLLBACK;
+    else if (settled == DOUBT_COMMIT)
+        d.kind = DECIDES_COMMIT;
+    if (d.kind != DECIDES_NOTHING) {
+        d.override = arg_bool(a->command, o->override_at, false);
+        d.evidence = codec_at(a->command->args, o->override_at + 1);
+    }
+    return d;
 }
 
 static int order_check(struct apply *a, const struct order *o)
@@ -171,7 +218,11 @@ static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, cons
 {
     char text[ACT_NR + ASSENT_NAME_BYTES_MAX + AUDIT_REASON_BYTES_MAX + 32];
     struct assent_bytes why = txn_cut_error(a, o->why);
+    const struct decision decision = read_decision(a, o);
+    struct decision_flag flag;
     int rv = act_check(a, t, o->act);
+    if (rv == ASSENT_OK)
+        rv = decision_check(a, xid, t, &decision, &flag);
     if (rv != ASSENT_OK)
         return rv;
     const bool settles = o->act == ACT_SETTLE;
@@ -185,11 +236,18 @@ static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, cons
                           .branch = o->branch,
                           .subject = settles ? o->decision : o->change,
                           .before = t->status};
+    char overridden[AUDIT_REASON_BYTES_MAX + 32];
+    if (flag.overridden) {
+        snprintf(overridden, sizeof overridden, "against the evidence: %.*s", (int)o->why.size,
+                 (const char *)o->why.base);
+        entry.reason = text_cut(bytes_of(overridden), AUDIT_REASON_BYTES_MAX);
+    }
     if (settles ? t->outcome == TXN_OUTCOME_IN_DOUBT : acts[o->act].why || t->status == TXN_SUSPENDED)
         txn_because(a, t, bytes_of(text));
     rv = act_perform(a, xid, t, o, bytes_of(text));
     if (rv != ASSENT_OK)
         return rv;
+    txn_flag(a, xid, t, flag.outcome, bytes_of(flag.error));
     entry.after = t->status;
     if (!PLANTED(ACT_OFF_RECORD) || o->act != ACT_PAUSE)
         audit_put(a, &entry);
@@ -222,13 +280,8 @@ static int act_command(struct apply *a, struct assent_bytes xid, const struct or
 
 int txn_act(struct apply *a)
 {
-    const struct command *c = a->command;
-    struct order o = {.act = act_by_name(a, arg_bytes(c, TXN_ACT_ACT)),
-                      .decision = arg_bytes(c, TXN_ACT_DECISION),
-                      .by = arg_bytes(c, TXN_ACT_BY),
-                      .branch = arg_bytes(c, TXN_ACT_BRANCH),
-                      .why = arg_bytes(c, TXN_ACT_REASON)};
-    return act_command(a, arg_bytes(c, TXN_ACT_XID), &o, UINT32_MAX);
+    const struct order o = read_order(a);
+    return act_command(a, arg_bytes(a->command, TXN_ACT_XID), &o, UINT32_MAX);
 }
 
 /* An operator says how a suspended transaction goes on: "retry" what has not succeeded, "skip"
@@ -236,11 +289,7 @@ int txn_act(struct apply *a)
 int txn_resume(struct apply *a)
 {
     const struct command *c = a->command;
-    struct assent_bytes move = arg_bytes(c, TXN_RESUME_MOVE);
-    struct order o = {.act = act_by_name(a, move),
-                      .by = arg_bytes(c, TXN_RESUME_BY),
-                      .branch = arg_bytes(c, TXN_RESUME_BRANCH),
-                      .why = arg_bytes(c, TXN_RESUME_REASON)};
+    const struct order o = read_order(a);
     if (o.act != ACT_RETRY && o.act != ACT_SKIP && o.act != ACT_BACK)
         return refuse(a, ASSENT_INVALID, "move: retry, skip or back");
     return act_command(a, arg_bytes(c, TXN_RESUME_XID), &o, WAITING);
@@ -421,42 +470,58 @@ static uint64_t measure_branches(struct store_txn *store, struct assent_bytes xi
     return bytes;
 }
 
+/* Find the page of a TXN_ACT_MANY.  The caller frees `herd->xids`.  `*more`: `next` is where another
+ * begins. */
+static int find_page(struct apply *a, const struct order *o, struct herd *herd, struct txn_place *next,
+                     bool *more)
+{
+    struct txn_filter f;
+    if (o->act == ACT_SKIP)
+        return refuse(a, ASSENT_INVALID, "act: a branch is skipped in one transaction at a time");
+    int rv = order_check(a, o);
+    if (rv == ASSENT_OK)
+        rv = txn_filter_parse(a, TXN_ACT_MANY_FILTER, &f);
+    if (rv != ASSENT_OK)
+        return rv;
+    if (!filter_given(a->command))
+        return refuse(a, ASSENT_INVALID,
+                      "say which transactions: status, mode, olderThanMs or another filter");
+    if (o->act != ACT_SETTLE)
+        f.range.statuses &= txn_unfinished();
+    else if (f.range.outcomes == 0)
+        f.range.outcomes = doubt_outcomes(doubt_find_decision(o->decision));
+    if (a->level >= LEVEL_ACT_BYTES)
+        f.branch_bytes_max = ACT_BYTES_MAX;
+    herd->xids = calloc(f.limit, sizeof(*herd->xids));
+    assert(herd->xids != NULL);
+    *more = txn_page(a->txn, &f, herd_add, herd, next);
+    return ASSENT_OK;
+}
+
 /* The same act to a page of unfinished transactions, each as if it were alone: one that refuses
  * is counted and passed over.  Answers how many, and where the next page begins; nil: that
  * was all. */
 int txn_act_many(struct apply *a)
 {
-    const struct command *c = a->command;
-    struct order o = {.act = act_by_name(a, arg_bytes(c, TXN_ACT_MANY_ACT)),
-                      .decision = arg_bytes(c, TXN_ACT_MANY_DECISION),
-                      .by = arg_bytes(c, TXN_ACT_MANY_BY),
-                      .why = arg_bytes(c, TXN_ACT_MANY_REASON)};
-    struct txn_filter f;
-    struct txn_place next;
-    if (o.act == ACT_SKIP)
-        return refuse(a, ASSENT_INVALID, "act: a branch is skipped in one transaction at a time");
-    int rv = order_check(a, &o);
-    if (rv == ASSENT_OK)
-        rv = txn_filter_parse(a, TXN_ACT_MANY_FILTER, &f);
+    const struct order o = read_order(a);
+    const struct decision decision = read_decision(a, &o);
+    struct herd herd = {.n = 0};
+    struct txn_place next, last;
+    bool more;
+    const int rv = find_page(a, &o, &herd, &next, &more);
     if (rv != ASSENT_OK)
         return rv;
-    if (!filter_given(c))
-        return refuse(a, ASSENT_INVALID,
-                      "say which transactions: status, mode, olderThanMs or another filter");
-    if (o.act != ACT_SETTLE)
-        f.range.statuses &= txn_unfinished();
-    else if (f.range.outcomes == 0)
-        f.range.outcomes = doubt_outcomes(doubt_find_decision(o.decision));
-    if (a->level >= LEVEL_ACT_BYTES)
-        f.branch_bytes_max = ACT_BYTES_MAX;
-    struct herd herd = {.xids = calloc(f.limit, sizeof(*herd.xids))};
-    assert(herd.xids != NULL);
-    bool more = txn_page(a->txn, &f, herd_add, &herd, &next);
     uint64_t acted = 0, refused = 0, branches = 0, bytes = 0;
     for (uint32_t i = 0; i < herd.n; i++) {
         struct txn t;
         bool there = txn_load(a->txn, key_bytes(&herd.xids[i]), &t);
         assert(there); /* an act removes nothing */
+        if (i > 0 && decision_lacks_evidence(a->txn, key_bytes(&herd.xids[i]), &t, &decision)) {
+            next = last; /* the leader has had time only for those before */
+            more = true;
+            break;
+        }
+        place_of(key_bytes(&herd.xids[i]), &t, &last);
         branches += t.branches;
         if (a->level >= LEVEL_ACT_BYTES)
             bytes += measure_branches(a->txn, key_bytes(&herd.xids[i]), &t);
@@ -467,7 +532,7 @@ int txn_act_many(struct apply *a)
         if (o.act == ACT_SETTLE) /* a parent further down the page may be waiting for this one */
             nest_settle(a);
         if ((branches >= ACT_BRANCHES_MAX || bytes >= ACT_BYTES_MAX) && i + 1 < herd.n) {
-            place_of(key_bytes(&herd.xids[i]), &t, &next);
+            next = last;
             more = true;
             break;
         }
@@ -482,4 +547,38 @@ int txn_act_many(struct apply *a)
     else
         codec_nil(a->out);
     return ASSENT_OK;
+}
+
+/* ---- for the leader */
+
+uint32_t sm_list_subjects(struct sm *sm, const struct command *command, int64_t now_us, sm_subject_cb cb,
+                          void *data)
+{
+    struct apply a;
+    struct herd herd = {.n = 0};
+    struct store_key one;
+    struct txn_place next;
+    bool more;
+    sm_begin_query(sm, &a);
+    a.command = command;
+    a.now_us = now_us > a.now_us ? now_us : a.now_us;
+    const struct order o = read_order(&a);
+    const struct decision decision = read_decision(&a, &o);
+    if (decision.kind == DECIDES_NOTHING)
+        return 0;
+    if (command->type == COMMAND_TXN_ACT_MANY) {
+        (void)find_page(&a, &o, &herd, &next, &more); /* apply refuses it in the same way */
+    } else {
+        herd.xids = &one;
+        herd_add(&herd, arg_bytes(command, command->type == COMMAND_TXN_ACT ? TXN_ACT_XID : TXN_RESUME_XID),
+                 NULL);
+    }
+    for (uint32_t i = 0; i < herd.n; i++) {
+        struct txn t;
+        if (txn_load(a.txn, key_bytes(&herd.xids[i]), &t))
+            decision_list_subjects(a.txn, key_bytes(&herd.xids[i]), &t, &decision, cb, data);
+    }
+    if (herd.xids != &one)
+        free(herd.xids);
+    return o.override_at + 1;
 }

@@ -442,30 +442,32 @@ static int take_reported_outcome(struct apply *a, enum txn_outcome *outcome)
     return ASSENT_OK;
 }
 
-/* The application reports work that the rollback cannot undo.  `error` is space for the transaction's new
- * error.  False: the outcome is known already.  Does not save. */
-static bool record_reported_outcome(struct apply *a, struct assent_bytes xid, struct txn *t,
-                                    enum txn_outcome outcome, uint8_t error[static TXN_ERROR_BYTES_MAX])
+void txn_flag(struct apply *a, struct assent_bytes xid, struct txn *t, enum txn_outcome outcome,
+              struct assent_bytes error)
 {
     if (outcome == TXN_OUTCOME_NONE)
-        return false;
-    const struct assent_bytes reason =
-        mask_credentials(txn_cut_error(a, arg_bytes(a->command, TXN_ROLLBACK_REASON)), error);
-    if (outcome <= t->outcome && bytes_equal(reason, t->error))
-        return false;
+        return;
+    uint8_t masked[TXN_ERROR_BYTES_MAX];
+    error = mask_credentials(txn_cut_error(a, error), masked);
+    if (outcome <= t->outcome && bytes_equal(error, t->error))
+        return;
     t->outcome = outcome > t->outcome ? outcome : t->outcome;
-    t->error = reason;
+    t->error = error;
     struct sm_event event = {
         .kind = SM_EVENT_CALL, /* a successful call with a detail is a heuristic outcome */
         .xid = xid,
         .business_type = t->business_type,
         .mode = txn_mode_name(t->mode),
-        .op = "cancel",
+        .op = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED ? "confirm" : "cancel",
         .outcome = SM_OUTCOME_SUCCESS,
-        .detail = reason,
+        .detail = error,
     };
     apply_event(a, &event);
-    return true;
+    txn_save(a, xid, t);
+    const enum txn_status was = t->was;
+    const bool there = txn_load(a->txn, xid, t); /* so that it holds its own copy of the error */
+    assert(there);
+    t->was = was;
 }
 
 /* Roll back, for a reason that is kept.  Idempotent as commit is. */
@@ -474,7 +476,6 @@ int txn_rollback(struct apply *a)
     struct assent_bytes xid = arg_bytes(a->command, TXN_ROLLBACK_XID);
     struct txn t;
     enum txn_outcome outcome;
-    uint8_t error[TXN_ERROR_BYTES_MAX];
     const int rv = take_reported_outcome(a, &outcome);
     if (rv != ASSENT_OK)
         return rv;
@@ -500,8 +501,7 @@ int txn_rollback(struct apply *a)
         return txn_decided(a, &t);
     if (t.mode == TXN_MODE_WORKFLOW && stands == TXN_ACTIVE)
         return refuse(a, ASSENT_INVALID, "a workflow is ended by who runs it");
-    if (record_reported_outcome(a, xid, &t, outcome, error))
-        txn_save(a, xid, &t);
+    txn_flag(a, xid, &t, outcome, arg_bytes(a->command, TXN_ROLLBACK_REASON));
     if (PLANTED(ANSWER_BEFORE_SAVE) && stands == TXN_ACTIVE)
         t.status = TXN_ROLLING_BACK;
     else if (stands == TXN_ACTIVE || stands == TXN_RUNNING || stands == TXN_PREPARING) {

@@ -6,6 +6,7 @@
  * kept here, so that a new leader finds the same work and goes on. */
 #include <stdlib.h>
 
+#include "statemachine/evidence.h"
 #include "statemachine/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"
@@ -285,6 +286,16 @@ bool sm_work_of_branch(struct sm *sm, struct sm_work_cursor *c, struct assent_by
     *out = (struct sm_work){
         .xid = xid, .branch = plan.name, .op = SM_OP_CONFIRM, .token = w->head.token, .ordinal = ordinal};
     (void)sm_work_load_if_small(sm, c, database_has(&plan) ? SIZE_MAX : 0, out);
+    return true;
+}
+
+bool sm_work_of_sender(struct sm *sm, struct sm_work_cursor *c, struct assent_bytes xid, struct sm_work *out)
+{
+    struct walk *w = c->walk;
+    if (!txn_load(w->txn, xid, &w->head) || !w->head.outbox || txn_stands(&w->head) != TXN_ACTIVE)
+        return false;
+    *out = (struct sm_work){.xid = xid, .branch = bytes_of(SM_WHOLE), .op = SM_OP_QUERY};
+    sm_work_load(sm, c, out);
     return true;
 }
 

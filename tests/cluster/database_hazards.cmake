@@ -1,6 +1,7 @@
-# Database set-ups that must not lose money or stop transfers.
+# Database set-ups that must not lose money or stop transfers, and operators' decisions that must not.
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MARIADB)
     add_test(NAME database_hazards COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/database_hazards.py ${CMAKE_BINARY_DIR})
-    set_tests_properties(database_hazards PROPERTIES TIMEOUT 300 LABELS cluster)
+    add_test(NAME operator_decisions COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/decisions.py ${CMAKE_BINARY_DIR})
+    set_tests_properties(database_hazards operator_decisions PROPERTIES TIMEOUT 300 LABELS cluster)
 endif()

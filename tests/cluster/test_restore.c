@@ -198,7 +198,10 @@ static void a_commit_that_had_only_begun_is_evidence_until_it_is_rolled_back(voi
     assert_string_equal(text_of(found, "suggestion"), "COMMIT");
     json_decref(found);
 
-    ctl("txn", "settle", "begun", "--decision", "rollback", "--by", "ann", "--reason", "a test");
+    ctl("txn", "settle", "--all", "mode=XA", "--decision", "rollback", "--by", "ann", "--reason", "a test");
+    assert_non_null(strstr(said, "0 acted on, 1 refused"));
+    ctl("txn", "settle", "begun", "--decision", "rollback", "--override", "--by", "ann", "--reason",
+        "a test");
     money_settles(&m, "dave", 100, "dave", 100);
     snprintf(sql, sizeof sql, "select max(state) from " ASSENT_GUARD_BRANCH_TABLE " where xid = '%s'", key);
     wait_until(money_pq(&m, sql) == ASSENT_GUARD_TOMBSTONE);

@@ -205,6 +205,15 @@ static const struct field branch_acknowledge_fields[] = {
     [ACKNOWLEDGE_RESULT] = RESULT(RESULT_BYTES_MAX),
     END,
 };
+static const struct field evidence_fields[] = {
+    [EVIDENCE_XID] = TEXT("xid", REQ, ASSENT_XID_BYTES_MAX),
+    [EVIDENCE_FOUND] = UINT("found", REQ, UINT32_MAX),
+    [EVIDENCE_DETAIL] = TEXT("detail", 0, EVIDENCE_DETAIL_BYTES_MAX),
+    END,
+};
+#define OVERRIDE BOOL("override", SINCE(15))
+#define EVIDENCE                                                                                             \
+    OBJECTS("evidence", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(15), ASSENT_PAGE_ROWS_MAX, evidence_fields)
 static const struct field txn_act_fields[] = {
     [TXN_ACT_XID] = XID("xid", REQ),
     [TXN_ACT_ACT] = WORD("act", REQ, "retry skip force pause resume back settle"),
@@ -212,6 +221,8 @@ static const struct field txn_act_fields[] = {
     [TXN_ACT_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     [TXN_ACT_BRANCH] = NAME("branch", 0),
     [TXN_ACT_DECISION] = DECISION,
+    [TXN_ACT_OVERRIDE] = OVERRIDE,
+    [TXN_ACT_EVIDENCE] = EVIDENCE,
     END,
 };
 static const struct field txn_resolve_fields[] = {
@@ -249,6 +260,8 @@ static const struct field txn_act_many_fields[] = {
     [TXN_ACT_MANY_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     FILTER_FIELDS(TXN_ACT_MANY_FILTER, WORD_BYTES_MAX), /* nodes of older versions take no more */
     [TXN_ACT_MANY_DECISION] = DECISION,
+    [TXN_ACT_MANY_OVERRIDE] = OVERRIDE,
+    [TXN_ACT_MANY_EVIDENCE] = EVIDENCE,
     END,
 };
 static const struct field topic_subscribe_fields[] = {
@@ -331,6 +344,8 @@ static const struct field txn_resume_fields[] = {
     [TXN_RESUME_BY] = NAME("by", REQ),
     [TXN_RESUME_REASON] = TEXT("reason", REQ, TEXT_BYTES_MAX),
     [TXN_RESUME_BRANCH] = NAME("branch", 0),
+    [TXN_RESUME_OVERRIDE] = OVERRIDE,
+    [TXN_RESUME_EVIDENCE] = EVIDENCE,
     END,
 };
 static const struct field txn_commit_fields[] = {

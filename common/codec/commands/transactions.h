@@ -196,8 +196,14 @@ enum {
     TXN_ACT_BY,
     TXN_ACT_REASON,
     TXN_ACT_BRANCH,
-    TXN_ACT_DECISION /* of settle */
+    TXN_ACT_DECISION, /* of settle */
+    TXN_ACT_OVERRIDE,
+    TXN_ACT_EVIDENCE
 };
+/* What the leader has found in the databases, for one transaction (statemachine/evidence.h).  In each
+ * command the list of these follows `override`. */
+enum { EVIDENCE_XID, EVIDENCE_FOUND, EVIDENCE_DETAIL };
+#define EVIDENCE_DETAIL_BYTES_MAX 400
 enum { TXN_IMPORT_SOURCE, TXN_IMPORT_TRANSACTIONS, TXN_IMPORT_BY, TXN_IMPORT_REASON };
 enum { IMPORTED_XID, IMPORTED_MODE, IMPORTED_STATUS, IMPORTED_REASON, IMPORTED_RESULT };
 #define TXN_IMPORT_ROWS_MAX 256
@@ -212,7 +218,9 @@ enum {
 };
 /* From number TXN_ACT_MANY_FILTER on as QUERY_TXN_LIST. */
 enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILTER };
-#define TXN_ACT_MANY_DECISION 17 /* after the filter: a further filter field goes after it */
+#define TXN_ACT_MANY_DECISION 17 /* after the filter: a further filter field goes after these */
+#define TXN_ACT_MANY_OVERRIDE 18
+#define TXN_ACT_MANY_EVIDENCE 19
 enum { TOPIC_TOPIC, TOPIC_URL, TOPIC_REMARK };
 /* Who and why, for the record, after each command's own fields. */
 enum { TOPIC_SUBSCRIBE_BY = TOPIC_REMARK + 1, TOPIC_SUBSCRIBE_REASON };
@@ -312,7 +320,15 @@ enum {
     SAGA_SUBMIT_ON_FAILURE,
     SAGA_SUBMIT_RETRY_LIMIT
 };
-enum { TXN_RESUME_XID, TXN_RESUME_MOVE, TXN_RESUME_BY, TXN_RESUME_REASON, TXN_RESUME_BRANCH };
+enum {
+    TXN_RESUME_XID,
+    TXN_RESUME_MOVE,
+    TXN_RESUME_BY,
+    TXN_RESUME_REASON,
+    TXN_RESUME_BRANCH,
+    TXN_RESUME_OVERRIDE,
+    TXN_RESUME_EVIDENCE
+};
 enum {
     SAGA_STEP_BRANCH,
     SAGA_STEP_ACTION_URL,

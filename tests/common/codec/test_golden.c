@@ -92,6 +92,7 @@ static const struct {
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r'}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r','keep':true}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','keep':true,'over':true}"},
+    {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r','outcome':'HEURISTIC'}"},
     {COMMAND_BRANCH_REPORT, "{'xid':'x','branch':'b','op':1,'attempt':2,'success':false,'error':'e'}"},
     {COMMAND_BRANCH_REPORT,
      "{'xid':'x','branch':'b','op':3,'attempt':2,'success':false,'error':'e','outcome':2}"},
@@ -112,6 +113,8 @@ static const struct {
     {COMMAND_SAGA_SUBMIT, "{'xid':'x','steps':[],'traceparent':'t','tracestate':'a=1,b=2'}"},
     {COMMAND_SAGA_SUBMIT, "{'steps':[{'keepResult':true,'useResults':['a']}]}"},
     {COMMAND_TXN_RESUME, "{'xid':'x','move':'skip','by':'ann','reason':'r','branch':'b'}"},
+    {COMMAND_TXN_RESUME, "{'xid':'x','move':'back','by':'ann','reason':'r',"
+                         "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
     {COMMAND_BRANCH_REPORTS, "{'reports':[{'xid':'x','branch':'b','op':3,'attempt':0,'success':true},"
                              "{'xid':'y','branch':'c','op':1,'attempt':2,'success':false,'error':'e'}]}"},
     {COMMAND_BRANCH_ACKNOWLEDGE, "{'xid':'x','branch':'b','outcome':'failure','error':'e'}"},
@@ -134,12 +137,16 @@ static const struct {
     {COMMAND_WORKFLOW_END, "{'xid':'x','status':'FAILED','reason':'r','result':[1],'keep':true}"},
     {COMMAND_TXN_ACT, "{'xid':'x','act':'skip','by':'ann','reason':'r','branch':'b'}"},
     {COMMAND_TXN_ACT, "{'xid':'x','act':'settle','by':'ann','reason':'r','decision':'commit'}"},
+    {COMMAND_TXN_ACT, "{'xid':'x','act':'back','by':'ann','reason':'r',"
+                      "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'retry','by':'ann','reason':'r','status':'SUSPENDED','mode':'SAGA',"
                            "'businessType':'bt','after':'1.x','limit':10,'businessKey':'bk','order':'oldest',"
                            "'fromUs':1,'toUs':2,'errorText':'e','olderThanMs':3,'failing':true}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'retry','by':'ann','reason':'r','nextAfterMs':4}"},
     {COMMAND_TXN_ACT_MANY,
      "{'act':'settle','by':'ann','reason':'r','outcome':'IN_DOUBT','decision':'commit'}"},
+    {COMMAND_TXN_ACT_MANY, "{'act':'back','by':'ann','reason':'r',"
+                           "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
     {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','retentionMs':86400000,'auditRetentionMs':864000000}"},
     {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','presumeAbort':true}"},
     {COMMAND_CALL_LIMIT_PUT,

@@ -508,6 +508,44 @@ static void below_level_11_one_command_marks_everything(void **state)
     assert_int_equal(counted(h, "{}", "outcomes.IN_DOUBT"), DOUBT_PART_ROWS / 10 + 21);
 }
 
+#define BACK_ALL "{'act':'back','mode':'XA','order':'oldest'," WHO
+
+/* The leader has had time for some of them only. */
+static void a_bulk_action_passes_over_nothing_that_lacks_evidence(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[300];
+    name_cluster(h, 15, 1);
+    for (const char *xid = "abc"; *xid != 0; xid++)
+        assert_int_equal(run_on(h, COMMAND_TXN_BEGIN, (char[]){*xid, 0}, "'mode':'XA','timeoutMs':0"),
+                         ASSENT_OK);
+    restore(h);
+    ok(h, COMMAND_TXN_ACT_MANY, "{'act':'settle','decision':'continue','mode':'XA'," WHO "}");
+    assert_int_equal(run_on(h, COMMAND_TXN_ACT, "a", "'act':'back','evidence':[]," WHO), ASSENT_CONFLICT);
+    ok(h, COMMAND_TXN_ACT_MANY, BACK_ALL ",'evidence':[{'xid':'a','found':1},{'xid':'b','found':0}]}");
+    assert_int_equal(sm_uint(h, "acted"), 1);
+    assert_int_equal(sm_uint(h, "refused"), 1);
+    snprintf(args, sizeof args, BACK_ALL ",'after':'%s','evidence':[{'xid':'c','found':16}]}",
+             sm_text(h, "next"));
+    ok(h, COMMAND_TXN_ACT_MANY, args);
+    expect(h, "a", "ACTIVE", "");
+    expect(h, "b", "ROLLED_BACK", "");
+    expect(h, "c", "ROLLED_BACK", "UNVERIFIED");
+}
+
+static void a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 15, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'p'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'c','parent':'p'}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'c'}");
+    restore(h);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'c','act':'force'," WHO "}");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'p','act':'settle','decision':'commit'," WHO "}");
+    expect(h, "p", "COMMITTED", "HEURISTIC");
+}
+
 #define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
@@ -529,6 +567,8 @@ int main(void)
         TEST(below_level_11_an_outcome_stays_with_the_child),
         TEST(an_outcome_shows_on_the_parents_and_stays_until_it_is_reviewed),
         TEST(guard_rows_are_needed_as_far_back_as_the_oldest_transaction),
+        TEST(a_bulk_action_passes_over_nothing_that_lacks_evidence),
+        TEST(a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child),
         TEST_LEVEL(no_operator_rolls_a_workflow_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,195 @@
+/* Which evidence an operator's decision depends on, and what follows from it. */
+#include "statemachine/transactions/decision.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
+
+#define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
+
+static bool is_decided(const struct txn *t)
+{
+    return txn_stands(t) == TXN_COMMITTING || txn_stands(t) == TXN_ROLLING_BACK || txn_ended(t->status);
+}
+
+static bool awaits_sender(const struct txn *t)
+{
+    return t->outbox && !is_decided(t);
+}
+
+/* Skipping the query of a message commits it. */
+static enum decision_kind find_kind(const struct txn *t, const struct decision *d)
+{
+    if (d->kind == DECIDES_SKIP && awaits_sender(t) && bytes_equal(d->branch, bytes_of(SM_WHOLE)))
+        return DECIDES_COMMIT;
+    return d->kind;
+}
+
+/* Gives memory to free(). */
+static struct store_key *list_children(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                                       uint32_t *n)
+{
+    struct store_key *children = calloc(t->children + 1, sizeof *children);
+    assert(children != NULL);
+    *n = t->children > 0 ? nest_children(store, xid, children, t->children) : 0;
+    return children;
+}
+
+/* ---- what is needed ---- */
+
+/* No branch commits before the log has the decision, so an undecided transaction has something to show only
+ * if a restore may have lost that decision. */
+static bool needs_evidence(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                           const struct decision *d)
+{
+    const enum decision_kind kind = find_kind(t, d);
+    const bool has_databases = t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT;
+    struct branch_plan plan;
+    uint32_t ordinal;
+    if (kind == DECIDES_NOTHING)
+        return false;
+    if (kind == DECIDES_SKIP)
+        return branch_load(store, xid, d->branch, &ordinal, &plan) && database_has(&plan);
+    if (is_decided(t))
+        return kind == DECIDES_STOP && has_databases;
+    return t->outbox || (t->restored && (has_databases || t->children > 0));
+}
+
+static void list_nested(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                        sm_subject_cb cb, void *data)
+{
+    uint32_t n;
+    struct store_key *children = list_children(store, xid, t, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct sm_subject subject = {.xid = key_bytes(&children[i]), .nested = true, .restored = true};
+        struct txn child;
+        if (!txn_load(store, subject.xid, &child) || child.status == TXN_STOPPED)
+            continue;
+        if ((child.mode == TXN_MODE_XA || child.mode == TXN_MODE_AT) && !is_decided(&child))
+            cb(data, &subject);
+        list_nested(store, subject.xid, &child, cb, data);
+    }
+    free(children);
+}
+
+void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                            const struct decision *d, sm_subject_cb cb, void *data)
+{
+    if (!needs_evidence(store, xid, t, d))
+        return;
+    const bool one_branch = find_kind(t, d) == DECIDES_SKIP;
+    struct sm_subject subject = {.xid = xid, .restored = t->restored && !one_branch};
+    if (one_branch)
+        subject.branch = d->branch;
+    cb(data, &subject);
+    if (subject.restored && !is_decided(t))
+        list_nested(store, xid, t, cb, data);
+}
+
+static const struct codec_node *find_evidence(const struct decision *d, struct assent_bytes xid)
+{
+    for (uint32_t i = 0; i < codec_size(d->evidence); i++) {
+        const struct codec_node *entry = codec_at(d->evidence, i);
+        if (bytes_equal(codec_as_bytes(codec_at(entry, EVIDENCE_XID)), scoped_name(xid, NULL)))
+            return entry;
+    }
+    return NULL;
+}
+
+bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                             const struct decision *d)
+{
+    return codec_kind(d->evidence) == CODEC_LIST && needs_evidence(store, xid, t, d) &&
+           find_evidence(d, xid) == NULL;
+}
+
+/* ---- what follows ---- */
+
+static enum txn_outcome compare_skip(const struct txn *t, uint64_t found)
+{
+    const enum txn_status stands = txn_stands(t);
+    const uint64_t against = stands == TXN_ROLLING_BACK ? SM_FOUND_COMMITTED
+                             : stands == TXN_COMMITTING ? SM_FOUND_ROLLED_BACK
+                                                        : SM_FOUND_ROLLED_BACK | SM_FOUND_ABSENT;
+    const uint64_t unproven = stands == TXN_ROLLING_BACK ? SM_FOUND_PREPARED
+                              : stands == TXN_COMMITTING ? SM_FOUND_PREPARED | SM_FOUND_ABSENT
+                                                         : 0;
+    if ((found & against) != 0)
+        return TXN_OUTCOME_HEURISTIC;
+    return (found & (unproven | SM_FOUND_UNREADABLE)) != 0 ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_NONE;
+}
+
+/* One branch that has followed a decision proves it, whatever the unreadable ones show. */
+static enum txn_outcome compare_evidence(const struct txn *t, enum decision_kind kind, uint64_t found)
+{
+    const bool committed = (found & SM_FOUND_COMMITTED) != 0,
+               rolled_back = (found & SM_FOUND_ROLLED_BACK) != 0;
+    if (kind == DECIDES_SKIP)
+        return compare_skip(t, found);
+    if ((kind == DECIDES_COMMIT && rolled_back) || (kind == DECIDES_ROLLBACK && committed) ||
+        (kind == DECIDES_STOP && committed && (t->outbox || (found & SM_FOUND_PREPARED) != 0)))
+        return TXN_OUTCOME_HEURISTIC;
+    const bool proven = (kind == DECIDES_COMMIT && committed) || (kind == DECIDES_ROLLBACK && rolled_back);
+    return (found & SM_FOUND_UNREADABLE) != 0 && !proven ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_NONE;
+}
+
+static void raise_flag(struct decision_flag *flag, enum txn_outcome outcome, const char *why,
+                       struct assent_bytes detail)
+{
+    if (outcome <= flag->outcome)
+        return;
+    flag->outcome = outcome;
+    snprintf(flag->error, sizeof flag->error, "%s%.*s", why, (int)detail.size,
+             detail.size > 0 ? (const char *)detail.base : "");
+}
+
+/* IN_DOUBT has hidden the outcomes that rose from its children meanwhile. */
+static void inherit_outcomes(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                             struct decision_flag *flag)
+{
+    uint32_t n;
+    struct store_key *children = list_children(store, xid, t, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        struct txn child;
+        if (txn_load(store, key_bytes(&children[i]), &child) && child.outcome != TXN_OUTCOME_IN_DOUBT)
+            raise_flag(flag, child.outcome, "the outcome is that of the nested transaction ",
+                       scoped_name(key_bytes(&children[i]), NULL));
+    }
+    free(children);
+}
+
+int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
+                   struct decision_flag *flag)
+{
+    *flag = (struct decision_flag){.outcome = TXN_OUTCOME_NONE};
+    if (a->level < LEVEL_EVIDENCE)
+        return ASSENT_OK;
+    if (decision_lacks_evidence(a->txn, xid, t, d))
+        return refuse(a, ASSENT_CONFLICT,
+                      "the transaction has changed while its evidence was read: try again");
+    const struct codec_node *entry = needs_evidence(a->txn, xid, t, d) ? find_evidence(d, xid) : NULL;
+    const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
+    const enum txn_outcome outcome =
+        compare_evidence(t, find_kind(t, d), codec_as_uint(codec_at(entry, EVIDENCE_FOUND)));
+    flag->overridden = outcome == TXN_OUTCOME_HEURISTIC;
+    if (flag->overridden && !d->override) {
+        const struct assent_bytes shown = text_cut(detail, REFUSAL_DETAIL_BYTES_MAX);
+        return refuse(a, ASSENT_CONFLICT,
+                      "this contradicts the evidence: %.*s. An override would leave a heuristic outcome",
+                      (int)shown.size, shown.size > 0 ? (const char *)shown.base : "");
+    }
+    raise_flag(flag, outcome,
+               flag->overridden ? "an operator has overridden the evidence: "
+                                : "the evidence did not confirm an operator's action: ",
+               detail);
+    if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {
+        const bool voted = txn_stands(t) == TXN_PREPARING || txn_stands(t) == TXN_COMMITTING;
+        raise_flag(flag, voted ? TXN_OUTCOME_HEURISTIC : TXN_OUTCOME_UNVERIFIED,
+                   "an operator has stopped it inside the transaction ", scoped_name(t->parent, NULL));
+    }
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT)
+        inherit_outcomes(a->txn, xid, t, flag);
+    return ASSENT_OK;
+}

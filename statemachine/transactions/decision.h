@@ -1,0 +1,43 @@
+/* The one check of every action by which an operator decides or stops a transaction.  Private to
+ * statemachine/.
+ *
+ *     the evidence agrees, or there is none to be had    the action is performed
+ *     it contradicts the action                          refused; with an override performed, and HEURISTIC
+ *     a database that might contradict it is unreadable  performed, and UNVERIFIED
+ *
+ * Stopping a nested transaction needs no database: the transaction around it would end without it, so it is
+ * always flagged. */
+#ifndef STATEMACHINE_DECISION_H
+#define STATEMACHINE_DECISION_H
+
+#include "statemachine/evidence.h"
+#include "statemachine/transactions/txn.h"
+
+enum decision_kind { DECIDES_NOTHING, DECIDES_COMMIT, DECIDES_ROLLBACK, DECIDES_STOP, DECIDES_SKIP };
+
+/* Borrows from the command. */
+struct decision {
+    enum decision_kind kind;
+    struct assent_bytes branch; /* that is skipped */
+    bool override;
+    const struct codec_node *evidence; /* no list: the cluster has no databases */
+};
+
+/* What the transaction is to be flagged with once the action is performed. */
+struct decision_flag {
+    enum txn_outcome outcome; /* TXN_OUTCOME_NONE: nothing */
+    bool overridden;
+    char error[EVIDENCE_DETAIL_BYTES_MAX + ASSENT_XID_BYTES_MAX + 96];
+};
+
+/* Report the transaction and those nested in it, if the decision depends on their evidence. */
+void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                            const struct decision *d, sm_subject_cb cb, void *data);
+/* Does it depend on evidence that the leader has not read? */
+bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                             const struct decision *d);
+/* ASSENT_OK, or CONFLICT with the evidence.  Changes nothing. */
+int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
+                   struct decision_flag *flag);
+
+#endif /* STATEMACHINE_DECISION_H */

@@ -1,0 +1,160 @@
+"""An operator's settle, back, force and skip against the evidence of a real database.
+
+    python3 decisions.py BUILD"""
+import json
+import os
+import sys
+from typing import Any
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from databases import Postgres  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import until  # noqa: E402
+
+WHY = {"by": "ann", "reason": "a test"}
+NOBODY = "http://127.0.0.1:1/"
+COMMIT, ROLLBACK = ("settle", {"decision": "commit"}), ("settle", {"decision": "rollback"})
+BACK, FORCE, DELIVER = ("back", {}), ("force", {}), ("skip", {"branch": "00"})
+Action = tuple[str, dict[str, str]]
+
+# What has happened in the database, the action, and whether the two agree.
+RESTORED: list[tuple[str, Action, bool]] = [
+    ("half committed", COMMIT, True), ("half committed", ROLLBACK, False), ("half committed", FORCE, False),
+    ("half rolled back", ROLLBACK, True), ("half rolled back", COMMIT, False), ("half rolled back", FORCE, True),
+    ("prepared", COMMIT, True), ("prepared", ROLLBACK, True),
+    ("child half committed", ROLLBACK, False), ("child half rolled back", ROLLBACK, True),
+    ("sent", COMMIT, True), ("sent", ROLLBACK, False), ("sent", FORCE, False),
+    ("unsent", ROLLBACK, True), ("unsent", COMMIT, False),
+]
+LIVE: list[tuple[str, Action, bool]] = [
+    ("sent", BACK, False), ("sent", FORCE, False), ("sent", DELIVER, True),
+    ("unsent", BACK, True), ("unsent", DELIVER, False), ("prepared", BACK, True),
+]
+
+
+def act(cluster: Cluster, xid: str, action: Action, **more: Any) -> tuple[int, Any]:
+    status, text = cluster.send("POST", f"/api/v1/transaction/{xid}/{action[0]}", {**WHY, **action[1], **more}, "shop")
+    return status, json.loads(text)
+
+
+def show(cluster: Cluster, xid: str) -> Any:
+    return cluster.call("GET", f"/transaction/{xid}", None, "shop")
+
+
+def begin_transfer(cluster: Cluster, pg: Postgres, xid: str, **more: Any) -> str:
+    """Prepares two branches, and returns the prepared id of the first."""
+    begun = cluster.call("POST", "/transaction/begin", {"xid": xid, "mode": "XA", "timeoutMs": 0, **more, "branches": [
+        {"branch": name, "resource": "bank", "payload": {"guard": "assent_branch"}} for name in ("debit", "credit")]}, "shop")
+    for name, prepared in begun["preparedIds"].items():
+        pg.execute(f"begin; insert into assent_branch (xid, branch, state, token) values "
+                   f"('{xid}' || chr(31) || '{begun['incarnation']}', '{name}', 1, 0); prepare transaction '{prepared}'")
+    return str(begun["preparedIds"]["debit"])
+
+
+def stage(cluster: Cluster, pg: Postgres, xid: str, happened: str) -> None:
+    if happened in ("sent", "unsent"):
+        key = cluster.call("POST", "/transaction/message/prepare", {
+            "xid": xid, "resource": "bank", "timeoutMs": 3600000, "steps": [{"actionUrl": NOBODY}],
+            "databaseLocation": cluster.call("POST", "/resource/bank/outbox", {})["location"],
+            "databaseIdentity": pg.execute("select identity from assent_database")}, "shop")["guardKey"]
+        if happened == "sent":
+            pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
+        return
+    if happened.startswith("child"):
+        cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0}, "shop")
+        debit = begin_transfer(cluster, pg, f"{xid}-child", parent=xid)
+        cluster.call("POST", "/transaction/commit", {"xid": f"{xid}-child"}, "shop")
+    else:
+        debit = begin_transfer(cluster, pg, xid)
+    if happened != "prepared":
+        pg.execute(f"{'commit' if happened.endswith('committed') else 'rollback'} prepared '{debit}'")
+
+
+def check_rows(cluster: Cluster, prefix: str, rows: list[tuple[str, Action, bool]]) -> None:
+    for i, (happened, action, agrees) in enumerate(rows):
+        xid = f"{prefix}{i}"
+        before = show(cluster, xid)["status"]
+        status, response = act(cluster, xid, action)
+        if agrees:
+            assert status == 200 and "outcome" not in response["data"], (happened, action, response)
+            continue
+        assert status == 409 and " at bank is " in response["error"]["message"], (happened, action, response)
+        assert show(cluster, xid)["status"] == before
+        status, response = act(cluster, xid, action, override=True)
+        assert status == 200 and response["data"]["outcome"] == "HEURISTIC", (happened, action, response)
+        assert "against the evidence: a test" in json.dumps(show(cluster, xid)["timeline"])
+
+
+def a_stopped_child_flags_its_parent(cluster: Cluster) -> None:
+    cluster.call("POST", "/transaction/begin", {"xid": "parent"}, "shop")
+    cluster.call("POST", "/transaction/begin", {"xid": "voter", "parent": "parent"}, "shop")
+    cluster.call("POST", "/transaction/commit", {"xid": "voter"}, "shop")
+    assert act(cluster, "voter", FORCE)[0] == 200
+    assert cluster.call("POST", "/transaction/commit", {"xid": "parent"}, "shop")["outcome"] == "HEURISTIC"
+
+
+def a_skipped_branch_is_compared_with_its_database(cluster: Cluster, pg: Postgres) -> None:
+    for verb, outcome in ("commit", None), ("rollback", "HEURISTIC"), ("", "UNVERIFIED"):
+        xid = f"skipped-{verb}"
+        debit = begin_transfer(cluster, pg, xid)
+        cluster.call("POST", "/transaction/commit", {"xid": xid, "finishMs": 60000}, "shop")
+        assert act(cluster, xid, ("pause", {}))[0] == 200
+        if verb:
+            pg.execute(f"{verb} prepared '{debit}'")
+        if outcome == "HEURISTIC":
+            resumed = {"xid": xid, "move": "skip", "branch": "debit", **WHY}
+            assert cluster.send("POST", "/api/v1/transaction/resume", resumed, "shop")[0] == 409
+        response = act(cluster, xid, ("skip", {"branch": "debit"}), override=True)[1]
+        assert response["data"].get("outcome") == outcome, response
+
+
+def back_all(cluster: Cluster) -> tuple[int, int]:
+    """Returns how many transactions were acted on, and how many refused."""
+    acted = refused = 0
+    after: dict[str, str] = {}
+    for _ in range(10):
+        page = cluster.call("POST", "/transactions/back", {**WHY, "status": "ACTIVE", "olderThanMs": 1, **after}, "shop")
+        acted, refused = acted + page["acted"], refused + page["refused"]
+        if page["next"] is None:
+            return acted, refused
+        after = {"after": page["next"]}
+    raise AssertionError("the pages do not end")
+
+
+def a_bulk_action_checks_each_transaction(cluster: Cluster, pg: Postgres) -> None:
+    for i, happened in enumerate(("sent", "unsent", "sent", "unsent", "sent")):
+        stage(cluster, pg, f"bulk{i}", happened)
+    assert back_all(cluster) == (2, 3)
+    pg.execute("begin; lock table assent_branch; prepare transaction 'locked'")
+    acted, refused = back_all(cluster)
+    pg.execute("rollback prepared 'locked'")
+    assert (acted, refused) == (3, 0)
+    assert [show(cluster, f"bulk{i}")["outcome"] for i in range(5)] == ["UNVERIFIED", ""] * 2 + ["UNVERIFIED"]
+    assert "bank has not responded" in show(cluster, "bulk0")["lastError"]
+
+
+def main() -> None:
+    with Postgres() as pg:
+        with Cluster(sys.argv[1]) as cluster:
+            cluster.call("PUT", "/resource/bank", pg.resource)
+            cluster.call("POST", "/resource/bank/outbox", {})
+            until(lambda: cluster.call("GET", "/resource/bank/kind")["identity"], "the database is identified")
+            a_bulk_action_checks_each_transaction(cluster, pg)
+            for i, (happened, _, _) in enumerate(LIVE):
+                stage(cluster, pg, f"live{i}", happened)
+            check_rows(cluster, "live", LIVE)
+            a_stopped_child_flags_its_parent(cluster)
+            a_skipped_branch_is_compared_with_its_database(cluster, pg)
+            for i, (happened, _, _) in enumerate(RESTORED):
+                stage(cluster, pg, f"lost{i}", happened)
+            backup = str(pg.folder / "backup")
+            cluster.ctl("snapshot", "save", backup, check=True)
+        with Cluster(sys.argv[1], backup=backup) as cluster:
+            sent = next(f"lost{i}" for i, row in enumerate(RESTORED) if row[0] == "sent")
+            until(lambda: show(cluster, f"lost{len(RESTORED) - 1}")["outcome"] == "IN_DOUBT", "all are in doubt")
+            assert cluster.call("GET", f"/transaction/{sent}/evidence", None, "shop")["suggestion"] == "COMMIT"
+            check_rows(cluster, "lost", RESTORED)
+
+
+if __name__ == "__main__":
+    main()
