@@ -57,7 +57,8 @@ class Transfer:
 class Proxy(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         chain, source = self.server.chain, self.server.source
-        body, destination = self.read_body(), self.path.split("/")[1]
+        # The clients learn the cluster's identity from /livez.
+        body, destination = self.read_body(), "api" if self.path.startswith("/livez") else self.path.split("/")[1]
         headers = {name: value for name, value in self.headers.items()
                    if name.lower() not in ("connection", "upgrade", "http2-settings", "transfer-encoding")}
         transfer = chain.find_transfer(self.path, body) if self.command == "POST" else None
