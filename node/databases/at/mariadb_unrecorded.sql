@@ -129,7 +129,9 @@ search: begin
     declare verb, kind varchar(64) charset utf8mb4;
     declare s, t varchar(64) charset utf8mb4;
     declare depth, place, found int default 0;
+    declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
     declare named bool default true;
+    declare recorded bool;
     set group_concat_max_len = 16777216, direct = false, allowed = false;
     select group_concat(convert(routine_name using utf8mb4) separator ' ') into functions from information_schema.routines
         where routine_schema = database() and routine_type = 'FUNCTION' and routine_name not like 'assent\_at\_%';
@@ -183,6 +185,9 @@ search: begin
                     set target = if(body is null and named, '', target), more = concat_ws('\n;', more, body);
                     iterate each_name;
                 end if;
+                -- Reading a table's triggers takes long, and its locks prove that it has ours.
+                select exists (select 1 from assent_at_enrolled e straight_join assent_at_lock l force index (xid)
+                               on l.xid = x and l.tbl = e.id where e.tbl = t and s = database()) into recorded;
                 select max(table_type) into kind from information_schema.tables where table_schema = s and table_name = t;
                 if kind = 'VIEW' then
                     select max(convert(view_definition using utf8mb4)) into body from information_schema.views
@@ -193,14 +198,15 @@ search: begin
                     set allowed = allowed or named and verb in ('insert', 'replace');
                     iterate each_name;
                 end if;
-                select assent_at_is_unrecorded(s, t) into found;
+                select if(recorded, false, assent_at_is_unrecorded(s, t)) into found;
                 if found and only_inserts and verb in ('update', 'delete') then
                     iterate each_name;
                 elseif found then
                     set target = t, direct = depth = 0 and place = 1;
                     leave search;
                 end if;
-                select count(*) into found from assent_at_enrolled where tbl = t and s = database() and not assent_at_is_log(t);
+                select count(*) into found from assent_at_enrolled
+                    where tbl = t and s = database() and if(recorded, true, not assent_at_is_log(t));
                 set allowed = allowed or named and place = 1 and (not found or verb not in ('update', 'delete'));
                 if not found and kind is not null and verb in ('delete', 'replace') then -- its cascades are not counted
                     select if(count(*) > 0, '', target) into target from information_schema.referential_constraints r
