@@ -168,7 +168,9 @@ static void settle_transaction(struct money *m, const struct sut_node *node, con
     const char *suggestion = get_text(evidence.data, "suggestion"),
                *decision = complete ? choose_decision(m, name, suggestion) : NULL;
     if (decision != NULL) {
-        json_t *body = json_pack("{s:s,s:s,s:s}", "decision", decision, "by", "jepsen", "reason", "restored");
+        /* If the databases disagree with each other, every decision contradicts one of them. */
+        json_t *body = json_pack("{s:s,s:s,s:s,s:b}", "decision", decision, "by", "jepsen", "reason",
+                                 "restored", "override", strcasecmp(suggestion, decision) != 0);
         snprintf(path, sizeof path, "/api/v1/transaction/%s/settle", xid);
         http_ask_in(namespace, node->base, "POST", path, NULL, body, ASK_MS, false, &a);
         json_decref(body);
