@@ -54,8 +54,10 @@ static void set_failure(struct answer *a, enum exit_code code, const char *error
     (void)snprintf(a->message, sizeof a->message, "%s", message);
 }
 
-/* False: ask again, below /api/v1, because a proxy may pass nothing else. */
-static bool record_probe(struct probe *p, uint32_t index, CURLcode rc, struct answer *a)
+/* False: ask again, below /api/v1, because a proxy may pass nothing else, or respond to health checks
+ * itself. */
+static bool record_probe(const struct ctl *ctl, struct probe *p, uint32_t index, CURLcode rc,
+                         struct answer *a)
 {
     long status = 0;
     long sent = 0;
@@ -63,7 +65,7 @@ static bool record_probe(struct probe *p, uint32_t index, CURLcode rc, struct an
     curl_easy_getinfo(p->curl, CURLINFO_REQUEST_SIZE, &sent);
     const struct cluster_identity cluster = read_cluster(p->curl);
     const bool anonymous = cluster.identity[0] == '\0';
-    if (rc == CURLE_OK && anonymous && status != 200 && !p->asks_api)
+    if (rc == CURLE_OK && anonymous && (status != 200 || ctl->cluster_identity != NULL) && !p->asks_api)
         return false;
     if (rc == CURLE_OK && cluster_is_unknown(&cluster))
         set_failure(a, EXIT_UNREACHABLE, "NO_LEADER",
@@ -87,7 +89,7 @@ static void run_probes(const struct ctl *ctl, CURLM *multi, struct probe *probes
             uint32_t i = 0;
             while (i + 1 < ctl->endpoints_n && probes[i].curl != done->easy_handle)
                 i++;
-            if (record_probe(&probes[i], i, done->data.result, a)) {
+            if (record_probe(ctl, &probes[i], i, done->data.result, a)) {
                 open--;
                 continue;
             }

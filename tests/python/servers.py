@@ -122,7 +122,7 @@ class Cluster(nodes.Cluster):
 
 @contextlib.contextmanager
 def serve(respond):
-    """`respond` gets an assent.Request and returns status and body, or None to close the connection."""
+    """`respond` gets an assent.Request and returns status, body and optional headers, or None to close the connection."""
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
@@ -131,6 +131,8 @@ def serve(respond):
                 with contextlib.suppress(ConnectionError):
                     self.send_response(response[0])
                     self.send_header("Content-Length", str(len(response[1])))
+                    for name, value in dict(*response[2:]).items():
+                        self.send_header(name, value)
                     self.end_headers()
                     self.wfile.write(response[1])
 

@@ -1,6 +1,7 @@
 """Nodes, the library and assentctl with endpoints of other clusters, copies and emptied clusters."""
 import asyncio
 import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -244,4 +245,22 @@ def test_an_old_node_is_not_trusted_to_refuse(foreign):
         membership.apply_survey(None, {0: _cluster.NO_IDENTITY, 1: _cluster.Cluster(identify(foreign), identify(foreign))})
         assert membership.binding is None
         assert assent.Client(old).cluster_identity() is None
-    assert set(seen) == {"/livez"}
+    assert set(seen) == {"/livez", "/api/v1/whoami"}
+
+
+def test_a_proxy_that_responds_to_health_checks_is_no_other_cluster(own, caplog):
+    responses = itertools.count()
+
+    def forward(request):
+        if request.target == "/livez":
+            return 200, b"alive\n"
+        response = httpx.request(request.method, own.url + request.target, content=request.body, trust_env=False,
+                                 headers={name: value for name, value in request.headers.items() if name != "Host"},
+                                 timeout=PATIENCE_S)
+        headers = {name: value for name, value in response.headers.items() if name.startswith("assent-cluster")}
+        return None if next(responses) == 1 else (response.status_code, response.content, headers)
+
+    with servers.serve(forward) as proxy, assent.Client(proxy, timeout=PATIENCE_S) as client:
+        assert [client.lamport("proxied") for _ in range(3)] == [1, 2, 3]
+        assert run_ctl([proxy], "--cluster-identity", identify(own), "txn", "list").returncode == 0
+    assert count_warnings(caplog, "has replaced") == 0

@@ -123,6 +123,9 @@ class Membership:
         self._configured = configured
         self._warned: set[int] = set()
 
+    def get_wanted_identity(self) -> str:
+        return self._configured or (self.binding.cluster.identity if self.binding else "")
+
     def accept_upgrade(self, binding: Binding, cluster: Cluster, index: int) -> None:
         """A node of the client's cluster has reported an identity for the first time."""
         if self.binding is binding:
@@ -162,7 +165,7 @@ class Membership:
         raise Error("FOREIGN", self.describe_survey(found))
 
     def describe_survey(self, found: Mapping[int, Cluster]) -> str:
-        wanted = self._configured or (self.binding.cluster.identity if self.binding else "")
+        wanted = self.get_wanted_identity()
         problem = "the endpoints belong to different clusters"
         if wanted and all(cluster.identity != wanted for cluster in found.values()):
             problem = f"cluster {wanted} does not respond, and another cluster does"

@@ -293,8 +293,9 @@ class Transport:
         node = self._nodes[index]
         try:
             response = await self._send(node, "GET", "/livez", {}, None, limit)
-            if response.status_code != 200 and read_cluster(response.headers) == NO_IDENTITY:
-                # A proxy may pass only the API.
+            doubtful = response.status_code != 200 or self._membership.get_wanted_identity()
+            if doubtful and read_cluster(response.headers) == NO_IDENTITY:
+                # A proxy may pass only the API, or respond to health checks itself.
                 response = await self._send(node, "GET", "/api/v1/whoami", await self._encode({}), None, limit)
             cluster = read_cluster(response.headers)
             if cluster == NO_IDENTITY and response.status_code in (502, 503, 504):

@@ -34,6 +34,8 @@ class ClusterIdentityTest {
         volatile List<String> cluster;
         /** In place of its next response, the node becomes this cluster. */
         volatile List<String> successor;
+        /** As behind a proxy that responds to health checks itself. */
+        volatile boolean hidesHealth;
 
         Node(String... cluster) throws IOException {
             this.cluster = List.of(cluster);
@@ -44,14 +46,19 @@ class ClusterIdentityTest {
         private void serve(HttpExchange exchange) throws IOException {
             try (exchange) {
                 exchange.getRequestBody().readAllBytes();
+                String path = exchange.getRequestURI().getPath();
+                if (hidesHealth && path.equals("/livez")) {
+                    exchange.sendResponseHeaders(200, -1);
+                    return;
+                }
                 boolean refuses = false;
                 for (int i = 0; i < cluster.size(); i++) {
                     String name = i == 0 ? "Assent-Cluster" : "Assent-Cluster-Generation";
                     exchange.getResponseHeaders().add(name, cluster.get(i));
                     refuses |= !exchange.getRequestHeaders().getOrDefault(name, cluster).contains(cluster.get(i));
                 }
-                if (!refuses && exchange.getRequestURI().getPath().startsWith("/api/")) {
-                    ran.add(exchange.getRequestURI().getPath().substring("/api/v1".length()));
+                if (!refuses && path.startsWith("/api/") && !path.endsWith("/whoami")) {
+                    ran.add(path.substring("/api/v1".length()));
                     if (successor != null) {
                         cluster = successor;
                         successor = null;
@@ -89,6 +96,18 @@ class ClusterIdentityTest {
             assertTrue(foreign.ran.isEmpty() && old.ran.isEmpty());
         }
         assertThrows(IllegalArgumentException.class, () -> AssentClient.builder(World.NODES).clusterIdentity("production"));
+    }
+
+    @Test
+    void aProxyThatRespondsToHealthChecksIsNoOtherCluster() throws Exception {
+        try (Node node = new Node(A, A)) {
+            node.hidesHealth = true;
+            AssentClient client = AssentClient.builder(node.address).build();
+            Tcc open = client.beginTcc("open", Duration.ofMinutes(1));
+            node.successor = node.cluster; // a lost response
+            open.commit(Duration.ZERO);
+            assertEquals(A, AssentClient.builder(node.address).clusterIdentity(A).build().clusterIdentity());
+        }
     }
 
     @Test

@@ -115,7 +115,10 @@ final class Membership {
 
     private Cluster probe(int node, long limitMs) throws NotYet {
         Response response = get(node, "/livez", Map.of(), limitMs);
-        if (response.status() != 200 && !response.cluster().hasIdentity()) { // a proxy may pass only the API
+        Binding own = binding;
+        boolean wantsIdentity = configured != null || own != null && own.cluster.hasIdentity();
+        // A proxy may pass only the API, or respond to health checks itself.
+        if ((response.status() != 200 || wantsIdentity) && !response.cluster().hasIdentity()) {
             response = get(node, "/api/v1/whoami", readHeaders(), limitMs);
         }
         Cluster cluster = response.cluster().validate();
