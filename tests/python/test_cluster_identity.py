@@ -135,8 +135,11 @@ def test_endpoints_that_disagree_are_refused_unless_one_is_configured(own, forei
     assert (read_clock(own, "disagree"), read_clock(foreign, "disagree")) == (3, 0)
     assert "another cluster" in run_ctl([foreign], "clock", "tick", "disagree").stderr
     assert restart_from(own, tmp_path / "backup") == os.environ["ASSENT_CLUSTER_IDENTITY"]
-    with pytest.raises(ValueError, match="not a cluster identity"):
-        assent.Client(own.url, cluster_identity="production")
+    with pytest.raises(assent.Error, match="FOREIGN"), assent.Client(foreign.url) as client:
+        client.lamport("disagree")
+    for text in "production", "":
+        with pytest.raises(ValueError, match="not a cluster identity"):
+            assent.Client(own.url, cluster_identity=text)
 
 
 def test_an_endpoint_that_hangs_does_not_block_the_start(foreign, monkeypatch):

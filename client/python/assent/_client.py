@@ -76,15 +76,16 @@ class BaseClient:
         timeout    the seconds for which a request is retried
         trace      a function that adds `traceparent` to a dictionary, such as `opentelemetry.propagate.inject`
         cluster_identity
-                   the only cluster to use, as `assentctl status` shows it.  If `nodes` is omitted, the default is
-                   ASSENT_CLUSTER_IDENTITY.  Without one, the client learns it from the nodes.
+                   the only cluster to use, as `assentctl status` shows it.  The default is ASSENT_CLUSTER_IDENTITY.
+                   Without one, the client learns it from the nodes.
         """
         if nodes is None:
             nodes = os.environ.get("ASSENT_ENDPOINTS", "")
             namespace = os.environ.get("ASSENT_NAMESPACE") if namespace is None else namespace
             token = token or os.environ.get("ASSENT_TOKEN")
-            cluster_identity = cluster_identity or os.environ.get("ASSENT_CLUSTER_IDENTITY")
             tls = tls or os.environ.get("ASSENT_CA_FILE") or None
+        if cluster_identity is None:
+            cluster_identity = os.environ.get("ASSENT_CLUSTER_IDENTITY") or None
         if tls is not None and not isinstance(tls, ssl.SSLContext):
             if not os.path.isfile(tls):
                 raise FileNotFoundError(f"the CA file {os.fspath(tls)!r} does not exist")
@@ -97,7 +98,7 @@ class BaseClient:
             tls=tls,
             timeout=timeout,
             trace=trace,
-            cluster_identity=cluster_identity or None,
+            cluster_identity=cluster_identity,
         )
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
