@@ -10,6 +10,7 @@
 
 #include "common/descriptors.h"
 #include "node/replica/context.h"
+#include "statemachine/fault.h"
 
 /* A failed allocation counts as the cause for this long. */
 #define RECENT_S 5
@@ -91,10 +92,16 @@ static void handle_fatal_signal(int number, siginfo_t *info, void *context)
     const char *failure = number == SIGABRT && errno == ENOMEM ? "Cannot allocate memory" : "a fatal signal";
     const bool is_fault = info->si_code > 0;
     (void)context;
-    if ((is_fault || info->si_pid == getpid()) && exhaustion_explain(failure, reason, sizeof reason)) {
-        log_write(&watch.logger, LOG_ERROR, "broken", "reason=%s signal=%d", reason, number);
+    const bool is_own = is_fault || info->si_pid == getpid();
+    const char *cause = is_own && exhaustion_explain(failure, reason, sizeof reason) ? reason : NULL;
+    if (cause == NULL && is_fault)
+        cause = sm_explain_fault();
+    if (cause != NULL) {
+        log_write(&watch.logger, LOG_ERROR, "broken", "reason=%s signal=%d", cause, number);
         _exit(NODE_EXIT_BROKEN);
     }
+    if (is_own)
+        log_write(&watch.logger, LOG_ERROR, "crashed", "signal=%d", number);
     for (size_t i = 0; i < FATAL_SIGNALS_N; i++)
         sigaction(fatal_signals[i], &watch.previous[i], NULL);
     if (!is_fault) /* a fault repeats on return */

@@ -11,8 +11,9 @@
 
 #include "node/base/log.h"
 
-/* From now on, a fatal signal that follows from exhaustion is logged as `broken`, with that exit status.
- * Other ones take their usual course.  A further call replaces the logger.  Main thread. */
+/* From now on, a fatal signal that follows from exhaustion, or from a damaged live.mdb, is logged as
+ * `broken`, with that exit status.  Other ones take their usual course, after the event `crashed` if the
+ * process caused them itself.  A further call replaces the logger.  Main thread. */
 void exhaustion_watch(struct log logger);
 
 /* ANY THREAD, for the allocator. */

@@ -4,7 +4,9 @@
 #include <assert.h>
 
 #include "statemachine/disk_space.h"
+#include "statemachine/fault.h"
 #include "statemachine/sm_private.h"
+#include "statemachine/store/failure.h"
 
 bool sm_polls(const struct sm *sm)
 {
@@ -80,6 +82,11 @@ void sm_metrics(const struct sm *sm, struct sm_metrics *out)
 {
     *out = sm->metrics;
     out->store_bytes = store_bytes(sm->store);
+}
+
+const char *sm_explain_fault(void)
+{
+    return store_explain_fault();
 }
 
 void sm_start_threads(void)

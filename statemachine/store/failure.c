@@ -8,6 +8,7 @@
 
 static void (*broken_callback)(void *data, const char *sentence);
 static void *broken_data;
+_Thread_local volatile bool store_in_live_file;
 
 void store_on_broken(void (*callback)(void *data, const char *sentence), void *data)
 {
@@ -29,4 +30,9 @@ void store_fail(const char *what, const char *why)
     char sentence[448];
     snprintf(sentence, sizeof sentence, "the state store cannot go on: %s: %.300s", what, why);
     store_give_up(sentence);
+}
+
+const char *store_explain_fault(void)
+{
+    return store_in_live_file ? "live.mdb is damaged, and the next start loads it again" : NULL;
 }

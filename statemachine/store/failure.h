@@ -2,9 +2,14 @@
 #ifndef STATEMACHINE_STORE_FAILURE_H
 #define STATEMACHINE_STORE_FAILURE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 void store_fail(const char *what, const char *why) __attribute__((noreturn));
+
+/* This thread follows offsets in LMDB's file; see statemachine/fault.h. */
+extern _Thread_local volatile bool store_in_live_file;
+const char *store_explain_fault(void);
 
 /* Returns the result of an allocation, which must have succeeded. */
 static inline void *store_require_memory(void *memory)

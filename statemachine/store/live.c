@@ -85,6 +85,9 @@ static void check_status(int rc, const char *what)
         store_fail(what, mdb_strerror(rc));
 }
 
+#define CALL_LMDB(call, what)                                                                                \
+    (store_in_live_file = true, check_status(call, what), store_in_live_file = false)
+
 static MDB_val wrap_bytes(struct assent_bytes bytes)
 {
     return (MDB_val){.mv_size = bytes.size, .mv_data = (void *)(uintptr_t)bytes.base};
@@ -158,11 +161,14 @@ void live_close(struct live *live)
 void live_commit(struct live *live)
 {
     const size_t id = mdb_txn_id(live->txn);
-    check_status(mdb_txn_commit(live->txn), "commit");
+    CALL_LMDB(mdb_txn_commit(live->txn), "commit");
     for (int i = 0; i < STORE_TABLE_NR; i++)
         live->tables[i].cursor = NULL;
-    check_status(mdb_txn_begin(live->env, NULL, 0, &live->txn), "begin a write transaction");
+    CALL_LMDB(mdb_txn_begin(live->env, NULL, 0, &live->txn), "begin a write transaction");
     if (mdb_txn_id(live->txn) - id > 1) /* LMDB has chosen the older of its two meta pages */
+        fail_damaged();
+    if (live_measure_rows(live) >
+        2 * live_measure_file(live)) /* such a count of pages would fill the state */
         fail_damaged();
 }
 
@@ -171,7 +177,7 @@ uint64_t live_measure_rows(struct live *live)
     uint64_t bytes = 0;
     for (int i = 0; i < STORE_TABLE_NR; i++) {
         MDB_stat stat;
-        check_status(mdb_stat(live->txn, live->tables[i].dbi, &stat), "count");
+        CALL_LMDB(mdb_stat(live->txn, live->tables[i].dbi, &stat), "count");
         bytes += (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
     }
     return bytes;
@@ -249,7 +255,7 @@ static struct table *open_table(struct live *live, enum store_table number)
 {
     struct table *t = &live->tables[number];
     if (t->cursor == NULL)
-        check_status(mdb_cursor_open(live->txn, t->dbi, &t->cursor), "open a cursor");
+        CALL_LMDB(mdb_cursor_open(live->txn, t->dbi, &t->cursor), "open a cursor");
     return t;
 }
 
@@ -257,8 +263,9 @@ static struct table *open_table(struct live *live, enum store_table number)
 static void move_cursor(const struct live *live, const struct table *t, MDB_cursor_op op, struct row *row)
 {
     MDB_val key = wrap_bytes(row->key), data;
+    store_in_live_file = true;
     const int rc = mdb_cursor_get(t->cursor, &key, &data, op);
-    row->exists = rc != MDB_NOTFOUND;
+    store_in_live_file = row->exists = rc != MDB_NOTFOUND;
     if (!row->exists)
         return;
     check_status(rc, "read a row");
@@ -273,6 +280,7 @@ static void move_cursor(const struct live *live, const struct table *t, MDB_curs
     if (row->header.key_checksum != compute_key_checksum(row->key_hash, row->value.size) ||
         (memo != NULL && memo->version != compute_version(row)))
         fail_damaged();
+    store_in_live_file = false;
 }
 
 /* The cursor stands on `next`, or past the end.  Move it to the row before. */
@@ -346,7 +354,7 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
 static void write_row(struct live *live, const struct table *t, const struct row *row, unsigned flags)
 {
     MDB_val key = wrap_bytes(row->key), data = {.mv_size = sizeof row->header + row->value.size};
-    check_status(mdb_cursor_put(t->cursor, &key, &data, MDB_RESERVE | flags), "put");
+    CALL_LMDB(mdb_cursor_put(t->cursor, &key, &data, MDB_RESERVE | flags), "put");
     struct row_writer w = {data.mv_data, 0, data.mv_size};
     row_put(&w, &row->header, sizeof row->header);
     row_put(&w, row->value.base, row->value.size);
@@ -401,8 +409,8 @@ bool live_delete(struct live *live, enum store_table table, struct assent_bytes 
     read_previous(live, t, &row, &previous);
     write_link(live, t, previous, row.header.link);
     MDB_val k = wrap_bytes(key), v;
-    check_status(mdb_cursor_get(t->cursor, &k, &v, previous.exists ? MDB_NEXT : MDB_FIRST), "read a row");
-    check_status(mdb_cursor_del(t->cursor, 0), "delete");
+    CALL_LMDB(mdb_cursor_get(t->cursor, &k, &v, previous.exists ? MDB_NEXT : MDB_FIRST), "read a row");
+    CALL_LMDB(mdb_cursor_del(t->cursor, 0), "delete");
     row.exists = false;
     row.key = key;
     write_memo(live, &row);

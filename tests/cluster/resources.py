@@ -152,6 +152,18 @@ def test_another_fatal_signal_keeps_its_effect() -> None:
         assert node.wait() != EXIT_BROKEN and "out of memory" not in node.read_log()
 
 
+def test_a_fault_in_the_live_state_names_its_file() -> None:
+    with Cluster(BUILD) as cluster:
+        node = cluster.nodes[0]
+        cluster.call("POST", "/sequence/invoices", {})
+        cluster.ctl("snapshot", "save", cluster.folder / "backup", check=True)  # writes the file
+        os.truncate(node.data / "state/live.mdb", 8192)
+        assert node.request("GET", "/api/v1/sequence/invoices")[0] == 0
+        assert node.wait() == EXIT_BROKEN and "live.mdb is damaged" in node.read_log()
+        cluster.start()
+        assert cluster.call("POST", "/sequence/invoices", {})["first"] == 2
+
+
 def write_until_refused(cluster: Cluster) -> list[str]:
     """A compaction or a snapshot may free space again, so one refusal is not the end."""
     xids, refusals = [], 0
@@ -215,7 +227,8 @@ def test_full_followers_refuse_commands_and_catch_up() -> None:
 TESTS = {
     "descriptors": [test_idle_connections_leave_the_store_its_files, test_a_low_limit_on_files_is_refused,
                     test_exhausted_descriptors_are_named],
-    "memory": [test_exhausted_memory_is_named, test_another_fatal_signal_keeps_its_effect],
+    "memory": [test_exhausted_memory_is_named, test_another_fatal_signal_keeps_its_effect,
+               test_a_fault_in_the_live_state_names_its_file],
     "disk": [test_a_node_that_fills_its_disk_refuses_commands, test_full_followers_refuse_commands_and_catch_up],
 }
 

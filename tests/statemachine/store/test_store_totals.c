@@ -291,6 +291,19 @@ static void a_page_that_lost_its_last_row_is_noticed(void **state)
     expect_broken("does not match its checksum", read_sequence, "row-0002");
 }
 
+/* The main tree has the record of each table, whose name is one letter. */
+static void a_wrong_count_of_pages_is_noticed(void **state)
+{
+    const size_t leaf_pages_offset = 16;                  /* md_leaf_pages, on 64-bit machines */
+    const char node[] = {2, 0, 1, 0, 'A' + STORE_TOPICS}; /* flags, size of the key, key */
+    (void)state;
+    store_rows(STORE_SEQUENCES, 0, 1, "1");
+    const char *end = file + read_live_file();
+    for (const char *at = file; (at = memmem(at, (size_t)(end - at), node, sizeof node)) != NULL; at++)
+        flip(join_path("a/live.mdb"), (long)((size_t)(at - file) + sizeof node + leaf_pages_offset + 4), 0);
+    expect_broken("does not match its checksum", commit_a_change, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -300,6 +313,7 @@ int main(void)
         STORE_CASE(the_hash_of_the_content_never_changes),
         STORE_CASE(a_flipped_key_hides_no_row),
         STORE_CASE(an_earlier_version_of_a_page_is_never_read),
+        STORE_CASE(a_wrong_count_of_pages_is_noticed),
         STORE_CASE(an_earlier_meta_page_is_never_used),
         STORE_CASE(a_page_that_lost_its_last_row_is_noticed),
     };
