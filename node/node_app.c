@@ -19,6 +19,7 @@
 #include "node/leader/manager_call.h"
 #include "node/replica/comparison.h"
 #include "node/replica/node_time.h"
+#include "node/replica/rebuild.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
 #include "statemachine/archive.h"
@@ -37,6 +38,15 @@
 static void app_cluster(void *data, uint64_t cluster_id)
 {
     struct node *node = data;
+    const uint64_t owner = rebuild_claim_state(node->config->data, cluster_id, node->applied_index == 0);
+    if (owner != 0 && owner != cluster_id) {
+        log_write(
+            &node->logger, LOG_ERROR, "broken",
+            "reason=\"the folder state belongs to cluster %016llx, but the log to cluster %016llx: delete "
+            "that folder, and the next start rebuilds it\"",
+            (unsigned long long)owner, (unsigned long long)cluster_id);
+        _exit(NODE_EXIT_BROKEN);
+    }
     sm_set_cluster_tag(node->sm, cluster_id);
     node->tagged = true;
 }

@@ -86,3 +86,16 @@ int rebuild_finish(const char *data)
     close(dir);
     return error;
 }
+
+uint64_t rebuild_claim_state(const char *data, uint64_t cluster_id, bool empty)
+{
+    char path[PATH_MAX];
+    uint64_t owner = 0;
+    const int fd = open(join_path(path, data, "state", "cluster"), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return 0;
+    if (empty || pread(fd, &owner, sizeof owner, 0) != sizeof owner || owner == 0)
+        owner = pwrite(fd, &cluster_id, sizeof cluster_id, 0) == sizeof cluster_id ? cluster_id : 0;
+    close(fd);
+    return owner;
+}

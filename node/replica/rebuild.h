@@ -5,11 +5,12 @@
  * state/, each of which may be a file system of its own.  The file DATA/diverged requests the rebuild until
  * the new log exists, so a start that is interrupted can be repeated.
  *
- * These functions return 0 or an errno. */
+ * The first three functions return 0 or an errno. */
 #ifndef NODE_REPLICA_REBUILD_H
 #define NODE_REPLICA_REBUILD_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Request it for the next start, and remove the files that an earlier rebuild has kept. */
 int rebuild_request(const char *data);
@@ -17,5 +18,10 @@ int rebuild_request(const char *data);
 int rebuild_begin(const char *data, bool *requested);
 /* The new log exists. */
 int rebuild_finish(const char *data);
+
+/* A state that was copied from another cluster would be served until the first comparison, so the file
+ * state/cluster names its cluster.  Returns that id; 0: there is none.  An `empty` state, and one without the
+ * file, gets `cluster_id`. */
+uint64_t rebuild_claim_state(const char *data, uint64_t cluster_id, bool empty);
 
 #endif /* NODE_REPLICA_REBUILD_H */

@@ -3,7 +3,7 @@
 
     divergence.py BUILD
 
-A node diverges by getting the state of another cluster, as after a restore of the wrong volume."""
+A node diverges by getting the database of another cluster's state."""
 import json
 import os
 import shutil
@@ -93,6 +93,20 @@ def test_another_version():
         assert other.read_view()["digest"] != leader.read_view()["digest"] and other.read_metric("state_confirmed_index") == 0
 
 
+def test_state_folder_of_another_cluster():
+    with Cluster(BUILD) as cluster, Cluster(BUILD) as other:
+        node, = fill(cluster)
+        take_number(other)
+        node.stop()
+        other.nodes[0].stop()
+        shutil.rmtree(node.data / "state")
+        shutil.copytree(other.nodes[0].data / "state", node.data / "state")
+        assert "the folder state belongs to cluster" in node.run_refused()
+        shutil.rmtree(node.data / "state")
+        cluster.start()
+        assert take_number(cluster) == 11
+
+
 def main():
     with Cluster(BUILD) as source:
         source.call("POST", "/lamport/tick", {})
@@ -100,6 +114,7 @@ def main():
         test_follower_of_a_restored_cluster(source.folder / "backup")
     test_leader_without_and_with_a_majority()
     test_another_version()
+    test_state_folder_of_another_cluster()
 
 
 main()
