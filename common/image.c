@@ -91,7 +91,7 @@ static int read_header(struct image_reader *r, uint64_t offset)
     if (fstat(r->fd, &st) != 0)
         return image_fail(r, ASSENT_IO, strerror(errno));
     if (read_at(r, offset, head, sizeof head) < PLAIN_HEADER_BYTES || memcmp(head, magic, sizeof magic) != 0)
-        return image_fail(r, ASSENT_CORRUPT, "not an image of a state machine");
+        return image_fail(r, ASSENT_CORRUPT, "not a backup or a snapshot of assent");
     memcpy(words, head + sizeof magic, sizeof words);
     for (int i = 0; i < WORDS; i++)
         words[i] = be64toh(words[i]);

@@ -112,7 +112,7 @@ int backup_examine(const char *file, struct raftlog_snapshot *s, uint64_t *offse
     uint8_t cover[BACKUP_COVER_BYTES];
     uint64_t cluster_id;
     uint32_t crc;
-    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a pipe must not block */
     ssize_t got = fd < 0 ? -1 : pread(fd, cover, sizeof cover, 0);
     if (got < 0) {
         snprintf(err, err_size, "%.300s cannot be read: %s", file, strerror(errno));

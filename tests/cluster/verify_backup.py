@@ -73,6 +73,10 @@ def main():
         expect_refusal(other, str(other))
         expect_refusal(cluster.folder / "absent", "No such file")
         expect_refusal(cluster.folder, "Is a directory")
+        other.write_bytes(b"text\n" * 100)
+        expect_refusal(other, "not a backup")
+        os.mkfifo(cluster.folder / "pipe")
+        expect_refusal(cluster.folder / "pipe", "cannot be read")
         assert run("verify").returncode == run("verify", backup, backup).returncode == 64
 
         short = cluster.folder / snapshot.name

@@ -284,7 +284,7 @@ def cause_slow_disks():
 
 def cause_full_volume():
     """The repair and its check are those of docs/how-to/grow-volume.md."""
-    warning = "the disk has less free space than min-free-mb"
+    warning = "the disk has less free space than"
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(contextlib.closing(Cluster(BUILD)))
         node = cluster.nodes[0]

@@ -110,11 +110,13 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
                                         "the state is overfull: only deletions are accepted"};
     struct archive_health archive = {.enabled = false};
     (void)archive_read_health(node, &archive);
+    const bool below_minimum = s->free_bytes >> 20 < node->config->min_free_mb;
     const char *const warnings[] = {
         node_is_isolated(node) ? "this cluster is an isolated copy: it contacts no participant or database"
                                : NULL,
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
-        s->no_space ? "the disk has less free space than min-free-mb" : NULL,
+        s->no_space && below_minimum ? "the disk has less free space than min-free-mb" : NULL,
+        s->no_space && !below_minimum ? "the disk has less free space than the state's reserve" : NULL,
         s->snapshot_failures > 0 ? "snapshots fail: the log grows" : NULL,
         s->memory_full ? "the log is full: new entries are refused" : NULL,
         state[node->room.level],

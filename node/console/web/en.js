@@ -724,6 +724,7 @@ export const en = {
 
     "warning.disk.stalled": "the disk is stalled: a write of the log does not complete",
     "warning.disk.full": "the disk has less free space than min-free-mb",
+    "warning.disk.reserve": "the disk has less free space than the state's reserve",
     "warning.snapshots": "snapshots fail: the log grows",
     "warning.log.full": "the log is full: new entries are refused",
     "warning.state.filling": "the state is filling up",

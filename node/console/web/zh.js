@@ -707,6 +707,7 @@ export const zh = {
 
     "warning.disk.stalled": "磁盘停滞：日志写入无法完成",
     "warning.disk.full": "磁盘剩余空间低于 min-free-mb",
+    "warning.disk.reserve": "磁盘剩余空间低于状态存储所需的预留空间",
     "warning.snapshots": "快照失败：日志持续增长",
     "warning.log.full": "日志已满：拒绝新的条目",
     "warning.state.filling": "状态存储即将写满",
