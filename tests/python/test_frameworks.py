@@ -215,7 +215,7 @@ def test_django_transactions_around_and_inside_the_block(sqlite):
                     assert call.first == first
                     create("in a test")
                     layer.on_commit(lambda: 1 / 0)
-        assert len(hooks) == 1  # that of the repeated call is discarded
+        assert len(hooks) == 2
         Test._rollback_atomics(atomics)
         assert list_accounts(sqlite) == ["outer"]
 

@@ -25,12 +25,14 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, resolve
 from test_frameworks import serve_asgi, serve_wsgi
+from test_guard import UNSIGNED, make_request
 
 import assent
 import assent.fastapi
 import assent.httpx
 import assent.requests
 from assent import _lock_waits, _propagation
+from assent._scope import warn_once
 
 KEY = "k" * 32
 HEADER = "Assent-Transaction"
@@ -522,14 +524,41 @@ def test_a_second_request_may_wait_for_another_transaction(caller, service, clie
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
-def test_a_lock_wait_ends_at_the_deadline_and_does_not_stop_the_event_loop(caller, service):
+def test_a_lock_wait_ends_at_the_deadline(caller, service):
     with contextlib.closing(service.server.connect()) as holder:
         servers.execute(holder, f"update account set balance = 0 where id = '{caller.account}'")
-        with pytest.raises(assent.Error, match="stops the entire service"), caller.debit(timeout_ms=600_000):
-            caller.credit(path="/in-loop")
-        with pytest.raises(assent.Error), caller.debit(timeout_ms=1000):
-            assert caller.credit().status_code in (409, 500)  # the first: a busy machine has begun it too late
+        for path in "/credit", "/in-loop":
+            with pytest.raises(assent.Error), caller.debit(timeout_ms=1000):
+                assert caller.credit(path=path).status_code in (409, 500)  # the first: a busy machine has begun it too late
     caller.check_rollback()
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_synchronous_session_in_the_event_loop_waits_for_another_process(caller, service, caplog):
+    warn_once.cache_clear()
+    with contextlib.closing(service.server.connect()) as holder:
+        servers.execute(holder, f"update account set balance = 0 where id = '{caller.account}'")
+        (timer := threading.Timer(2.5, holder.rollback)).start()
+        try:
+            with caller.debit():
+                caller.credit(path="/in-loop")
+        finally:
+            timer.join()
+    assert caller.read_balances() == (75, 125) and "stops the entire service" in caplog.text
+
+
+@for_services("fastapi-psycopg")
+def test_only_a_try_may_commit_a_guard_of_its_own(caller, service, sqlite):
+    def reserve(op):
+        with contextlib.closing(sqlite.connect()) as connection, UNSIGNED.enter(connection, make_request(op, op)):
+            connection.execute("insert into account values (?, 0)", [op])
+
+    service.then = lambda _: reserve("action")
+    caller.check_refusal("would commit outside")
+    service.then = lambda _: reserve("try")
+    with caller.debit():
+        caller.credit()
+    assert sqlite.run("select id from account") == [("try",)]
 
 
 @for_services("fastapi-psycopg")

@@ -157,6 +157,17 @@ def raise_afterwards(error):
     return plan
 
 
+async def fail_after_work(participant, handle, open_block):
+    await respond_inside(200)(participant, handle, open_block)
+    raise assent.Refused("the mail server is down", 503)
+
+
+async def read_and_fail_after_work(participant, handle, open_block):
+    await respond_inside(200)(participant, handle, open_block)
+    await participant.read_elsewhere()
+    return 503, {}
+
+
 async def work_unconditionally(participant, handle, open_block):
     async with open_block() as call:
         await participant.add(handle, 25 if call.op == "action" else -25 if call.first else 1000)
@@ -205,6 +216,13 @@ def test_only_a_successful_response_commits(participant):
 
 
 @pytest.mark.parametrize("kind", KINDS)
+def test_an_error_after_the_block_is_repeated(participant):
+    for plan in (fail_after_work, read_and_fail_after_work)[:1 if participant.handle == "driver" else 2]:
+        participant.begin()
+        assert (participant.call(plan), participant.call(respond_inside(200)), participant.read_stored()) == (503, 200, 110)
+
+
+@pytest.mark.parametrize("kind", KINDS)
 def test_a_repeated_call_cannot_write(participant):
     for op, balance in ("action", 125), ("action", 125), ("compensate", 100), ("compensate", 100):
         assert participant.call(work_unconditionally, op) == 200
@@ -212,7 +230,18 @@ def test_a_repeated_call_cannot_write(participant):
     assert participant.handle != "alias" or participant.hooks == [125, 100]
     participant.begin()
     assert (participant.call(respond_inside(200)), participant.call(respond_inside(200))) == (200, 200)
-    assert participant.hooks == ([] if participant.handle == "driver" else [110])
+    assert participant.hooks == {"driver": [], "alias": [110], "session": [110, 110]}[participant.handle]
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
+def test_a_repeated_call_that_writes_nothing_runs_its_hooks(participant):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            DjangoAccount.objects.using("bank").count()
+            django.db.transaction.on_commit(participant.note_commit, "bank")
+        return 200, {}
+
+    assert (participant.call(plan), participant.call(plan), participant.hooks) == (200, 200, [100, 100])
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
@@ -223,15 +252,64 @@ def test_ongoing_commits_only_work_that_has_begun(participant):
         assert (participant.call(respond_inside(425)), participant.read_stored()) == (425, 110)
 
 
-@pytest.mark.parametrize("kind", ["django-alias-psycopg"])
-def test_an_error_that_is_caught_after_the_block_is_no_success(participant):
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
+@pytest.mark.parametrize("status, balance", [(200, 114), (409, 100)])
+def test_an_error_that_is_caught_after_the_block_undoes_only_its_statement(participant, status, balance):
+    async def plan(participant, handle, open_block):
+        def add_and_insert():
+            with django.db.transaction.atomic("bank", savepoint=False):
+                run(participant.add(handle, 1000))
+                accounts.create(id=participant.account, balance=0)
+
+        def insert_in_sql():
+            with django.db.connections["bank"].cursor() as cursor:
+                cursor.execute("insert into account values (%s, 0)", [participant.account])
+
+        accounts = DjangoAccount.objects.using("bank")
+        insert = functools.partial(accounts.create, id=participant.account, balance=0)
+        await respond_inside(200)(participant, handle, open_block)
+        for fail in insert, add_and_insert, insert_in_sql, insert:
+            await participant.add(handle, 1)
+            for _ in range(2):
+                with pytest.raises(django.db.IntegrityError):
+                    fail()
+        return status, {}
+
+    assert (participant.call(plan), participant.read_stored()) == (status, balance)
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql"])
+def test_another_alias_or_engine_of_the_database_sees_the_block(participant, monkeypatch):
     async def plan(participant, handle, open_block):
         response = await respond_inside(200)(participant, handle, open_block)
-        with contextlib.suppress(django.db.DataError), django.db.connections["bank"].cursor() as cursor:
-            cursor.execute("select 1 / 0")
+        if participant.handle == "alias":
+            monkeypatch.setitem(django.db.connections.settings, "second", django.db.connections.settings["bank"])
+            with contextlib.closing(django.db.connections["second"]):
+                with django.db.transaction.atomic("bank"):  # which a commit must not interrupt
+                    DjangoAccount.objects.using("second").count()
+                participant.seen = DjangoAccount.objects.using("second").get(id=participant.account).balance
+            del django.db.connections["second"]
+        else:
+            with orm.Session(engine := stacks.Connection(participant.driver, participant.server).create_engine()) as second:
+                participant.seen = second.get(Account, participant.account).balance
+            engine.dispose()
         return response
 
-    assert (participant.call(plan), participant.read_stored()) == (500, 100)
+    assert (participant.call(plan), participant.seen) == (200, 110)
+
+
+@pytest.mark.parametrize("kind", ["flask-session-sqlite3"])
+def test_objects_expire_at_the_end_of_the_block(participant):
+    @assent.flask.participant
+    def view(request):
+        with orm.Session(participant.engine) as session:
+            with participant.guard.enter(session, request):
+                account = session.get(Account, participant.account)
+                session.execute(sqlalchemy.text("update account set balance = 7"))
+            return {"balance": account.balance}
+
+    with flask.Flask(__name__).test_request_context(method="POST", headers=make_request("action", "x").headers):
+        assert view() == {"balance": 7}
 
 
 @pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)

@@ -3,17 +3,21 @@
 Each row compares what has stayed in the other database with what the library reports.
 """
 import contextlib
+import logging
 import secrets
 import sqlite3
 
 import pytest
 import sqlalchemy
 import stacks
+from django.core.cache.backends.db import DatabaseCache
 from django.db import connections, transaction
 from stacks import Stack, enter, resolve
 from test_guard import make_request
 
 import assent
+from assent._blocking import run
+from assent._scope import warn_once
 
 ROUTINES = {
     "postgresql": ["create or replace function credit(k text) returns int language sql as "
@@ -77,24 +81,27 @@ class Blocks:
         except (KeyError, assent.OutcomeUnknown, assent.Error) as error:
             state = await resolve(self.client.state(tx.xid))
             assert state.status == "ROLLED_BACK"
-            return "flagged" if state.outcome == "HEURISTIC" and isinstance(error, KeyError) else type(error).__name__
+            return ("flagged" if state.outcome else "own") if isinstance(error, KeyError) else type(error).__name__
 
     async def strict_transaction(self, work):
         return await self.transaction(work, strict=True)
 
-    async def guard(self, work, op="action", **options):
+    async def guard(self, work, op="action", failure=assent.Refused, **options):
         guard, xid = self.kind(key=None, **options), secrets.token_hex(8)
-        with pytest.raises((KeyError, assent.Error)) as raised:
+        with pytest.raises((failure, assent.Error)) as raised:
             async with enter(guard.enter(self.connection, make_request(op, xid, "5"))):
                 await work()
-                raise KeyError
+                raise failure("no")
         try:
             async with enter(guard.enter(self.connection, make_request("compensate", xid, "6"))) as call:
                 assert not call.first
         except assent.Error as error:
-            assert error.code == "CORRUPT" and raised.type is KeyError
+            assert error.code == "CORRUPT" and raised.type is failure
             return "flagged"
-        return raised.type.__name__
+        return "own" if raised.type is failure else raised.type.__name__
+
+    async def repeatable_guard(self, work):
+        return await self.guard(work, failure=KeyError)
 
     async def strict_guard(self, work):
         return await self.guard(work, strict=True)
@@ -105,7 +112,7 @@ class Blocks:
 
 # For an undeclared write: the report, and how much of it stays.
 EXPECTED = {"transaction": ("flagged", 1), "guard": ("flagged", 1), "strict_transaction": ("Error", 0),
-            "strict_guard": ("Error", 0), "empty_call": ("Error", 0)}
+            "strict_guard": ("Error", 0), "empty_call": ("Error", 0), "repeatable_guard": ("own", 1)}
 
 
 @pytest.fixture
@@ -148,8 +155,8 @@ def test_a_write_outside_the_block_is_flagged_or_refused(run_test, stack):
             for way in (way for way in WRITES if way not in LACKING[stack.server]):
                 await check(block, write, report, growth)
             way = "update"
-            await check(block, write_deliberately, "KeyError", 1)
-            await check(block, lambda: run_alone(layer, READ.format(account)), "KeyError", 0)
+            await check(block, write_deliberately, "own", 1)
+            await check(block, lambda: run_alone(layer, READ.format(account)), "own", 0)
             await write()  # the connection is writable again
 
     run_test(test)
@@ -165,11 +172,11 @@ def test_the_end_of_the_other_transaction_decides(run_test, stack):
                 await layer.end(then)
             return work
 
-        assert await blocks.guard(run_statements(UPDATE, then="rollback")) == "KeyError"
+        assert await blocks.guard(run_statements(UPDATE, then="rollback")) == "own"
         if stack.server != "sqlite":
-            assert await blocks.strict_guard(run_statements(READ + " for update", then="commit")) == "KeyError"
+            assert await blocks.strict_guard(run_statements(READ + " for update", then="commit")) == "own"
         await layer.execute(UPDATE.format(account))  # before the block
-        assert await blocks.strict_guard(run_statements(READ, then="commit")) == "KeyError"
+        assert await blocks.strict_guard(run_statements(READ, then="commit")) == "own"
         assert await blocks.guard(run_statements(UPDATE, "commit", then="rollback")) == "flagged"
         assert read_balance() == 2
         for sql in "create table t{} (n int)", "drop table t{}":  # MariaDB commits these by itself
@@ -208,13 +215,53 @@ def test_djangos_other_ways_to_write(run_test, stack):
     run_test(test)
 
 
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
+def test_a_log_or_cache_in_a_database_is_not_the_blocks_work(run_test, stack, monkeypatch):
+    async def test(layer, blocks, account, read_balance):
+        class Recorder(logging.Handler):
+            def emit(self, record):
+                run(layer.execute(UPDATE.format(account)))
+
+        async def log_and_cache():
+            logging.getLogger("assent").error("a call")
+            cache.set(account, read_balance())
+
+        cache, table = DatabaseCache(f"cache_{account}", {}), f"cache_{account}"
+        timestamp = "timestamptz" if stack.server == "postgresql" else "datetime"
+        await layer.execute(f"create table {table} (cache_key varchar(99) primary key, value text, expires {timestamp})")
+        with monkeypatch.context() as patch:
+            patch.setattr(logging.getLogger("assent"), "handlers", [Recorder()])
+            for method in "db_for_read", "db_for_write":
+                patch.setattr(f"django.db.router.{method}", lambda *_: "bank")
+            for count, block in enumerate(EXPECTED, 1):
+                assert (await getattr(blocks, block)(log_and_cache), cache.get(account)) == ("own", count)
+            warn_once.cache_clear()  # the library's own warning is also logged
+            assert await blocks.guard(lambda: layer.execute(UPDATE.format(account))) == "flagged"
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.server == "postgresql"], ids=str)
+def test_a_sequence_may_advance(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        await run_alone(layer, f"create sequence s{account}")
+        take = f"select nextval('s{account}')"
+        for block, (report, growth) in EXPECTED.items():
+            before = read_balance()
+            assert await getattr(blocks, block)(lambda: run_alone(layer, take)) == "own"
+            assert await getattr(blocks, block)(lambda: run_alone(layer, f"{take}, credit('{account}')")) == report
+            assert read_balance() - before == growth
+
+    run_test(test)
+
+
 def test_a_block_that_commits_only_warns(assent_client, sqlite, caplog):
     engine = sqlalchemy.create_engine(sqlite.url)
     for name in "a", "b":
         with assent_client.transaction() as tx, engine.begin() as connection:
             connection.exec_driver_sql(f"insert into account values ('{name}', 0)")
         assert (tx.state.status, tx.state.outcome) == ("COMMITTED", "")
-    with pytest.raises(assent.OutcomeUnknown, match="has committed outside"), assent_client.transaction() as tx:
+    with pytest.raises(assent.Error, match="has committed outside"), assent_client.transaction() as tx:
         with engine.begin() as connection:
             connection.exec_driver_sql("delete from account")
         assent_client.request("POST", "transaction/rollback", {"xid": tx.xid})
@@ -223,13 +270,13 @@ def test_a_block_that_commits_only_warns(assent_client, sqlite, caplog):
     engine.dispose()
 
 
-def test_without_the_clusters_flag_the_exception_reports_the_write(proxy, sqlite):
+def test_without_the_clusters_flag_a_note_reports_the_write(proxy, sqlite):
     """As with nodes before 0.4, which refuse the field."""
     refusals = [(400, b'{"success": false, "error": {"code": "INVALID", "message": "no field"}}')]
     proxy.faults["transaction/rollback"] = lambda forward: refusals.pop() if refusals else forward()
     engine = sqlalchemy.create_engine(sqlite.url)
     with assent.Client(proxy.url) as client:
-        with pytest.raises(assent.OutcomeUnknown, match="has committed outside"), client.transaction() as tx:
+        with pytest.raises(KeyError, match="has committed outside"), client.transaction() as tx:
             with engine.begin() as connection:
                 connection.exec_driver_sql("insert into account values ('a', 0)")
             raise KeyError

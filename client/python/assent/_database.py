@@ -45,6 +45,7 @@ REPORTING_PACKAGES = {
     "asyncpg",
     "django",
     "MySQLdb",
+    "pg8000",
     "psycopg",
     "psycopg2",
     "pymysql",

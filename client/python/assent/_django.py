@@ -9,9 +9,8 @@ from django.db import connections, transaction
 
 from ._blocking import is_blocking
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
-from ._django_hooks import Usage, blocks, create_server, stop_watching
+from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._errors import Error, wrap_hook_errors
-from ._handler import current_handler
 from ._local import Local
 from ._scope import outside
 
@@ -25,7 +24,7 @@ class DjangoLocal(Local):
         self._hooks: list[Any] = []
         self._earlier_hooks = len(wrapper.run_on_commit)
         self._usage = Usage()
-        self.source = wrapper
+        self.source = identify_database(wrapper)
         # As for atomic(durable=True), the transaction of a TestCase does not count.
         self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
 
@@ -64,11 +63,14 @@ class DjangoLocal(Local):
         return bool(self.handle.run_on_commit)
 
     async def hold(self) -> None:
-        """The rest of the view runs in the transaction, as with ATOMIC_REQUESTS."""
+        """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
         self._usage.has_statements = False
+        self._usage.held_depth = len(self.handle.savepoint_ids)
 
     async def resume(self) -> bool:
+        self._usage.recover(self.handle)
+        self._usage.held_depth = None
         await self.flush()
         return self._usage.has_statements
 
@@ -142,7 +144,6 @@ def open_django(handle: Any) -> Local:
 
 async def open_django_block(handle: Any) -> Local:
     wrapper = find_wrapper(handle)
-    if handler := current_handler.get():
-        await handler.commit_early(wrapper)
+    await commit_held_blocks(wrapper)
     stop_watching(wrapper)
     return open_django(handle)

@@ -10,10 +10,13 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import django
+from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
 
-from ._foreign import SERVERS, Server, Watch
+from ._blocking import run
+from ._foreign import SERVERS, Server, Watch, query
+from ._handler import current_handler
 from ._scope import find_watching_scope, members
 
 WATCH = "_assent_watch"
@@ -24,6 +27,34 @@ class Usage:
 
     has_statements = False
     has_rollback = False  # which Django has refused
+    held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
+    _has_undone_error = False
+
+    def is_autocommit_expected(self, wrapper: Any) -> bool:
+        """The application then expects an error to undo only its statement or its atomic()."""
+        return self.held_depth == len(wrapper.savepoint_ids)
+
+    def recover(self, wrapper: Any) -> None:
+        """Django marks the transaction for a rollback after the error has left the cursor."""
+        if self._has_undone_error:
+            wrapper.needs_rollback = self._has_undone_error = False
+
+    def run_alone(self, wrapper: Any, send: Callable[[], Any]) -> Any:
+        self.recover(wrapper)
+        is_postgresql = wrapper.vendor == "postgresql"  # the others undo only the statement
+        if is_postgresql:
+            try:
+                query(wrapper.connection, "savepoint assent_statement")
+            except wrapper.Database.Error:  # an atomic() has failed, and this statement rolls it back
+                return send()
+        try:
+            return send()
+        except DatabaseError:
+            with contextlib.suppress(wrapper.Database.Error):
+                if is_postgresql:
+                    query(wrapper.connection, "rollback to savepoint assent_statement")
+                self._has_undone_error = not wrapper.needs_rollback
+            raise
 
 
 # The connections that are part of a block.
@@ -32,6 +63,19 @@ blocks: weakref.WeakKeyDictionary[Any, Usage] = weakref.WeakKeyDictionary()
 
 def describe_alias(wrapper: Any) -> str:
     return repr(wrapper.alias)
+
+
+def identify_database(wrapper: Any) -> object:
+    return "django", *(str(wrapper.settings_dict[name]) for name in ("HOST", "PORT", "NAME"))
+
+
+async def commit_held_blocks(wrapper: Any) -> None:
+    """Another connection would not see the work of a guarded block that waits for the response."""
+    source, handler = identify_database(wrapper), current_handler.get()
+    if handler is not None and handler.is_holding(source) and handler.can_hold():
+        owners = (other for other in connections.all() if other in blocks and identify_database(other) == source)
+        if any(blocks[owner].is_autocommit_expected(owner) for owner in owners):  # not within a later atomic()
+            await handler.commit_early(source)
 
 
 def find_watch(wrapper: Any) -> Watch | None:
@@ -58,7 +102,11 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
         usage.has_statements = True
+        if usage.is_autocommit_expected(wrapper):
+            return usage.run_alone(wrapper, lambda: execute(cursor, *args, **options))
         return execute(cursor, *args, **options)
+    if current_handler.get():
+        run(commit_held_blocks(wrapper))
     scope, watch = find_watching_scope(wrapper.alias, lambda: describe_alias(wrapper)), find_watch(wrapper)
     if (scope is None and watch is None) or id(wrapper.connection) in members or wrapper.connection is None:
         return execute(cursor, *args, **options)
@@ -71,6 +119,15 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
         return (watch or create_watch(wrapper)).run_statement(
             scope, is_autocommit, next(iter(args), ""), cursor.cursor, lambda: execute(cursor, *args, **options)
         )
+
+
+def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
+    if current_handler.get():
+        wrapper = transaction.get_connection(atomic.using)
+        if (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
+            usage.recover(wrapper)
+            atomic.savepoint = True
+    original(atomic)
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -111,5 +168,6 @@ def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> N
 
 for method_name in "_execute", "_executemany", "callproc":
     replace_method(CursorWrapper, method_name, run_statement)
+replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)

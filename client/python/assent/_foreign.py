@@ -27,6 +27,8 @@ class Counts(NamedTuple):
 
 def read_error_code(error: BaseException) -> object:
     """The SQLSTATE of PostgreSQL, the number of MySQL, or the name of SQLite."""
+    if error.args and isinstance(error.args[0], dict):  # pg8000
+        return error.args[0].get("C")
     causes = (error, error.__cause__)  # Django wraps the driver's error
     codes = (getattr(cause, name, None) for cause in causes for name in ("pgcode", "sqlstate", "sqlite_errorname"))
     return error.args[0] if error.args and isinstance(error.args[0], int) else next(filter(None, codes), None)
@@ -76,10 +78,9 @@ class Server:
         """Whether the last statement has ended a transaction that may have written."""
         return False
 
-    @contextlib.contextmanager
-    def forbid_writes(self) -> Iterator[None]:
+    def forbid_writes(self) -> contextlib.AbstractContextManager[None]:
         """A context for one statement that commits by itself.  Its effect may last until `allow_writes()`."""
-        yield
+        return contextlib.nullcontext()
 
     def allow_writes(self) -> None:
         pass
@@ -119,9 +120,12 @@ class PostgreSql(Server):
     def may_have_committed(self, start: Counts) -> bool:
         return self.has_transaction() is False
 
+    def forbid_writes(self) -> contextlib.AbstractContextManager[None]:
+        return self.enclose("begin read only")  # a setting of the session would reach other clients of a pooler
+
     @contextlib.contextmanager
-    def forbid_writes(self) -> Iterator[None]:
-        self._query("begin read only")  # a setting of the session would reach other clients of a pooler
+    def enclose(self, begin: str) -> Iterator[None]:
+        self._query(begin)
         try:
             yield
         except BaseException as error:
@@ -247,8 +251,17 @@ class Watch:
             if read_error_code(error) not in self.server.REFUSALS:
                 raise
             self.server.note_refusal()
+            is_sequence = "nextval()" in str(error)
         else:
             if not self.server.REFUSALS and has_changed_rows(cursor):
+                scope.record_write(self.name)
+            return result
+        if is_sequence and isinstance(self.server, PostgreSql):  # no rollback undoes that, so it is not a write
+            with self.server.enclose("begin"):
+                result = send()
+                if has_written := self.server.count().writes:
+                    scope.check_write(self.name)
+            if has_written:
                 scope.record_write(self.name)
             return result
         scope.check_write(self.name)
@@ -261,6 +274,7 @@ class Watch:
         if self._scope is not None and self._start is not None and counts.writes > self._start.writes:
             self._has_written = not self._commits_alone
             if self._commits_alone or counts.commits > self._start.commits:
+                self._start = counts  # first, because a handler of the log may use this connection
                 self._scope.record_write(self.name)
 
     def note_end_of_block(self) -> None:

@@ -11,9 +11,9 @@ from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
-from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler
+from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, classify_exception, current_handler
 from ._local import Local, open_local
-from ._rows import FIRST_STATES, Rows
+from ._rows import FIRST_STATES, TRIED, Rows
 from ._scope import Block, current, get_transaction, log, warn_once
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -90,7 +90,8 @@ class GuardedBlock:
     """One local transaction with the rows of a call and the application's work.
 
     If the application commits inside the block, the rows say that the work is unfinished until the block returns.
-    If the block fails although work may have been committed, they are written again as unfinished.
+    If the block fails although work may have been committed, they are written again as unfinished.  A write through
+    another connection may be deliberate, so it has this effect only if the call is refused or the block is strict.
     """
 
     def __init__(self, local: Local, table: str, call: Call, *, flags_outside_writes: bool = True) -> None:
@@ -103,7 +104,8 @@ class GuardedBlock:
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
         self._is_committed = False
-        self._has_written = False  # known only if the operation is in `ongoing`
+        self._is_refused = False
+        self._has_written = False  # of a first call: known only if the operation is in `ongoing`
 
     @contextlib.asynccontextmanager
     async def run(
@@ -124,23 +126,26 @@ class GuardedBlock:
             self._stack.enter_context(scope.delay_response())
             if verdict == "RUN":
                 self._scope = scope
-                if is_joined and outer is not None and outer.tx is not None and outer.tx._mode != "TCC":
+                is_try = self._call.op == "try"  # which its cancel undoes
+                if is_joined and not is_try and outer is not None and outer.tx is not None and outer.tx._mode != "TCC":
                     outer.check_write("the connection of a guard or message")
                 if handler is not None and local.source is not None and self._call.op in ongoing:
                     earlier_writes = await local.count_writes()
             elif verdict not in REFUSALS:
-                local.runs_hooks = False
+                earlier_writes = await local.count_writes()
                 await local.database.begin_discarding()
             try:
                 with scope:
                     yield verdict
                     await local.flush()
-            except BaseException:
+            except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
+                self._is_refused = classify_exception(error) == "FAILURE"
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
+            local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             await self._finish(verdict)
             if handler is not None and verdict == "RUN":
                 await self._await_response(handler)
@@ -166,12 +171,13 @@ class GuardedBlock:
             return
         if outside_write := self._flags_outside_writes and self._scope.outside_write:
             log.error("branch %r of %r has failed, but %s", self._call.branch, self._call.xid, outside_write)
-        if outside_write or self._may_have_escaped:
+        is_final = self._is_refused and FIRST_STATES[self._call.op] == TRIED  # other calls are repeated
+        if self._may_have_escaped or (outside_write and (is_final or self._scope.is_strict)):
             with shield():
                 await enter_alone(self._local.handle, self._table, self._call)
 
     async def _await_response(self, handler: Handler) -> None:
-        if handler.result == "FAILURE":  # the block was that of a dependency
+        if handler.result in ("FAILURE", "ERROR"):  # the block was that of a dependency
             await self._end(self._stack, handler, handler.result)
         elif self._local.source is not None and handler.can_hold():
             await self._local.hold()
@@ -179,30 +185,33 @@ class GuardedBlock:
             handler.hold(HeldBlock(self._local.source, is_blocking.get(), end))
         else:
             await self._stack.aclose()
-            handler.expect_success(self._report_contradiction)
+            handler.expect_success(functools.partial(self._report_contradiction, handler, has_continued=False))
 
     async def _end(
         self, stack: contextlib.AsyncExitStack[bool | None], handler: Handler, result: Result | None
     ) -> None:
         if result == "ONGOING":  # it may also mean that nothing was done.  Without a count, the call is repeated
             ongoing.add(self._call.op)
+        self._is_refused = result == "FAILURE"
         with contextlib.suppress(UnsuccessfulResponse):
             async with stack:
-                if result == "FAILURE" or (result == "ONGOING" and not self._has_written):
+                if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
                     raise UnsuccessfulResponse
                 if await self._local.resume() and not await finish_rows(self._local, self._rows):
                     raise Error("CONFLICT", ENDED)
         if result is None:
-            handler.expect_success(self._report_contradiction)
+            handler.expect_success(functools.partial(self._report_contradiction, handler, has_continued=True))
 
-    def _report_contradiction(self) -> None:
+    def _report_contradiction(self, handler: Handler, has_continued: bool) -> None:
+        """An error that arose after the block may ask for a repetition of only the rest of the handler."""
         log.error(
             "branch %r of %r has committed its guard row, and then responded with an error: to refuse a call on this "
             "connection, raise assent.Refused inside the block",
             self._call.branch,
             self._call.xid,
         )
-        if len(contradicted) < CONTRADICTED_MAX:
+        may_be_from_block = handler.has_returned and not has_continued
+        if (handler.result == "FAILURE" or may_be_from_block) and len(contradicted) < CONTRADICTED_MAX:
             contradicted[self._table, make_scoped_key(self._call), self._call.branch] = None
 
 

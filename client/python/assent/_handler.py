@@ -20,7 +20,7 @@ from typing import Any, Literal, NamedTuple
 from ._blocking import is_blocking, run
 from ._errors import Refused
 
-Result = Literal["SUCCESS", "ONGOING", "FAILURE"]
+Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
 Describe = Callable[[Any], tuple[int, object]]
 
@@ -41,7 +41,9 @@ def classify_response(status: int, body: object) -> Result:
     words = [word for word in values if isinstance(word, str)]
     if status == 425 or "ONGOING" in words:
         return "ONGOING"
-    return "SUCCESS" if 200 <= status < 300 and "FAILURE" not in words else "FAILURE"
+    if status == 409 or "FAILURE" in words:
+        return "FAILURE"
+    return "SUCCESS" if 200 <= status < 300 else "ERROR"
 
 
 def classify_exception(error: BaseException) -> Result | None:
@@ -61,7 +63,7 @@ def identify_caller() -> object:
 
 
 class HeldBlock(NamedTuple):
-    source: object  # Django's connection, or SQLAlchemy's pool
+    source: object  # see `Local.source`
     is_blocking: bool
     end: Callable[[Result | None], Coroutine[Any, Any, None]]  # None: commit before the response is known
 
@@ -71,6 +73,7 @@ class Handler:
 
     def __init__(self, describe: Describe) -> None:
         self.result: Result | None = None  # once the handler has ended
+        self.has_returned = False
         self._describe = describe
         self._caller: object = None  # the thread or task in which the handler is running
         self._is_async = False
@@ -85,14 +88,14 @@ class Handler:
         self._held.append(block)
 
     def is_holding(self, source: object) -> bool:
-        return any(block.source is source for block in self._held)
+        return any(block.source == source for block in self._held)
 
     def expect_success(self, report: Callable[[], None]) -> None:
         """Work has been committed.  Call `report` if the response denies that."""
         self._reports.append(report)
 
     async def commit_early(self, source: object) -> None:
-        for block in [block for block in self._held if block.source is source]:
+        for block in [block for block in self._held if block.source == source]:
             self._held.remove(block)
             await block.end(None)
 
@@ -108,8 +111,8 @@ class Handler:
 
     async def _conclude(self, result: Result | None) -> None:
         """`result` is None after an unexpected exception.  The call is then repeated, so a commit does no harm."""
-        self.result = result or "FAILURE"
-        for report in self._reports if result == "FAILURE" else ():
+        self.result = result or "ERROR"
+        for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
         while self._held:
             block = self._held.pop(0)
@@ -134,6 +137,7 @@ class Handler:
             except BaseException as error:
                 run(self._conclude(classify_exception(error)))
                 raise
+            self.has_returned = True
             run(self._conclude(result))
         return response
 
@@ -145,6 +149,7 @@ class Handler:
             except BaseException as error:
                 await self._conclude(classify_exception(error))
                 raise
+            self.has_returned = True
             await self._conclude(result)
         return response
 

@@ -15,7 +15,7 @@ from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import resolve, shield
-from ._foreign import query, read_error_code
+from ._foreign import read_error_code
 from ._joined import Stack
 from ._scope import background, get_transaction, warn_once
 from ._sqlalchemy import call, sessions
@@ -25,13 +25,9 @@ from ._transaction import BaseTransaction
 
 LOCK_TIMEOUTS = ("55P03", 1205)
 # The holder of the lock may be a request that needs the same event loop in order to respond.
-LIMIT_WAIT_IN_LOOP = {
-    "postgresql": "set local lock_timeout = '1s'",
-    "mysql": "set innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
-}
 BLOCKED_LOOP = (
-    "a synchronous session has waited for a lock in an async handler, which stops the entire service: declare the "
-    "handler with def, or use an AsyncSession"
+    "a synchronous session that waits for a lock in an async handler stops the entire service, at worst until the "
+    "transaction's timeout: declare the handler with def, or use an AsyncSession"
 )
 LEFT_OPEN = (
     "a session has uncommitted changes at the end of a joined request: commit or close it in the handler, or add "
@@ -74,7 +70,8 @@ class Binding:
                     raise self.tx._fail(OVERLAP)
                 used[connection] = create_server(connection).count().writes
             if not connection.dialect.is_async and is_in_event_loop():
-                self._limit_waits()
+                self.blocks_loop = True
+                warn_once(BLOCKED_LOOP)
             mode = session.join_transaction_mode
             session.join_transaction_mode = "create_savepoint" if has_savepoint else "rollback_only"
             try:
@@ -83,13 +80,6 @@ class Binding:
                 session.join_transaction_mode = mode
 
         intercept_connect(transaction, connect_joined)
-
-    def _limit_waits(self) -> None:
-        if not self.blocks_loop:
-            self.blocks_loop = True
-            for connection in self.connections.values():
-                kind = "postgresql" if connection.dialect.name == "postgresql" else "mysql"
-                query(connection.connection, LIMIT_WAIT_IN_LOOP[kind])
 
     def _has_uncommitted_changes(self, session: Session, used: Mapping[Connection, int]) -> bool:
         if not session.in_transaction() or not session.is_active:
@@ -136,7 +126,6 @@ def explain_lock_timeout(context: ExceptionContext) -> None:
     """The application may handle the error.  It only explains an unsuccessful response."""
     binding = find_binding()
     if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
-        warn_once(BLOCKED_LOOP)
         binding.tx._scope.explain(BLOCKED_LOOP)
 
 

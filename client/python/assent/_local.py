@@ -24,7 +24,7 @@ class Local:
         self.database = database
         self.runs_hooks = True
         self._is_enlisted = False
-        self.source: object = None  # if the connection can be kept after the block: what the application gets it from
+        self.source: object = None  # if the connection can be kept after the block: its kind and database
         self.is_working = False  # the application's part of a branch has begun
 
     async def check_idle(self) -> None:
@@ -65,8 +65,8 @@ class Local:
         return False
 
     async def count_writes(self) -> int:
-        """A number that grows when the transaction writes.  It needs a `source`."""
-        raise NotImplementedError
+        """A number that grows when the transaction writes.  It is constant without a framework."""
+        return 0
 
     async def run_aside(self, function: Callable[[Any], None]) -> None:
         """Call `function` with a new DB-API connection to the same database.  It needs a framework."""

@@ -1,7 +1,7 @@
 """The block in which a thread or task is working.  Django's aliases and SQLAlchemy's engines consult it (`_foreign`).
 
     block                                  a write through a connection that is not part of it
-    transaction(), a guarded call          commits; if the block then fails, its outcome is flagged
+    transaction(), a guarded call          commits; if the block is then undone, its outcome is flagged
     the same with strict=True,
     a repeated call, a joined request      is refused
     outside(), an ordinary request         is not watched
@@ -17,6 +17,7 @@ import importlib
 import logging
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from ._transaction import BaseTransaction
 
 REMEDY = "or declare a deliberate write with assent.outside()"
+# The application does not expect a rollback to undo what these modules write, and may not know that they do.
+INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
 
 log = logging.getLogger("assent")
 
@@ -183,10 +186,11 @@ background = Background()
 
 def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:
     """For a connection of the alias or pool `source` that is not part of a block."""
-    scope = current.get()
-    if scope is None:
-        return background if background.is_watching_source(source, name) else None
-    return scope if scope.is_watching() else None
+    scope = current.get() or background
+    if not (background.is_watching_source(source, name) if scope is background else scope.is_watching()):
+        return None
+    modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
+    return scope if scope.is_joined or INCIDENTAL_MODULES.isdisjoint(modules) else None
 
 
 def get_transaction() -> "BaseTransaction | None":

@@ -17,7 +17,7 @@ from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
-from ._sqlalchemy_hooks import create_server
+from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
 
 T = TypeVar("T")
@@ -172,7 +172,7 @@ class SessionLocal(ConnectionLocal):
         self._is_rolled_back = False
         self._is_held = False
         if owns_connection and self.database.is_async != is_blocking.get():
-            self.source = connection.engine.pool
+            self.source = identify_database(connection.engine)
 
     def check_commit(self) -> None:
         if not self._is_flushing and not self._session.in_nested_transaction():
@@ -227,9 +227,9 @@ class SessionLocal(ConnectionLocal):
         return has_after_commit(self._session)
 
     async def hold(self) -> None:
-        """The session's own transaction ends, so the application may close it.  Its objects expire at the real end."""
+        """The session's own transaction ends, so the application may close it."""
         session, expires = self._session, self._session.expire_on_commit
-        session.expire_on_commit = False
+        session.expire_on_commit = expires and not self.has_hooks()  # they run later, and may read the objects
         try:
             await self._call(session.commit)
         finally:
@@ -299,7 +299,7 @@ async def open_sqlalchemy(handle: Any) -> Local:
     if bind.dialect.is_async and is_blocking.get():
         raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
     if handler := current_handler.get():
-        await handler.commit_early(bind.engine.pool)
+        await handler.commit_early(identify_database(bind.engine))
     if target.in_transaction() or (isinstance(bind, Connection) and bind.in_transaction()):
         raise ValueError(HAS_TRANSACTION)
     if isinstance(target, Connection):  # one that was invalidated reconnects here

@@ -22,6 +22,11 @@ def describe_engine(engine: Engine) -> str:
     return f"the engine of {url.database!r}" + (f" at {url.host}" if url.host else "")
 
 
+def identify_database(engine: Engine) -> object:
+    url = engine.url
+    return "sqlalchemy", engine.dialect.is_async, url.host, url.port, url.database
+
+
 def is_autocommit(connection: Connection) -> bool:
     """By the engine's isolation level, or by an option of the driver."""
     adapter: Any = connection.connection.dbapi_connection
@@ -49,8 +54,8 @@ def find_watch(connection: Connection) -> Watch | None:
 
 def commit_held_blocks(bind: Engine | Connection) -> None:
     """Another connection would not see the work of a guarded block that waits for the response."""
-    if (handler := current_handler.get()) and handler.is_holding(pool := bind.engine.pool):
-        (util.await_only if bind.dialect.is_async else run)(handler.commit_early(pool))
+    if (handler := current_handler.get()) and handler.is_holding(source := identify_database(bind.engine)):
+        (util.await_only if bind.dialect.is_async else run)(handler.commit_early(source))
 
 
 def connect_after_commit(connect: Connect, bind: Any, options: Any) -> Connection:

@@ -293,10 +293,10 @@ class BaseTransaction:
         state = state or await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=name)
         self.state = state or self.state
         if doubt and not self._escape and isinstance(cause, Exception):
-            # The write may be deliberate, so the application gets its own exception.  An Error would deny any effect.
-            if isinstance(cause, Error) or not self.state.outcome:
+            if self._scope.is_strict and (isinstance(cause, Error) or not self.state.outcome):
                 raise self._record_escape(doubt) from cause
-            cause.add_note(f"transaction {self.xid} has the outcome {self.state.outcome}: {doubt}")
+            # The write may be deliberate, so the application gets the exception that it expects.
+            cause.add_note(f"transaction {self.xid} is rolled back, but {doubt}")
 
     async def _release(self) -> None:
         self._is_open = False
