@@ -31,10 +31,13 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.dao.DataAccessException;
@@ -228,6 +231,24 @@ class ScopeTest {
         });
     }
 
+    @ParameterizedTest
+    @CsvSource({"false, false, 0", "false, true, 1", "true, false, 1"})
+    void anEarlierChangeIsWrittenIfStrictOrIfJpaIsUsed(boolean strict, boolean usesJpa, long expected) {
+        try (ConfigurableApplicationContext context = describe().properties("assent.strict=" + strict).run()) {
+            DataSource pool = context.getBean("bank-a", DataSource.class);
+            Stack stack = new Stack("JTA", POSTGRESQL, pool, context.getBean(PlatformTransactionManager.class),
+                    Transfers.createUnit(factory -> factory.setJtaDataSource(pool), Map.of()));
+            int shown = World.openAccount(POSTGRESQL);
+            int other = World.openAccount(POSTGRESQL);
+            inView(stack, true, () -> {
+                stack.load(shown).balance += 1;
+                run(stack.manager, false, () -> stack.credit(usesJpa ? Way.JPA : Way.JDBC_TEMPLATE, null, other));
+            });
+            stack.unit.close();
+            assertEquals(List.of(expected, 1L), List.of(World.balance(POSTGRESQL, shown), World.balance(POSTGRESQL, other)));
+        }
+    }
+
     @TestFactory
     Stream<DynamicTest> aJoinedRequestWritesWhatItWouldWriteAlone() {
         return listJtaStacks().flatMap(stack -> Stream.of(true, false).flatMap(view -> HANDLERS.stream()
@@ -303,7 +324,9 @@ class ScopeTest {
     void aRouterCannotSendAStatementToItsFirstTarget(boolean lazy) throws Exception {
         int account = World.openAccount(POSTGRESQL, MARIADB);
         AtomicReference<String> key = new AtomicReference<>("bank-a");
-        DataSource router = lazy ? new LazyConnectionDataSourceProxy(createRouter(starter, key)) : createRouter(starter, key);
+        LazyConnectionDataSourceProxy proxy = new LazyConnectionDataSourceProxy(createRouter(starter, key));
+        proxy.setDefaultAutoCommit(false); // Spring 6.0 would otherwise try to switch auto-commit on in a branch
+        DataSource router = lazy ? proxy : proxy.getTargetDataSource();
         assertThrows(UnexpectedRollbackException.class, () -> run(manager, false, () -> {
             World.add(router, account, -5);
             key.set("bank-b");
@@ -317,6 +340,25 @@ class ScopeTest {
             World.add(starter.getBean("bank-b", DataSource.class), account, 2);
         });
         assertEquals(List.of(-5L, 5L), World.balances(account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, select balance from account, 1", "true, select balance from account, 0",
+        "false, update account set balance = 7, 0"})
+    void aQueryMayStayAtTheFirstTarget(boolean strict, String sql, long expected) throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        AtomicReference<String> key = new AtomicReference<>("bank-a");
+        try (ConfigurableApplicationContext context = describe().properties("assent.strict=" + strict).run()) {
+            DataSource router = createRouter(context, key);
+            run(context.getBean(PlatformTransactionManager.class), false, () -> {
+                World.add(router, account, 1);
+                key.set("bank-b");
+                new JdbcTemplate(router).execute(sql + " where id = " + account);
+            });
+        } catch (DataAccessException e) {
+            assertTrue(e.getMessage().contains("has changed its target"), e.getMessage());
+        }
+        assertEquals(List.of(expected, 0L), World.balances(account));
     }
 
     @Test
@@ -334,15 +376,33 @@ class ScopeTest {
         assertEquals(List.of(2L, 0L), World.balances(account));
     }
 
-    @ParameterizedTest
-    @ValueSource(ints = {0, 1})
-    void aLocalTransactionManagerCannotLetAWriteCommitByItself(int side) throws Exception {
+    /** The manager belongs to the pool of this side, or if {@code foreign}, to a data source outside assent. */
+    private static ConfigurableApplicationContext startWithOwnManager(int side, boolean foreign, boolean strict) {
+        return describe().properties("assent.strict=" + strict, "logging.level.assent.spring=warn").initializers(
+                (GenericApplicationContext c) -> c.registerBean("own", PlatformTransactionManager.class,
+                        () -> new JdbcTransactionManager(
+                                foreign ? World.plain(URLS.get(side)) : c.getBean(RESOURCES.get(side), DataSource.class)))).run();
+    }
+
+    @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void aLocalTransactionMayWriteToAnotherPoolWithAWarning(CapturedOutput output) throws Exception {
         int account = World.openAccount(POSTGRESQL, MARIADB);
-        try (ConfigurableApplicationContext context = describe().initializers((GenericApplicationContext c) -> c.registerBean(
-                "own", PlatformTransactionManager.class,
-                () -> new JdbcTransactionManager(c.getBean(RESOURCES.get(side), DataSource.class)))).run()) {
-            PlatformTransactionManager own = context.getBean(PlatformTransactionManager.class);
-            DataSource covered = context.getBean(RESOURCES.get(side), DataSource.class);
+        try (ConfigurableApplicationContext context = startWithOwnManager(0, false, false)) {
+            run(context.getBean(PlatformTransactionManager.class), false, () -> List.of("bank-a", "bank-b", "bank-b")
+                    .forEach(name -> World.add(context.getBean(name, DataSource.class), account, 1)));
+        }
+        assertEquals(List.of(1L, 2L), World.balances(account));
+        assertEquals(2, output.getAll().split("the bean 'own' does not cover").length);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"0, false", "1, false", "0, true", "1, true"})
+    void aForeignOrStrictManagerCannotLetAWriteCommitByItself(int side, boolean foreign) throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        try (ConfigurableApplicationContext context = startWithOwnManager(side, foreign, !foreign)) {
+            JdbcTransactionManager own = context.getBean("own", JdbcTransactionManager.class);
+            DataSource covered = own.getDataSource();
             DataSource other = context.getBean(RESOURCES.get(1 - side), DataSource.class);
             assertTrue(assertThrows(DataAccessException.class, () -> run(own, false, () -> {
                 World.add(covered, account, 100);

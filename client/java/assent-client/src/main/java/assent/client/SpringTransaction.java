@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.GuardBegin;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -22,6 +23,7 @@ import org.springframework.util.ReflectionUtils;
 final class SpringTransaction {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -32,23 +34,28 @@ final class SpringTransaction {
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
-        boolean jta = manager instanceof JtaTransactionManager;
-        if (TransactionSynchronizationManager.isActualTransactionActive() && !WARNED.getAndSet(true)) {
+        boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
+        if (enclosed && given != source && manager instanceof DataSourceTransactionManager
+                && TransactionSynchronizationManager.hasResource(source)) {
+            return LocalTransaction.runOnConnection(given, work); // the proxy lends the connection that JdbcTemplate uses
+        }
+        if (enclosed && !WARNED.getAndSet(true)) {
             LOG.log(Level.WARNING, "The guard was called within a transaction, which it suspends. Entities and connections of "
                     + "that transaction do not commit with the guard rows: obtain them within the effect");
         }
-        TransactionStatus status;
-        try {
-            status = manager.getTransaction(DEFINITION);
-        } catch (RuntimeException e) {
-            throw convert(e);
+        boolean jta = manager instanceof JtaTransactionManager;
+        TransactionStatus status = begin(manager);
+        if (!jta && !TransactionSynchronizationManager.hasResource(source)) {
+            if (!WARNED_OF_DIALECT.getAndSet(true)) {
+                LOG.log(Level.WARNING, "{0} does not share its connection, so changes through JPA do not commit with the guard "
+                        + "rows: give it a JpaDialect that does", manager.getClass().getSimpleName());
+            }
+            manager.rollback(status);
+            manager = new DataSourceTransactionManager(source);
+            status = begin(manager);
         }
         T result;
         try {
-            if (!jta && !TransactionSynchronizationManager.hasResource(source)) {
-                throw new SQLException(manager.getClass().getSimpleName() + " does not share its connection with the guard: "
-                        + "give it a JpaDialect that does");
-            }
             result = runOnBoundConnection(source, jta, work);
         } catch (Throwable e) {
             try {
@@ -68,6 +75,14 @@ final class SpringTransaction {
             throw convert(e);
         }
         return result;
+    }
+
+    private static TransactionStatus begin(PlatformTransactionManager manager) throws SQLException {
+        try {
+            return GuardBegin.run(() -> manager.getTransaction(DEFINITION));
+        } catch (RuntimeException e) {
+            throw convert(e);
+        }
     }
 
     private static <T> T runOnBoundConnection(DataSource source, boolean jta, LocalTransaction.Work<T> work)

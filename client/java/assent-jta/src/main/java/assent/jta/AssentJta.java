@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.client.internal.GuardBegin;
 import assent.jta.internal.Framework;
 import assent.jta.internal.OpenManagers;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -27,6 +28,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
 import javax.sql.XAConnection;
@@ -141,6 +143,22 @@ public final class AssentJta
         this.framework = framework;
     }
 
+    /** Not part of the API; the starter calls it. */
+    public boolean isStrict() {
+        return framework.isStrict();
+    }
+
+    /**
+     * Not part of the API. The starter calls it when a transactional method takes part in the thread's transaction, and, with a
+     * {@code running} that is false, when a transaction begins. A timeout that is not positive stands for the default.
+     */
+    public void noteMethod(BooleanSupplier running, int timeoutSeconds) {
+        GlobalTransaction transaction = activeTransaction();
+        if (transaction != null) {
+            transaction.noteMethod(running, timeoutSeconds > 0 ? Duration.ofSeconds(timeoutSeconds) : defaultTimeout);
+        }
+    }
+
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
     @Override
     public void close() {
@@ -163,8 +181,10 @@ public final class AssentJta
         if (timers.isShutdown()) {
             throw new SystemException("the transaction manager is closed");
         }
-        TransactionImpl delegate = (TransactionImpl) geronimo.begin(timeout.toMillis() + GERONIMO_SLACK_MS);
-        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nestedBegin));
+        GuardedCall guarded = GuardBegin.isRunning() && !isStrict() ? new GuardedCall() : null;
+        TransactionImpl delegate = (TransactionImpl) geronimo.begin(
+                guarded != null ? Long.MAX_VALUE / 2 : timeout.toMillis() + GERONIMO_SLACK_MS);
+        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nestedBegin, guarded));
     }
 
     @Override

@@ -51,7 +51,8 @@ public final class AssentPropagation {
 
     /** Whether a request of this thread would belong to a transaction. */
     public boolean hasTransaction() {
-        return jta.activeTransaction() != null;
+        GlobalTransaction transaction = jta.activeTransaction();
+        return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod());
     }
 
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */

@@ -10,7 +10,9 @@ import java.nio.ByteBuffer;
 import java.security.SecureRandom;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Deque;
 import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.HexFormat;
@@ -50,7 +52,10 @@ final class Completion {
     private final String xid;
     private final boolean nested;
     private final Children children;
+    private final Duration timeout;
     private final long deadline;
+    /** Null unless it is the transaction of a guard. */
+    private final GuardedCall guarded;
     private final List<Branch> branches = new CopyOnWriteArrayList<>();
     private List<Branch> registered = List.of();
     private String incarnation = "";
@@ -59,7 +64,7 @@ final class Completion {
     private boolean known;
 
     /** {@code nestedBegin} is the cluster's response to the begin of a nested transaction, or null for any other. */
-    Completion(AssentJta jta, Duration timeout, JsonNode nestedBegin) {
+    Completion(AssentJta jta, Duration timeout, JsonNode nestedBegin, GuardedCall guarded) {
         this.jta = jta;
         this.client = jta.client();
         this.nested = nestedBegin != null;
@@ -68,7 +73,9 @@ final class Completion {
         this.begun = nested;
         this.known = nested;
         this.children = new Children(client, xid);
+        this.timeout = timeout;
         this.deadline = System.nanoTime() + timeout.toNanos();
+        this.guarded = guarded;
     }
 
     /** 32 bits of the time in seconds, so that the indexes of xids grow at one place, and 96 random bits. */
@@ -105,13 +112,15 @@ final class Completion {
     }
 
     long remainingNanos() {
-        return deadline - System.nanoTime();
+        return guarded != null ? timeout.toNanos() : deadline - System.nanoTime();
     }
 
     Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws XAException {
-        JsonNode registration = resource.awaitRegistration();
-        boolean local = registration.isMissingNode();
-        if (!local && BranchId.needsIncarnation(client.namespace(), xid)) {
+        boolean mayAsk = guarded == null || !branches.isEmpty() && guarded.mayBeInMethod();
+        JsonNode registration = mayAsk ? resource.awaitRegistration() : resource.peekRegistration();
+        boolean needsBegin = !known && BranchId.needsIncarnation(client.namespace(), xid);
+        boolean local = registration.isMissingNode() || needsBegin && !mayAsk;
+        if (!local && needsBegin) {
             ensureBegun();
         }
         String name = (branches.size() < 9 ? "0" : "") + (branches.size() + 1);
@@ -131,9 +140,10 @@ final class Completion {
     void commit(BooleanSupplier stopTimer) throws XAException {
         List<Branch> writers = new ArrayList<>();
         List<Branch> readers = new ArrayList<>();
+        Deque<Branch> late = new ArrayDeque<>();
         try {
             children.requireVotes();
-            vote(writers, readers);
+            vote(writers, readers, late);
             if (needsTwoPhases(writers)) {
                 register(writers);
                 for (Branch branch : writers) {
@@ -158,8 +168,15 @@ final class Completion {
             } else {
                 commitAlone(writers);
             }
+            while (!late.isEmpty()) {
+                XAException failure = commitOnePhase(late.removeLast());
+                if (failure != null) {
+                    throw error(XAException.XA_HEURMIX, "may be partly committed", failure);
+                }
+            }
             committed = true;
-        } finally { // their locks outlive the commit
+        } finally { // the readers' locks outlive the commit
+            late.forEach(branch -> branch.release(branch.finish(false) == Ending.AS_DECIDED));
             for (Branch branch : readers) {
                 branch.release(committed ? commitReader(branch, refusals) : branch.finish(false) == Ending.AS_DECIDED);
             }
@@ -260,19 +277,24 @@ final class Completion {
         client.post("/transaction/rollback", fields, null);
     }
 
-    private void vote(List<Branch> writers, List<Branch> readers) throws XAException, SQLException {
+    private void vote(List<Branch> writers, List<Branch> readers, Deque<Branch> late) throws XAException, SQLException {
         List<Branch> serializable = new ArrayList<>();
         boolean hasWriter = spansServices();
         for (Branch branch : branches) {
             hasWriter |= branch.lease == null || branch.lease.countsAsWriter();
         }
         for (Branch branch : branches) {
-            boolean guard = !branch.application && (hasWriter || !writers.isEmpty());
+            boolean guard = !branch.application && (hasWriter || !writers.isEmpty())
+                    && (guarded == null || guarded.mayHaveRunMethod());
             Pool.Vote vote = branch.lease == null ? Pool.Vote.WROTE : branch.lease.vote(guard, xid, branch.id.bqual());
             (vote == Pool.Vote.WROTE ? writers : vote == Pool.Vote.READ ? readers : serializable).add(branch);
         }
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
+        }
+        if (guarded != null && !writers.isEmpty() && needsTwoPhases(writers)) {
+            late.addAll(guarded.selectLate(writers, branches.get(0)));
+            writers.removeAll(late);
         }
         for (Branch branch : writers) {
             if (needsTwoPhases(writers) && branch.id.isLocal()) {
@@ -428,23 +450,26 @@ final class Completion {
     }
 
     private void commitAlone(List<Branch> writers) throws XAException {
-        XAException failure = null;
-        for (Branch branch : writers) {
-            try {
-                branch.commitOnePhase();
-                branch.release(true);
-            } catch (XAException | RuntimeException e) {
-                branch.forgetAfter(e);
-                branch.release(false);
-                failure = classify(e);
-            }
-        }
+        XAException failure = writers.isEmpty() ? null : commitOnePhase(writers.get(0));
         if (begun) { // only for its incarnation
             String path = failure == null ? "/transaction/commit" : "/transaction/rollback";
             jta.sendLater(() -> client.post(path, Map.of("xid", xid), null));
         }
         if (failure != null) {
             throw failure;
+        }
+    }
+
+    /** Returns the failure, or null. */
+    private XAException commitOnePhase(Branch branch) {
+        try {
+            branch.commitOnePhase();
+            branch.release(true);
+            return null;
+        } catch (XAException | RuntimeException e) {
+            branch.forgetAfter(e);
+            branch.release(false);
+            return classify(e);
         }
     }
 

@@ -12,8 +12,10 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
@@ -27,9 +29,11 @@ import org.apache.geronimo.transaction.manager.TransactionImpl;
 final class GlobalTransaction implements Transaction {
     final TransactionImpl delegate;
     final Completion completion;
+    /** Null unless it is the transaction of a guard. */
+    final GuardedCall guarded;
     private final AssentJta jta;
-    private final Future<?> timer;
     private final long beginTime = System.nanoTime();
+    private Future<?> timer;
     private Integer isolation;
     private boolean timerStopped;
     /** Set if a rollback has not undone everything. */
@@ -40,17 +44,31 @@ final class GlobalTransaction implements Transaction {
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
 
-    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, JsonNode nestedBegin) throws SystemException {
+    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, JsonNode nestedBegin, GuardedCall guarded)
+            throws SystemException {
         this.jta = jta;
         this.delegate = delegate;
-        this.completion = new Completion(jta, timeout, nestedBegin);
+        this.guarded = guarded;
+        this.completion = new Completion(jta, timeout, nestedBegin, guarded);
         try {
             delegate.enlistResource(new OnlyResource());
         } catch (RollbackException e) {
             throw AssentJta.systemError("cannot begin a transaction", e);
         }
-        this.timer = jta.schedule(() -> expire(timeout), timeout);
+        this.timer = guarded != null ? CompletableFuture.completedFuture(null) : jta.schedule(() -> expire(timeout), timeout);
         jta.statistics().active.increment();
+    }
+
+    /** In the transaction of a guard, only a transactional method has a timeout. */
+    void noteMethod(BooleanSupplier running, Duration timeout) {
+        if (guarded != null && guarded.noteMethod(running)) {
+            timer.cancel(false);
+            timer = jta.schedule(() -> {
+                if (running.getAsBoolean()) {
+                    expire(timeout);
+                }
+            }, timeout);
+        }
     }
 
     /** The JDBC isolation level of its branches, or null for each database's default. */

@@ -1,21 +1,32 @@
 package assent.jta;
 
 import assent.jta.internal.Framework;
+import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Savepoint;
 import java.sql.Statement;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import javax.sql.DataSource;
 
 /** The application's connection in a branch. It sees the calls that Agroal refuses before they reach the {@link Session}. */
 final class Handle implements InvocationHandler {
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final AtomicInteger SAVEPOINTS = new AtomicInteger();
+
     private final Pool.Lease lease;
     private final Connection target;
     private final Framework framework;
     private final DataSource pool;
+
+    /** An effect of the guard may use savepoints, but Agroal and pgjdbc refuse their methods in a branch. */
+    private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
+    }
 
     private Handle(Pool.Lease lease, Connection target, Framework framework, DataSource pool) {
         this.lease = lease;
@@ -37,6 +48,10 @@ final class Handle implements InvocationHandler {
             return self;
         } else if (name.equals("isWrapperFor") && args[0] == Framework.Enlisted.class) {
             return true;
+        } else if (name.equals("setSavepoint") && lease.belongsToGuard()) {
+            return execute("savepoint", new SqlSavepoint(SAVEPOINTS.incrementAndGet(), args == null ? null : (String) args[0]));
+        } else if (args != null && args[0] instanceof SqlSavepoint savepoint) {
+            return execute(name.equals("rollback") ? "rollback to savepoint" : "release savepoint", savepoint);
         } else if (name.equals("rollback")) {
             throw lease.refuseRollback();
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
@@ -44,10 +59,35 @@ final class Handle implements InvocationHandler {
         }
         String wrongRoute = !Statement.class.isAssignableFrom(method.getReturnType()) ? null
                 : framework.explainWrongRoute((Framework.Enlisted) self, pool);
-        if (wrongRoute != null) {
-            throw lease.fail(new SQLException(wrongRoute, "25000"));
+        Object result = Session.forward(target, method, args);
+        return wrap(wrongRoute == null ? result : allowOnlyQueries(result, method.getReturnType(), wrongRoute),
+                method.getReturnType(), self, self);
+    }
+
+    private Savepoint execute(String command, SqlSavepoint savepoint) throws SQLException {
+        try (Statement statement = target.createStatement()) {
+            statement.execute(command + " assent_" + Integer.toHexString(savepoint.getSavepointId()));
         }
-        return wrap(Session.forward(target, method, args), method.getReturnType(), self, self);
+        return savepoint;
+    }
+
+    /** A query may be meant for the first target, as when the router has chosen a replica of it. */
+    private Object allowOnlyQueries(Object statement, Class<?> type, String wrongRoute) {
+        return Session.createProxy(type, (self, method, args) -> {
+            String name = method.getName();
+            if (!name.startsWith("execute")) {
+                return Session.forward(statement, method, args);
+            }
+            boolean mayQuery = !framework.isStrict() && (name.equals("execute") || name.equals("executeQuery"));
+            Object result = mayQuery ? Session.forward(statement, method, args) : null;
+            if (!Session.hasRows(result)) {
+                throw lease.fail(new SQLException(wrongRoute, "25000"));
+            }
+            if (!WARNED.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "A query may have reached the wrong database: {0}", wrongRoute);
+            }
+            return result;
+        });
     }
 
     /** Wraps the objects from which the application could reach Agroal's connection. {@code parent} has returned this one. */

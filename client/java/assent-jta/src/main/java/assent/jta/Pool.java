@@ -237,6 +237,10 @@ final class Pool {
             return session.isPostgresql();
         }
 
+        boolean belongsToGuard() {
+            return transaction.guarded != null;
+        }
+
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */
         boolean countsAsWriter() {
             return !session.isPostgresql();

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -87,6 +88,11 @@ final class Resource {
         } catch (CompletionException e) {
             throw e.getCause() instanceof RuntimeException cause ? cause : e;
         }
+    }
+
+    /** Like {@link #registration}, but returns a missing node instead of asking. */
+    JsonNode peekRegistration() {
+        return Objects.requireNonNullElse(registration, MissingNode.getInstance());
     }
 
     /** Asks in the background until the cluster responds, unless that is happening already. */

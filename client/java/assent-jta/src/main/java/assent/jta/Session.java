@@ -289,8 +289,18 @@ final class Session implements InvocationHandler {
             return branch.execute(given != null ? given : prepared, execution);
         }
         String forbidden = jta.framework().explainForbiddenAutoCommit();
-        return forbidden != null && (isPostgresql() || isMysql()) && driver.getAutoCommit()
+        boolean autoCommit = driver.getAutoCommit();
+        Object result = forbidden != null && (isPostgresql() || isMysql()) && autoCommit
                 ? executeReadOnly(execution, forbidden) : execution.run();
+        if (autoCommit && !hasRows(result)) {
+            jta.framework().noteAutoCommit();
+        }
+        return result;
+    }
+
+    /** Whether the result of one of the {@code execute} methods is that of a query. */
+    static boolean hasRows(Object result) {
+        return result instanceof ResultSet || Boolean.TRUE.equals(result);
     }
 
     /** The server decides whether the statement writes. */

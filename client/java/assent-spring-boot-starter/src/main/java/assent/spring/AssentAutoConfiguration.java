@@ -100,7 +100,7 @@ public class AssentAutoConfiguration {
 
         @Bean
         TransactionManagerCheck assentTransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment) {
-            return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment).stickyRouting());
+            return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment));
         }
     }
 

@@ -39,6 +39,7 @@ record AssentProperties(
         @DefaultValue("jms") String jmsResource,
         String datasourceResource,
         String outboxResource,
+        boolean strict,
         boolean stickyRouting,
         @DefaultValue Propagation propagation,
         @DefaultValue Map<String, Database> datasources) {

@@ -35,7 +35,12 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     @Override
     protected void doJtaBegin(JtaTransactionObject transaction, TransactionDefinition definition)
             throws NotSupportedException, SystemException {
+        ChangedSessions changed = BootClasses.HAS_HIBERNATE && !definition.isReadOnly() && !jta.isStrict()
+                ? ChangedSessions.find() : null;
         super.doJtaBegin(transaction, definition);
+        if (changed != null) {
+            jta.putResource(ChangedSessions.class, changed);
+        }
         if (definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setTransactionIsolation(definition.getIsolationLevel());
         }
@@ -48,6 +53,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
         super.prepareSynchronization(status, definition);
+        if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
+            jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
+        }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).enter(status, definition);
         } else if (BootClasses.HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
@@ -70,7 +78,11 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     /** An exception from here would leave the transaction on its thread, since the caller has no status to roll back. */
     private void joinEntityManagers() {
         try {
-            EntityManagers.joinBound();
+            ChangedSessions changed = (ChangedSessions) jta.getResource(ChangedSessions.class);
+            if (changed != null) {
+                TransactionSynchronizationManager.registerSynchronization(changed);
+            }
+            EntityManagers.joinBound(changed);
         } catch (RuntimeException e) {
             logger.error("Cannot join an entity manager, so the transaction can only roll back", e);
             jta.setRollbackOnly();

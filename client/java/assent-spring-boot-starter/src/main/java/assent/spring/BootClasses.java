@@ -24,6 +24,7 @@ final class BootClasses {
 
     static final boolean HAS_JPA = findClass("org.springframework.orm.jpa.EntityManagerHolder") != null
             && findClass("jakarta.persistence.EntityManager") != null;
+    static final boolean HAS_HIBERNATE = HAS_JPA && findClass("org.hibernate.Session") != null;
 
     private static final Class<?> CUSTOMIZERS = findClass(
             "org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers",

@@ -20,11 +20,14 @@ final class EntityManagers {
     /**
      * Lets the entity managers that are older than the transaction, as with open-in-view, take part in it. Spring would join
      * them only at their next use, and so lose a change that is made directly to one of their entities.
+     *
+     * @param excluded the ones that are left to Spring, or null
      */
-    static void joinBound() {
+    static void joinBound(ChangedSessions excluded) {
         Map.copyOf(TransactionSynchronizationManager.getResourceMap()).forEach((key, resource) -> {
             if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
-                    && key instanceof EntityManagerFactory factory) {
+                    && key instanceof EntityManagerFactory factory
+                    && (excluded == null || !excluded.holders().contains(holder))) {
                 join(factory);
             }
         });
@@ -38,7 +41,7 @@ final class EntityManagers {
     }
 
     /** A unit on an assent pool may have chosen JTA by a setting of Hibernate. */
-    private static boolean isJta(EntityManagerFactoryInfo unit) {
+    static boolean isJta(EntityManagerFactoryInfo unit) {
         return unit.getPersistenceUnitInfo() != null
                 && "JTA".equals(String.valueOf(unit.getPersistenceUnitInfo().getTransactionType()))
                 || unit.getDataSource() != null && OpenManagers.findOwner(unit.getDataSource()) != null;

@@ -17,8 +17,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * <p>Spring's read-only flag stays off, because a router would choose a replica by it and keep that for the entire request.
  */
 final class JoinedMethods implements TransactionSynchronization {
-    private static final boolean HAS_HIBERNATE = BootClasses.HAS_JPA && BootClasses.findClass("org.hibernate.Session") != null;
-
     private final AssentJta jta;
     /** Null without Hibernate. */
     private final JoinedSessions sessions;
@@ -31,7 +29,7 @@ final class JoinedMethods implements TransactionSynchronization {
 
     private JoinedMethods(AssentJta jta, ListableBeanFactory beans) {
         this.jta = jta;
-        this.sessions = HAS_HIBERNATE ? new JoinedSessions(beans) : null;
+        this.sessions = BootClasses.HAS_HIBERNATE ? new JoinedSessions(beans) : null;
     }
 
     /** Those of the thread's joined request. {@code beans} has the persistence units, or is null. */

@@ -30,7 +30,7 @@ final class JoinedSessions {
     }
 
     void enterMethod(boolean readOnly) {
-        EntityManagers.joinBound();
+        EntityManagers.joinBound(null);
         List<Session> sessions = listSessions();
         sessions.forEach(session -> openedByMethod.putIfAbsent(session, false));
         if (!readOnly) { // as in any transaction, the session of open-in-view now writes all its changes

@@ -1,8 +1,10 @@
 package assent.spring;
 
 import assent.jta.internal.Framework;
+import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
@@ -12,18 +14,34 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Lets the pools refuse statements that Spring would send past their transaction or to the wrong database.
  *
  * @param localManager the name of a transaction manager bean that has replaced assent's, or null
+ * @param refuses a write that its transactions do not cover is refused, instead of causing a warning
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
-record SpringFramework(String localManager, boolean stickyRouting) implements Framework {
+record SpringFramework(String localManager, boolean refuses, boolean stickyRouting, boolean isStrict) implements Framework {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
+
     @Override
     public String explainForbiddenAutoCommit() {
+        return refuses ? explainUncoveredWrite() : null;
+    }
+
+    @Override
+    public void noteAutoCommit() {
+        String reason = WARNED.get() ? null : explainUncoveredWrite();
+        if (reason != null && !WARNED.getAndSet(true)) {
+            LOG.log(Level.WARNING, "{0}. Set assent.strict=true to refuse such writes", reason);
+        }
+    }
+
+    private String explainUncoveredWrite() {
         // While the callbacks after a completion run, the transaction is still active, but the synchronization is not.
         if (localManager == null || !TransactionSynchronizationManager.isActualTransactionActive()
                 || !TransactionSynchronizationManager.isSynchronizationActive() || isAfterCommit()) {
             return null;
         }
-        return "this write would commit by itself, because the transaction of the bean '" + localManager + "' does not cover "
-                + "its database. Remove that bean, or add a @Primary bean new AssentTransactionManager(jta). Use "
+        return "The transaction of the bean '" + localManager + "' does not cover this database, where a write commits by "
+                + "itself. Remove that bean, or add a @Primary bean new AssentTransactionManager(jta). Use "
                 + "Propagation.NOT_SUPPORTED for a write that is meant to be outside the transaction";
     }
 

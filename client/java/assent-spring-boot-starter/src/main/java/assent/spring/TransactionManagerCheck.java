@@ -1,28 +1,33 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import assent.jta.internal.OpenManagers;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Method;
 import java.util.Map;
+import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * An application's own transaction manager replaces the starter's. That is correct as long as each transaction writes only to
- * the database of its manager, so the pools then refuse the other writes.
+ * the database of its manager, so the pools warn of the other writes. They refuse them if all managers belong to databases
+ * outside assent, because then no transaction of the application protects any pool.
  */
 final class TransactionManagerCheck implements SmartInitializingSingleton {
     private static final System.Logger LOG = System.getLogger("assent.spring");
 
     private final ListableBeanFactory beans;
     private final AssentJta jta;
-    private final boolean stickyRouting;
+    private final AssentProperties properties;
 
-    TransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, boolean stickyRouting) {
+    TransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, AssentProperties properties) {
         this.beans = beans;
         this.jta = jta;
-        this.stickyRouting = stickyRouting;
+        this.properties = properties;
     }
 
     @Override
@@ -39,6 +44,15 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
                     + "a transaction (spring.jpa.open-in-view), and ignores readOnly in joined requests. Remove the bean, or use "
                     + "{0}", AssentTransactionManager.class.getName());
         }
-        jta.setFramework(new SpringFramework(localManager, stickyRouting));
+        boolean refuses = properties.strict() || managers.values().stream().allMatch(TransactionManagerCheck::isForeign);
+        jta.setFramework(new SpringFramework(localManager, refuses, properties.stickyRouting(), properties.strict()));
+    }
+
+    /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
+    private static boolean isForeign(TransactionManager manager) {
+        Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
+        return getter != null && getter.trySetAccessible()
+                && ReflectionUtils.invokeMethod(getter, manager) instanceof DataSource source
+                && OpenManagers.findOwner(source) == null;
     }
 }

@@ -11,6 +11,15 @@ public interface Framework {
     interface Enlisted extends Connection {
     }
 
+    /** Whether what may be a mistake is refused or corrected, instead of causing a warning. */
+    default boolean isStrict() {
+        return false;
+    }
+
+    /** A statement of this thread that returned no rows has run outside any branch, in auto-commit mode. */
+    default void noteAutoCommit() {
+    }
+
     /** Why a statement of this thread must not commit by itself, or null if it may. */
     default String explainForbiddenAutoCommit() {
         return null;

@@ -1,0 +1,231 @@
+package assent.spring;
+
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import assent.jta.AssentJta;
+import assent.jta.AssentPropagation;
+import assent.test.World;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.DefaultJpaDialect;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** What an effect could do in a local transaction, it can do in Spring's. */
+class GuardedCallTest {
+    private static final List<String> URLS = List.of(POSTGRESQL, MARIADB);
+
+    private record Participant(ConfigurableApplicationContext context, String prefix) implements AutoCloseable {
+        static Participant start(String prefix, String... properties) {
+            SpringApplicationBuilder builder = new SpringApplicationBuilder(StarterTest.Bare.class);
+            for (int i = 0; i < 2; i++) {
+                String entry = "assent.datasources." + prefix + "ab".charAt(i);
+                builder.properties(entry + ".url=" + URLS.get(i), entry + ".username=assent",
+                        entry + ".password=" + World.PASSWORD);
+            }
+            return new Participant(builder.properties("assent.nodes=" + World.NODES).properties(properties).run(), prefix);
+        }
+
+        DataSource pool(int side) {
+            return context.getBean(prefix + "ab".charAt(side), DataSource.class);
+        }
+
+        AssentJta jta() {
+            return context.getBean(AssentJta.class);
+        }
+
+        void runMethod(int timeout, Runnable work) {
+            TransactionTemplate template = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            template.setTimeout(timeout);
+            template.executeWithoutResult(status -> work.run());
+        }
+
+        /** Afterwards the pools know their registrations. */
+        void connect() {
+            runMethod(60, () -> List.of(0, 1).forEach(side -> new JdbcTemplate(pool(side)).execute("select 1")));
+        }
+
+        @Override
+        public void close() {
+            context.close();
+        }
+    }
+
+    @BeforeAll
+    static void createTables() throws SQLException {
+        for (String url : URLS) {
+            Guard.unsigned(World.plain(url)).createTable();
+        }
+    }
+
+    private static void deliverTwice(DataSource source, Guard.Effect effect) throws SQLException {
+        String id = UUID.randomUUID().toString();
+        assertTrue(Guard.unsigned(source).consume("call", id, effect));
+        assertFalse(Guard.unsigned(source).consume("call", id, effect));
+    }
+
+    private static boolean isKnown(String namespace, String xid) {
+        return World.client(namespace).get("/transactions?limit=1000").toString().contains(xid);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"unreachable", "unregistered", "namespace"})
+    void itNeedsNoCluster(String obstacle) throws Exception {
+        String nodes = obstacle.equals("unreachable") ? "127.0.0.1:" + World.findFreePort() : World.NODES;
+        String namespace = "a-long-namespace";
+        try (Participant participant = Participant.start(obstacle.equals("unregistered") ? "nowhere-" : "bank-",
+                "assent.nodes=" + nodes, "assent.namespace=" + namespace)) {
+            if (obstacle.equals("namespace")) {
+                participant.connect();
+            }
+            for (int side = 0; side < 2; side++) {
+                int account = World.openAccount(POSTGRESQL, MARIADB);
+                DataSource own = participant.pool(side);
+                DataSource other = participant.pool(1 - side);
+                Guard.Effect both = (connection, call) -> {
+                    participant.runMethod(60, () -> World.add(own, account, 1));
+                    World.add(other, account, 1);
+                    assertFalse(isKnown(namespace, participant.jta().getTransactionKey()));
+                };
+                assertThrows(Guard.Refusal.class, () -> deliverTwice(own, (connection, call) -> {
+                    both.apply(connection, call);
+                    throw new Guard.Refusal("no funds");
+                }));
+                deliverTwice(own, both);
+                assertEquals(List.of(1L, 1L), World.balances(account));
+            }
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, false, false", "false, true, true", "true, false, true"})
+    void twoDatabasesCommitTogetherInAMethodOrIfStrict(boolean strict, boolean inMethod, boolean atomic) throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        String[] xid = new String[1];
+        try (Participant participant = Participant.start("bank-", "assent.strict=" + strict, "assent.namespace=guarded")) {
+            participant.connect();
+            AssentPropagation propagation = new AssentPropagation(participant.jta(), List.of("k".repeat(32)));
+            Runnable work = () -> {
+                World.add(participant.pool(0), account, -1);
+                World.add(participant.pool(1), account, 1);
+                xid[0] = participant.jta().getTransactionKey();
+                assertEquals(atomic, propagation.hasTransaction());
+            };
+            deliverTwice(participant.pool(0), (connection, call) -> {
+                (inMethod ? (Runnable) () -> participant.runMethod(60, work) : work).run();
+                assertEquals(strict, propagation.hasTransaction());
+            });
+        }
+        assertEquals(List.of(-1L, 1L), World.balances(account));
+        assertEquals(atomic, isKnown("guarded", xid[0]));
+    }
+
+    @Test
+    void theGuardRowsCommitLast() throws Exception {
+        int account = World.openAccount(POSTGRESQL, MARIADB);
+        String id = UUID.randomUUID().toString();
+        try (Participant participant = Participant.start("bank-")) {
+            Guard guard = Guard.unsigned(participant.pool(1));
+            assertThrows(SQLException.class, () -> guard.consume("call", id, (connection, call) -> {
+                World.add(participant.pool(1), account, 1);
+                World.add(participant.pool(0), account, 1);
+                // PostgreSQL refuses this pair of tables only at the commit.
+                new JdbcTemplate(participant.pool(0)).batchUpdate("create temporary table parent (id int primary key) "
+                        + "on commit delete rows", "create temporary table child (id int references parent)");
+            }));
+            assertEquals(List.of(0L, 0L), World.balances(account));
+            assertTrue(guard.consume("call", id, (connection, call) -> World.add(participant.pool(1), account, 1)));
+        }
+    }
+
+    @Test
+    void onlyAMethodHasATimeout() throws Exception {
+        int account = World.openAccount(POSTGRESQL);
+        try (Participant participant = Participant.start("bank-", "assent.transaction-timeout=100ms")) {
+            DataSource pool = participant.pool(0);
+            deliverTwice(pool, (connection, call) -> {
+                World.add(pool, account, 1);
+                new JdbcTemplate(pool).execute("select pg_sleep(0.5)");
+            });
+            assertThrows(SQLException.class, () -> deliverTwice(pool, (connection, call) -> participant.runMethod(1, () -> {
+                World.add(pool, account, 1);
+                assertDoesNotThrow(() -> World.await("the timeout", participant.jta()::getRollbackOnly));
+            })));
+        }
+        assertEquals(1, World.balance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {0, 1})
+    void itMayUseSavepoints(int side) throws Exception {
+        int account = World.openAccount(URLS.get(side));
+        try (Participant participant = Participant.start("bank-")) {
+            deliverTwice(participant.pool(side), (connection, call) -> {
+                DataSource same = new SingleConnectionDataSource(connection, true);
+                World.add(same, account, 1);
+                Savepoint savepoint = connection.setSavepoint("a name");
+                World.add(same, account, 100);
+                assertThrows(SQLException.class, () -> connection.createStatement().execute("select * from nowhere"));
+                connection.rollback(savepoint);
+                connection.releaseSavepoint(connection.setSavepoint());
+                World.add(same, account, 1);
+            });
+        }
+        assertEquals(2, World.balance(URLS.get(side), account));
+    }
+
+    @Test
+    void aProxyLendsTheConnectionOfTheEnclosingTransaction() {
+        int account = World.openAccount(POSTGRESQL);
+        DataSource source = World.plain(POSTGRESQL);
+        JdbcTemplate jdbc = new JdbcTemplate(source);
+        String lock = "select id from account where id = " + account + " for update nowait";
+        new TransactionTemplate(new JdbcTransactionManager(source)).executeWithoutResult(status -> {
+            jdbc.execute(lock);
+            assertDoesNotThrow(() -> deliverTwice(new TransactionAwareDataSourceProxy(source), (connection, call) -> {
+                jdbc.execute(lock);
+                World.add(source, account, 1);
+            }));
+            assertEquals(1, World.balance(POSTGRESQL, account));
+        });
+    }
+
+    @Test
+    void aManagerNeedNotShareItsConnection() throws Exception {
+        int account = World.openAccount(POSTGRESQL);
+        DataSource source = World.plain(POSTGRESQL);
+        try (EntityManagerFactory unit = Transfers.createUnit(factory -> factory.setDataSource(source), Map.of());
+                ConfigurableApplicationContext context = new SpringApplicationBuilder(StarterTest.Bare.class)
+                        .properties("assent.nodes=" + World.NODES).initializers((GenericApplicationContext c) -> c.registerBean(
+                                JpaTransactionManager.class, () -> new JpaTransactionManager(unit))).run()) {
+            context.getBean(JpaTransactionManager.class).setJpaDialect(new DefaultJpaDialect());
+            deliverTwice(source, (connection, call) -> World.add(source, account, 1));
+        }
+        assertEquals(1, World.balance(POSTGRESQL, account));
+    }
+}
