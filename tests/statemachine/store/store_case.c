@@ -1,4 +1,5 @@
 /* A store in a temporary directory, and what its tests do with it. */
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +12,7 @@
 #include <cmocka.h>
 
 #include "assent/error.h"
+#include "patience.h"
 #include "sm_harness.h"
 #include "store_case.h"
 
@@ -158,9 +160,39 @@ static void on_broken(void *part, const char *sentence)
     _exit(strstr(sentence, part) != NULL ? BROKEN : 1);
 }
 
+/* The context switches of all other threads; 0: one of them is not asleep. */
+static uint64_t count_idle_switches(void)
+{
+    glob_t threads;
+    char line[256];
+    uint64_t switches = 1, awake = 0;
+    assert_int_equal(glob("/proc/self/task/*/status", 0, NULL, &threads), 0);
+    for (size_t i = 0; i < threads.gl_pathc; i++) {
+        FILE *status = fopen(threads.gl_pathv[i], "r");
+        const bool own = strtol(threads.gl_pathv[i] + strlen("/proc/self/task/"), NULL, 10) == gettid();
+        while (status != NULL && !own && fgets(line, sizeof line, status) != NULL) {
+            const char *count = strstr(line, "ctxt_switches:");
+            awake += strncmp(line, "State:", 6) == 0 && strstr(line, "sleeping") == NULL;
+            switches += count != NULL ? strtoull(strchr(count, ':') + 1, NULL, 10) : 0;
+        }
+        if (status != NULL)
+            fclose(status);
+    }
+    globfree(&threads);
+    return awake == 0 ? switches : 0;
+}
+
+/* A child would wait for ever for a lock that one of RocksDB's threads held at the fork. */
+static bool are_threads_idle(void)
+{
+    const uint64_t switches = count_idle_switches();
+    return switches != 0 && switches == count_idle_switches();
+}
+
 void expect_broken(const char *part, void (*act)(const void *data), const void *data)
 {
     int status = 0;
+    wait_until(are_threads_idle());
     pid_t child = fork();
     if (child == 0) {
         setenv("CMOCKA_TEST_ABORT", "1", 1); /* else a failed assertion goes on with the next test */
