@@ -24,7 +24,7 @@ final class Handle implements InvocationHandler {
     private final Framework framework;
     private final DataSource pool;
 
-    /** An effect of the guard may use savepoints, but Agroal and pgjdbc refuse their methods in a branch. */
+    /** An effect of the guard may use savepoints, but Agroal and pgjdbc refuse to roll back to one in a branch. */
     private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
     }
 
