@@ -472,8 +472,8 @@ class MySql(Database):
     KINDS = ("mariadb", "mysql")
     LIMIT_WAIT = (
         ", @assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout, "
-        "innodb_lock_wait_timeout = least(@@innodb_lock_wait_timeout, {0}), "
-        "lock_wait_timeout = least(@@lock_wait_timeout, {0})"
+        "innodb_lock_wait_timeout = cast(least(@@innodb_lock_wait_timeout, {0}) as unsigned), "
+        "lock_wait_timeout = cast(least(@@lock_wait_timeout, {0}) as unsigned)"
     )
     RESTORE_WAIT = "set innodb_lock_wait_timeout = @assent_row_wait, lock_wait_timeout = @assent_table_wait"
     _has_wait_limit = False
