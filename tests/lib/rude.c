@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #define TURN_MS     50
-#define WORKERS_MAX 512 /* connections in the life of one server */
+#define WORKERS_MAX 512 /* connections at a time */
 
 static struct {
     int listener;
@@ -108,19 +108,30 @@ static void *work(void *data)
     return NULL;
 }
 
+/* A slot whose worker has ended, or a new one; WORKERS_MAX: none is free. */
+static uint32_t find_slot(void)
+{
+    uint32_t i = 0;
+    while (i < r.n && pthread_tryjoin_np(r.workers[i], NULL) != 0)
+        i++;
+    return i;
+}
+
 static void *accept_all(void *data)
 {
     (void)data;
     while (!atomic_load(&r.stop)) {
         struct pollfd p = {r.listener, POLLIN, 0};
-        if (poll(&p, 1, TURN_MS) <= 0 || r.n == WORKERS_MAX)
+        const int fd = poll(&p, 1, TURN_MS) > 0 ? accept4(r.listener, NULL, NULL, SOCK_CLOEXEC) : -1;
+        if (fd < 0)
             continue;
-        r.fds[r.n] = accept4(r.listener, NULL, NULL, SOCK_CLOEXEC);
-        if (r.fds[r.n] < 0)
-            continue;
-        if (pthread_create(&r.workers[r.n], NULL, work, &r.fds[r.n]) != 0)
+        const uint32_t slot = find_slot();
+        if (slot == WORKERS_MAX)
             abort();
-        r.n++;
+        r.fds[slot] = fd;
+        if (pthread_create(&r.workers[slot], NULL, work, &r.fds[slot]) != 0)
+            abort();
+        r.n += slot == r.n;
     }
     return NULL;
 }
