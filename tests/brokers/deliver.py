@@ -2,6 +2,7 @@
 """Messages to a real broker, from a cluster that encrypts its payloads.
 
     deliver.py BUILD kafka|rabbitmq [CASE...]"""
+import glob
 import hashlib
 import json
 import os
@@ -234,7 +235,8 @@ class KafkaCases(Cases):
 
 
 class RabbitMqCases(Cases):
-    PRODUCT, WRONG_PASSWORD = "RabbitMQ 3", "ACCESS_REFUSED"
+    INSTALLED = glob.glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*")
+    PRODUCT, WRONG_PASSWORD = "RabbitMQ " + "".join(INSTALLED).rpartition("-")[2], "ACCESS_REFUSED"
     UNKNOWN, OVERSIZED = "no exchange 'later'", "larger than configured max size"
 
     def create(self, name):
