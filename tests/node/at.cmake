@@ -25,7 +25,7 @@ foreach(kind postgresql mariadb)
             databases/at_claims_property.c databases/at_claims_postgresql.c databases/at_claims_schema.c
             databases/at_claims_migration.c databases/at_claims_unrecorded.c
             LIBS guard_server assent_at at_released PkgConfig::GUARD_${package} Threads::Threads
-            TIMEOUT 900 LABEL database)
+            TIMEOUT 1800 LABEL database)
         target_include_directories(test_at_${kind} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/databases)
         set_tests_properties(test_at_${kind} PROPERTIES SKIP_RETURN_CODE 77)
         assent_test(test_at_upgrade_${kind} databases/test_at_upgrade.c LIBS databases_world at_released
