@@ -217,22 +217,22 @@ add_library(assent_node STATIC
     config/config_options.c
     config/secrets.c
     config/serves.c
-    leader/business_check.c
-    leader/binder.c
-    leader/archive_check.c
-    leader/commit_check.c
-    leader/decision_check.c
-    leader/evidence.c
+    leader/checks/business_check.c
+    leader/resources/binder.c
+    leader/checks/archive_check.c
+    leader/checks/commit_check.c
+    leader/checks/decision_check.c
+    leader/resources/evidence.c
     leader/fault_call.c
     leader/forward.c
     leader/leader_call.c
     leader/manager_call.c
     leader/orphans.c
-    leader/prepared_row.c
-    leader/read_gate.c
-    leader/repeat_check.c
-    leader/resource_call.c
-    leader/tso_service.c
+    leader/resources/prepared_row.c
+    leader/reads/read_gate.c
+    leader/checks/repeat_check.c
+    leader/resources/resource_call.c
+    leader/reads/tso_service.c
     replica/backup.c
     replica/cluster.c
     replica/comparison.c

@@ -23,7 +23,7 @@
 #include "node/executor/simulate.h"
 #include "node/leader/forward.h"
 #include "node/leader/orphans.h"
-#include "node/leader/tso_service.h"
+#include "node/leader/reads/tso_service.h"
 #include "node/node.h"
 #include "node/replica/comparison.h"
 #include "node/security/access/access.h"

@@ -1,7 +1,7 @@
 /* The evidence against which an operator's decision is checked.
  *
  * Apply cannot ask a database.  So the leader asks which transactions a command would decide or stop, reads
- * their evidence, and adds it to the command (node/leader/decision_check.h).  Apply then compares the two
+ * their evidence, and adds it to the command (node/leader/checks/decision_check.h).  Apply then compares the two
  * (transactions/decision.h). */
 #ifndef STATEMACHINE_EVIDENCE_H
 #define STATEMACHINE_EVIDENCE_H

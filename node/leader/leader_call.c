@@ -1,6 +1,6 @@
 /* One thing only the leader does: a command of the log, timestamps, a change of the cluster. */
 #include "node/leader/leader_call.h"
-#include "node/leader/commit_check.h"
+#include "node/leader/checks/commit_check.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -13,12 +13,12 @@
 #include "node/databases/prune.h"
 #include "node/executor/executor.h"
 #include "node/executor/simulate.h"
-#include "node/leader/business_check.h"
-#include "node/leader/evidence.h"
+#include "node/leader/checks/business_check.h"
+#include "node/leader/checks/repeat_check.h"
 #include "node/leader/fault_call.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
-#include "node/leader/repeat_check.h"
+#include "node/leader/resources/evidence.h"
 #include "node/replica/context.h"
 
 #define NO_FIELD    UINT32_MAX

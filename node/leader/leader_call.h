@@ -10,9 +10,9 @@
 
 #include "common/codec/command.h"
 #include "common/codec/role.h"
-#include "node/leader/read_gate.h"
-#include "node/leader/resource_call.h"
-#include "node/leader/tso_service.h"
+#include "node/leader/reads/read_gate.h"
+#include "node/leader/reads/tso_service.h"
+#include "node/leader/resources/resource_call.h"
 #include "raftlog/raftlog.h"
 
 struct node;

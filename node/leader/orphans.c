@@ -16,7 +16,7 @@
 #include "common/planted.h"
 #include "node/databases/at/at.h"
 #include "node/databases/at_upgrade.h"
-#include "node/leader/archive_check.h"
+#include "node/leader/checks/archive_check.h"
 #include "node/replica/context.h"
 #include "node/telemetry/alert.h"
 

@@ -22,8 +22,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "node/leader/prepared_row.h"
-#include "node/leader/read_gate.h"
+#include "node/leader/reads/read_gate.h"
+#include "node/leader/resources/prepared_row.h"
 
 /* Between two rounds; less when `orphan-after-ms` is short. */
 #define ORPHANS_ROUND_MS 10000u

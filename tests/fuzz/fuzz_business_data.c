@@ -6,7 +6,7 @@
 #include "common/codec/parameters.h"
 #include "common/codec/text.h"
 #include "node/databases/payload.h"
-#include "node/leader/business_check.h"
+#include "node/leader/checks/business_check.h"
 
 static void declare(struct codec_writer *w, const char *name, const char *type)
 {

@@ -1,4 +1,4 @@
-/* Timestamps: clients that ask for ranges of them, and the leader's part, as node/leader/tso_service.c
+/* Timestamps: clients that ask for ranges of them, and the leader's part, as node/leader/reads/tso_service.c
  * has it.
  *
  * A read round confirms the leader; then it grants from the window it has committed

@@ -15,7 +15,7 @@
 #include "node/base/worker.h"
 #include "node/leader/forward.h"
 #include "node/leader/leader_call.h"
-#include "node/leader/read_gate.h"
+#include "node/leader/reads/read_gate.h"
 #include "node/replica/backup.h"
 #include "node/security/access/principal.h"
 

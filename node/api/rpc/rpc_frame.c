@@ -12,7 +12,7 @@
 #include "node/api/rpc/rpc_private.h"
 #include "node/archive/reader.h"
 #include "node/config/serves.h"
-#include "node/leader/commit_check.h"
+#include "node/leader/checks/commit_check.h"
 #include "node/replica/cluster.h"
 #include "node/seal/seal_command.h"
 

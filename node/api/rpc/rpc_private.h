@@ -13,8 +13,8 @@
 #include "node/api/rpc/rpc.h"
 #include "node/api/tcp/tcp_door.h"
 #include "node/leader/leader_call.h"
-#include "node/leader/read_gate.h"
-#include "node/leader/tso_service.h"
+#include "node/leader/reads/read_gate.h"
+#include "node/leader/reads/tso_service.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 

@@ -12,7 +12,7 @@
 
 #include "common/codec/bytes.h"
 #include "harness.h"
-#include "node/leader/business_check.h"
+#include "node/leader/checks/business_check.h"
 
 static struct harness h;
 static char key_file[] = "/tmp/assent-keys-XXXXXX";

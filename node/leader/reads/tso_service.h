@@ -3,7 +3,7 @@
 #ifndef NODE_TSO_SERVICE_H
 #define NODE_TSO_SERVICE_H
 
-#include "node/leader/read_gate.h"
+#include "node/leader/reads/read_gate.h"
 #include "raftlog/raftlog.h"
 #include "statemachine/clocks/tso.h"
 

@@ -1,5 +1,5 @@
 /* Finds the transactions that a command would decide, and applies the archive's decisions to them. */
-#include "node/leader/archive_check.h"
+#include "node/leader/checks/archive_check.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,8 +10,8 @@
 #include "common/codec/commands/all.h"
 #include "common/codec/prepared.h"
 #include "node/archive/decisions.h"
-#include "node/leader/decision_check.h"
-#include "node/leader/repeat_check.h"
+#include "node/leader/checks/decision_check.h"
+#include "node/leader/checks/repeat_check.h"
 #include "node/replica/context.h"
 
 struct archive_check {

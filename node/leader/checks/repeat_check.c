@@ -1,5 +1,5 @@
 /* Converts a command that differs from its original to each form in which the original may be stored. */
-#include "node/leader/repeat_check.h"
+#include "node/leader/checks/repeat_check.h"
 
 #include <stdlib.h>
 

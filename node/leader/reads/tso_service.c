@@ -7,7 +7,7 @@
  * led.  Without that check a deposed leader could still hand out numbers of its window after
  * the next leader has answered larger ones.  Source: reference of Percolator's and TiDB PD's
  * oracles; Raft dissertation 6.4 for the confirmation. */
-#include "node/leader/tso_service.h"
+#include "node/leader/reads/tso_service.h"
 
 #include <assert.h>
 

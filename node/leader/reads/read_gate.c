@@ -1,6 +1,6 @@
 /* One confirmed read for all who wait: the linearizable reads of a loop turn share a
  * single raftlog_read(). */
-#include "node/leader/read_gate.h"
+#include "node/leader/reads/read_gate.h"
 
 #include <stdlib.h>
 

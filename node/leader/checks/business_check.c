@@ -1,6 +1,6 @@
 /* Checks businessData in one pass.  Undeclared and repeated members are refused, because participants' JSON
  * parsers differ in which of "amount", a second "amount" and "Amount" they take. */
-#include "node/leader/business_check.h"
+#include "node/leader/checks/business_check.h"
 
 #include <assert.h>
 #include <stdarg.h>

@@ -1,11 +1,11 @@
 /* Reads the evidence of one transaction after the other, then proposes the command with it. */
-#include "node/leader/decision_check.h"
+#include "node/leader/checks/decision_check.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/leader/evidence.h"
+#include "node/leader/resources/evidence.h"
 #include "node/replica/context.h"
 
 /* No further transaction is begun after so long, or after so many subjects. */

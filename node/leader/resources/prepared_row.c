@@ -1,5 +1,5 @@
 /* A row of databases_scan(), read: whose branch it is, and what is to become of it. */
-#include "node/leader/prepared_row.h"
+#include "node/leader/resources/prepared_row.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* What the leader asks a registered database for somebody. */
-#include "node/leader/resource_call.h"
+#include "node/leader/resources/resource_call.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "node/databases/outbox.h"
 #include "node/databases/prune.h"
 #include "node/executor/brokers/brokers.h"
-#include "node/leader/prepared_row.h"
+#include "node/leader/resources/prepared_row.h"
 #include "node/replica/context.h"
 
 /* Below what an HTTP request may take. */

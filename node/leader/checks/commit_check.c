@@ -1,5 +1,5 @@
 /* Verifies the branches of a commit one after the other, so that those registered meanwhile are included. */
-#include "node/leader/commit_check.h"
+#include "node/leader/checks/commit_check.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "node/databases/databases.h"
-#include "node/leader/archive_check.h"
+#include "node/leader/checks/archive_check.h"
 #include "node/replica/context.h"
 #include "node/seal/seal.h"
 #include "statemachine/binding.h"

@@ -5,7 +5,7 @@
  *   3. each registered branch is inspected where it is;
  *   4. for XA and AT, each resource is searched for branches whose registration a restore has lost:
  *      among its prepared transactions, in its guard table and in its table of AT branches. */
-#include "node/leader/evidence.h"
+#include "node/leader/resources/evidence.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/archive/decisions.h"
-#include "node/leader/prepared_row.h"
+#include "node/leader/resources/prepared_row.h"
 #include "node/replica/context.h"
 #include "node/seal/seal.h"
 

@@ -1,5 +1,5 @@
 /* Reads and proposes the bindings of resources. */
-#include "node/leader/binder.h"
+#include "node/leader/resources/binder.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
 #ifndef NODE_EVIDENCE_H
 #define NODE_EVIDENCE_H
 
-#include "node/leader/resource_call.h"
+#include "node/leader/resources/resource_call.h"
 #include "statemachine/evidence.h"
 
 /* `xid` is as stored, and borrowed until return.  `cb` fires exactly once, perhaps before return, with
