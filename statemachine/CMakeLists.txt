@@ -1,19 +1,19 @@
 add_compile_options(${ASSENT_WHOLE_COMPILE})
 
 add_library(assent_statemachine STATIC
-    apply.c
-    archive_lookup.c
-    archive_queue.c
-    audit.c
-    names.c
-    restores.c
-    session.c
-    settings.c
-    sm.c
-    timer.c
-    txn_status.c
-    usage.c
-    wall.c
+    shared/apply.c
+    shared/archive_lookup.c
+    shared/archive_queue.c
+    shared/audit.c
+    shared/names.c
+    shared/restores.c
+    shared/session.c
+    shared/settings.c
+    shared/sm.c
+    shared/timer.c
+    shared/txn_status.c
+    shared/usage.c
+    shared/wall.c
     admin/call_limits.c
     admin/hooks.c
     admin/level.c

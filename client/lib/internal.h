@@ -131,7 +131,7 @@ struct call {
 /* ---- sessions (session.c): which sequence numbers are out, which were answered ---- */
 
 /* Most commands of a session that are sent and unanswered.  The state machine keeps this many
- * unacknowledged replies and refuses more (statemachine/session.h). */
+ * unacknowledged replies and refuses more (statemachine/shared/session.h). */
 #define SESSION_WINDOW 1024
 
 enum session_state { SESSION_ABSENT, SESSION_OPENING, SESSION_READY };

@@ -8,8 +8,8 @@
 #include "common/codec/broker_url.h"
 #include "common/codec/service_url.h"
 #include "statemachine/admin/call_limits.h"
-#include "statemachine/audit.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/sm.h"
 
 #define LIMITS_FORMAT 1
 static_assert(CALL_LIMIT_PREFIX_BYTES_MAX == CALL_LIMIT_PREFIX_BYTES_MAX, "the schema bounds a prefix");

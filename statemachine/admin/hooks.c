@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "statemachine/admin/hooks.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/txn.h"
-#include "statemachine/usage.h"
 
 /* META: there while polling is off. */
 static const char polling_off[] = "test_polling_off";

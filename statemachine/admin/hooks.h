@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_HOOKS_H
 #define STATEMACHINE_HOOKS_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Is polling on?  It is unless TEST_POLLING said otherwise. */
 bool hooks_polling_load(struct store_txn *store);

@@ -1,7 +1,7 @@
 /* The cluster's feature level as replicated state. */
 #include <assert.h>
 
-#include "statemachine/apply_admin.h"
+#include "statemachine/shared/apply_admin.h"
 #include "statemachine/transactions/doubt.h"
 
 static const struct assent_bytes key = {(const uint8_t *)"feature_level", sizeof "feature_level" - 1};

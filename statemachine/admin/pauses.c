@@ -8,7 +8,7 @@
 
 #include "common/codec/mask.h"
 #include "statemachine/admin/call_limits.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/audit.h"
 
 static_assert((int)PAUSE_TARGET == (int)CALL_LIMIT_PREFIX, "one function reads both prefixes");
 

@@ -8,10 +8,10 @@
 #include <sys/param.h>
 
 #include "statemachine/admin/quota_check.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/audit.h"
-#include "statemachine/session.h"
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/txn_index.h"

@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_QUOTA_CHECK_H
 #define STATEMACHINE_QUOTA_CHECK_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Run the command's function, unless a quota refuses the command. */
 int quota_run_command(struct apply *a, apply_fn function);

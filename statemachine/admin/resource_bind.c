@@ -1,8 +1,8 @@
 /* The commands that decide which database a resource leads to.  Open branches keep it where it is. */
 #include <stdio.h>
 
-#include "statemachine/apply_admin.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/apply_admin.h"
 #include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 

@@ -1,8 +1,8 @@
 /* Unregistering a resource that neither the archive nor a transaction uses. */
-#include "statemachine/apply_admin.h"
-#include "statemachine/archive_queue.h"
-#include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/audit.h"
 #include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 

@@ -2,9 +2,9 @@
 #include <stdio.h>
 
 #include "common/codec/values.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/audit.h"
-#include "statemachine/settings.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/settings.h"
 #include "statemachine/transactions/txn_index.h"
 
 static int answer(struct apply *a, const struct settings *s)

@@ -2,10 +2,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "statemachine/apply_admin.h"
 #include "statemachine/archive/cursor.h"
-#include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/audit.h"
 
 #define SCHEMA_DEFAULT  "assent_archive"
 #define KEEP_MS_DEFAULT 60000u

@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "statemachine/apply_admin.h"
-#include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/txn.h"
 
 /* One report scans so many rows for the backfill, unless the backlog is that long already. */

@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_ARCHIVE_CURSOR_H
 #define STATEMACHINE_ARCHIVE_CURSOR_H
 
-#include "statemachine/archive_queue.h"
+#include "statemachine/shared/archive_queue.h"
 
 /* As archive_load_state(), with every field of `shown`. */
 bool archive_load_cursor(struct store_txn *store, struct archive_state *s);

@@ -1,8 +1,8 @@
 /* The queue's entries as the rows that the leader writes to the archive. */
 #include "statemachine/archive/release.h"
 #include "statemachine/lookup.h"
-#include "statemachine/restores.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/restores.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/branch.h"
 
 /* Entries of one batch at most, for those that have no row or a small one. */

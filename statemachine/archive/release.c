@@ -1,8 +1,8 @@
 /* Releasing the settled entries of the queue, which shrinks their transactions. */
 #include "statemachine/archive/release.h"
 
-#include "statemachine/settings.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/shrink.h"
 
 /* Entries that one firing of the timer releases. */

@@ -2,7 +2,7 @@
 #ifndef STATEMACHINE_ARCHIVE_RELEASE_H
 #define STATEMACHINE_ARCHIVE_RELEASE_H
 
-#include "statemachine/archive_queue.h"
+#include "statemachine/shared/archive_queue.h"
 #include "statemachine/transactions/txn.h"
 
 /* The transaction of an entry.  False: it is gone, or has moved on since. */

@@ -2,8 +2,8 @@
  * in domain.h. */
 #include "statemachine/clocks/domain.h"
 
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/usage.h"
 
 #define REGISTRY 0
 

@@ -27,7 +27,7 @@
 #ifndef STATEMACHINE_DOMAIN_H
 #define STATEMACHINE_DOMAIN_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Records kept per clock; a record has the size of a name.  Tests build with fewer. */
 #ifndef DOMAIN_EPOCHS_KEPT

@@ -1,8 +1,8 @@
 /* The vectors of timestamp events: four length-prefixed runs behind the other fields of an event's row. */
 #include "statemachine/clocks/event_vectors.h"
 
-#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
+#include "statemachine/shared/apply_clocks.h"
 
 /* Applications may use any number of node names, and every event stores every member.  Beyond this
  * size, events of a new name count for the default node.  Their order stays exact, because the log

@@ -7,7 +7,7 @@
 #ifndef STATEMACHINE_EVENT_VECTORS_H
 #define STATEMACHINE_EVENT_VECTORS_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 enum event_vector { EVENT_CLOCK, EVENT_VERSION, EVENT_VECTOR_NR };
 

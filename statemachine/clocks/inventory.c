@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "statemachine/apply_clocks.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/usage.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 #define PARTS_MAX          2

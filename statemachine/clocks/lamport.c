@@ -1,9 +1,9 @@
 /* Named Lamport clocks (Lamport 1978): one counter each, moved by ticks and by
  * received stamps. */
 #include "common/planted.h"
-#include "statemachine/apply_clocks.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/usage.h"
 
 /* The clock a call without a name means; timestamp events are stamped by it too. */
 static const char default_name[] = CLOCK_DEFAULT_NAME;

@@ -2,9 +2,9 @@
 #include "statemachine/clocks/object.h"
 
 #include "common/planted.h"
-#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
-#include "statemachine/usage.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/usage.h"
 
 static const char *const resolution_names[OBJECT_RESOLUTION_NR] = {
     [OBJECT_SIBLINGS] = "siblings",

@@ -17,7 +17,7 @@
 #ifndef STATEMACHINE_OBJECT_H
 #define STATEMACHINE_OBJECT_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 #define OBJECT_SIBLINGS_MAX 32
 /* Past and value of all siblings together: a reply holds them all. */

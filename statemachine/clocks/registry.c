@@ -9,10 +9,10 @@
  *
  *   NODES  (0, name)  what was registered
  *          (1, name)  last beat, status, when its timer is due (0: none) */
-#include "statemachine/apply_clocks.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/timer.h"
-#include "statemachine/usage.h"
 
 #define INACTIVE_MS 10000
 #define FAILED_MS   30000

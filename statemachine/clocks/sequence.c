@@ -2,9 +2,9 @@
  *
  * Unlike a timestamp oracle the last number is in the log with every call, so a failover leaves
  * no gap; and with a session or an Idempotency-Key a retry gets the numbers it got before. */
-#include "statemachine/apply_clocks.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/usage.h"
 
 static uint64_t load(struct store_txn *txn, struct assent_bytes name)
 {

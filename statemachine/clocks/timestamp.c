@@ -14,12 +14,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "statemachine/apply_clocks.h"
-#include "statemachine/archive_lookup.h"
-#include "statemachine/archive_queue.h"
 #include "statemachine/clocks/event_vectors.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/archive_lookup.h"
+#include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/usage.h"
 
 /* Rows of events kept (an event takes one, with data two); beyond, the oldest events go.  Tests
  * build with fewer. */

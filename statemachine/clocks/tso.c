@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "common/planted.h"
-#include "statemachine/apply_clocks.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 /* A new window must reach this much further than the last: overload then waits for time instead

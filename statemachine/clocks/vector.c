@@ -5,9 +5,9 @@
  * may also tick on their own: a counter first shown by somebody else's stamp is accepted and
  * never handed out again.  Membership, epochs and retirement: domain.h. */
 #include "common/planted.h"
-#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/domain.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 static struct assent_vector *stamp_of_counts(struct counters *s, const struct domain *d,

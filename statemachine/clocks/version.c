@@ -1,8 +1,8 @@
 /* Version vectors of objects: writes with their causal context, conflicts, resolution, history.
  * The model is in object.h; Parker et al. 1983, Preguica et al. 2010. */
-#include "statemachine/apply_clocks.h"
 #include "statemachine/clocks/counters.h"
 #include "statemachine/clocks/object.h"
+#include "statemachine/shared/apply_clocks.h"
 #include "statemachine/store/row.h"
 
 /* A history page stops here: what a frame holds, less room for its frame. */

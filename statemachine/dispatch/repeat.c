@@ -4,8 +4,8 @@
 #include <endian.h>
 #include <string.h>
 
-#include "statemachine/session.h"
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/business.h"
 #include "statemachine/transactions/txn_begin.h"
 

@@ -4,7 +4,7 @@
  * runs, its reply is stored.  Nothing here depends on how commands are gathered into batches: replicas cut
  * them differently and must still agree on every byte. */
 #include "statemachine/statemachine.h"
-#include "statemachine/archive_lookup.h"
+#include "statemachine/shared/archive_lookup.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -14,15 +14,15 @@
 #include "common/codec/commands/all.h"
 #include "statemachine/admin/hooks.h"
 #include "statemachine/admin/quota_check.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/apply_clocks.h"
-#include "statemachine/apply_transactions.h"
 #include "statemachine/repeat.h"
-#include "statemachine/restores.h"
 #include "statemachine/samples.h"
-#include "statemachine/session.h"
-#include "statemachine/sm_private.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/apply_transactions.h"
+#include "statemachine/shared/restores.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/sm_private.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 

@@ -5,8 +5,8 @@
 #include "common/codec/bytes.h"
 #include "common/codec/level.h"
 #include "statemachine/identities/identity.h"
+#include "statemachine/shared/wall.h"
 #include "statemachine/transactions/txn_index.h"
-#include "statemachine/wall.h"
 
 #define ANY_KIND (-1)
 

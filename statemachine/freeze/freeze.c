@@ -23,9 +23,9 @@
 #include "common/codec/mask.h"
 #include "common/codec/values.h"
 #include "common/planted.h"
-#include "statemachine/audit.h"
-#include "statemachine/timer.h"
-#include "statemachine/usage.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 
 static const char token_key[] = "freeze_token";
 

@@ -5,7 +5,7 @@
  * few hundred at a time, and serves their waiters.  The time tells them from the locks of a later transaction
  * with the same xid. */
 #include "statemachine/freeze/freeze.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/timer.h"
 
 #define STEP_ROWS 512
 #define STEP_US   5000

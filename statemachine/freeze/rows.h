@@ -15,7 +15,7 @@
 #define STATEMACHINE_ROWS_H
 
 #include "common/codec/seata_url.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Rows that one transaction may lock: its end may have to walk them. */
 #define ROWS_PER_TXN_MAX 1000000

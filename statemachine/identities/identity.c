@@ -7,8 +7,8 @@
 #include "common/codec/text.h"
 #include "common/codec/values.h"
 #include "common/hex.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/audit.h"
 #include "statemachine/store/row.h"
 
 enum { IDENTITY_FORMAT = 1 };

@@ -10,7 +10,7 @@
 #ifndef STATEMACHINE_IDENTITY_H
 #define STATEMACHINE_IDENTITY_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 enum identity_key { IDENTITY_KEY_NAME = 1, IDENTITY_KEY_TOKEN = 2, IDENTITY_KEY_SUBJECT = 3 };
 

@@ -1,7 +1,7 @@
 /* Identities as people and nodes read them. */
-#include "statemachine/apply_admin.h"
 #include "statemachine/identities/identity.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/store/row.h"
 
 #define LIST_LIMIT_DEFAULT 100u

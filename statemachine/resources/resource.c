@@ -8,9 +8,9 @@
 #include "common/codec/broker_url.h"
 #include "common/codec/prepared.h"
 #include "common/codec/values.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/archive_queue.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/audit.h"
 #include "statemachine/store/row.h"
 
 enum { RESOURCE_FORMAT = 1 };

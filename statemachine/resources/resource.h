@@ -10,8 +10,8 @@
 #ifndef STATEMACHINE_RESOURCE_H
 #define STATEMACHINE_RESOURCE_H
 
-#include "statemachine/apply.h"
 #include "statemachine/binding.h"
+#include "statemachine/shared/apply.h"
 
 /* `out` borrows from the store, until the next write or the end of `txn`.  False: there is none. */
 bool resource_load(struct store_txn *txn, struct assent_bytes name, struct sm_resource *out);

@@ -16,7 +16,7 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/shrink.h"

@@ -15,6 +15,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/phase_two.h"
@@ -25,7 +26,6 @@
 #include "statemachine/transactions/two_phase.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
-#include "statemachine/usage.h"
 
 #define BIT(n) (1u << (n))
 

@@ -7,12 +7,12 @@
 #include "common/codec/mask.h"
 #include "common/codec/service_url.h"
 #include "common/codec/text.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/txn_incarnation.h"
-#include "statemachine/usage.h"
 
 /* ---- checking a branch of a command ---- */
 

@@ -3,7 +3,7 @@
 #define STATEMACHINE_BROKER_H
 
 #include "common/codec/broker_url.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Is it a broker's URL by its scheme, at a feature level that has brokers? */
 bool broker_is_target(const struct apply *a, struct assent_bytes url);

@@ -11,12 +11,12 @@
 #include <stdlib.h>
 
 #include "common/codec/parameters.h"
-#include "statemachine/audit.h"
 #include "statemachine/resources/resource.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/sm.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/txn_begin.h"
-#include "statemachine/usage.h"
 
 /* Types of all namespaces together, without the reserve of common/share.h. */
 #define BUSINESS_TYPES_MAX 65536

@@ -13,10 +13,10 @@
 
 #include "common/codec/prepared.h"
 #include "common/codec/text.h"
-#include "statemachine/names.h"
 #include "statemachine/resources/resource.h"
-#include "statemachine/settings.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/names.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"

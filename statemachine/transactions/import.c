@@ -5,7 +5,7 @@
  * success for a saga that was rolled back.  A transaction that exists already is never changed. */
 #include <stdio.h>
 
-#include "statemachine/audit.h"
+#include "statemachine/shared/audit.h"
 #include "statemachine/transactions/txn.h"
 #include "statemachine/transactions/whole.h"
 

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 
 #include "common/planted.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/two_phase.h"
-#include "statemachine/usage.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */
 

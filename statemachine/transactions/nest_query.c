@@ -1,7 +1,7 @@
 /* A transaction and those nested in it, at any depth. */
 #include <stdlib.h>
 
-#include "statemachine/archive_lookup.h"
+#include "statemachine/shared/archive_lookup.h"
 #include "statemachine/transactions/nest.h"
 
 /* One answer shows so many. */

@@ -15,8 +15,8 @@
 #include <stdlib.h>
 
 #include "common/planted.h"
-#include "statemachine/audit.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/decision.h"

@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/seata.h"
-#include "statemachine/usage.h"
 
 /* Results in a status; GET /transaction/{xid} has more. */
 #define STATUS_BYTES_MAX (1024u * 1024)

@@ -10,7 +10,7 @@
 #define STATEMACHINE_RETRY_H
 
 #include "common/codec/commands/transactions.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 #include "statemachine/store/row.h"
 
 /* The n-th retry waits base * (factor / 100)^(n - 1), at most cap, less up to

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga.h"
 #include "statemachine/transactions/txn_begin.h"
-#include "statemachine/usage.h"
 
 /* All the steps that all steps name: four for each of the largest saga. */
 #define SAGA_EDGES_MAX (4u * ASSENT_BRANCHES_MAX)

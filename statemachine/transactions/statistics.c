@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/txn_index.h"
-#include "statemachine/usage.h"
 
 #define ROWS_MAX  4096
 #define OTHERS    "*"

@@ -18,9 +18,9 @@
  * decided gets a new one, larger than that of any call made before. */
 #include "statemachine/transactions/suspend.h"
 #include "common/mark.h"
-#include "statemachine/audit.h"
-#include "statemachine/settings.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga.h"

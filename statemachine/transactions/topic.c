@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "common/codec/mask.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/audit.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/broker.h"
-#include "statemachine/usage.h"
 
 enum { TOPIC_FORMAT = 1 };
 #define LIST_LIMIT_DEFAULT 100u

@@ -7,7 +7,7 @@
 #ifndef STATEMACHINE_TOPIC_H
 #define STATEMACHINE_TOPIC_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 #define TOPIC_SCHEME "topic://"
 /* Subscribers of one topic: a change rewrites them all. */

@@ -33,10 +33,10 @@
 #define STATEMACHINE_TXN_H
 
 #include "common/codec/text.h"
-#include "statemachine/apply_transactions.h"
+#include "statemachine/shared/apply_transactions.h"
+#include "statemachine/shared/txn_status.h"
 #include "statemachine/store/row.h"
 #include "statemachine/transactions/retry.h"
-#include "statemachine/txn_status.h"
 
 /* Numbers are stored and never reused. */
 enum txn_mode {

@@ -6,7 +6,7 @@
 #include "common/codec/values.h"
 #include "common/mark.h"
 #include "common/planted.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/result.h"

@@ -1,7 +1,7 @@
 /* A transaction's rows in the store: the head, rewritten at each step, and the rows beside it,
  * written once.  The keys are in txn.h. */
+#include "statemachine/shared/usage.h"
 #include "statemachine/transactions/txn.h"
-#include "statemachine/usage.h"
 
 enum {
     TXN_FORMAT = 3,

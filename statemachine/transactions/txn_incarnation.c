@@ -1,7 +1,7 @@
 /* Incarnations of transactions: choosing, showing and finding them. */
 #include "statemachine/transactions/txn_incarnation.h"
 
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define RANDOM_DIGITS 32

@@ -7,7 +7,7 @@
  * statuses merges their rows while it reads. */
 #include <stdio.h>
 
-#include "statemachine/restores.h"
+#include "statemachine/shared/restores.h"
 #include "statemachine/transactions/txn_index.h"
 
 static void status_key(struct store_key *k, struct assent_bytes ns, enum txn_status status)

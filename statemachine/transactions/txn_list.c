@@ -1,10 +1,10 @@
 /* Many transactions at a time: pages of those a filter finds, and counts. */
 #include "common/codec/broker_url.h"
-#include "statemachine/archive_lookup.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/resources/resource.h"
-#include "statemachine/restores.h"
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/archive_lookup.h"
+#include "statemachine/shared/restores.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/ordering.h"

@@ -1,7 +1,7 @@
 /* One transaction with its branches, as GET /transaction/{xid} shows it. */
 #include "common/codec/text.h"
-#include "statemachine/archive_lookup.h"
-#include "statemachine/audit.h"
+#include "statemachine/shared/archive_lookup.h"
+#include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/ordering.h"
 #include "statemachine/transactions/result.h"

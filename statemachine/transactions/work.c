@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "statemachine/evidence.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"

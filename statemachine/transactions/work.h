@@ -5,7 +5,7 @@
 #ifndef STATEMACHINE_WORK_H
 #define STATEMACHINE_WORK_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Plan a call: `attempt` says which one of that operation. */
 void work_put(struct apply *a, int64_t due_us, struct assent_bytes xid, struct assent_bytes branch,

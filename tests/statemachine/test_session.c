@@ -9,8 +9,8 @@
 
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
-#include "statemachine/session.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/store/row.h"
 
 /* Open a session; the harness's next commands are its first. */

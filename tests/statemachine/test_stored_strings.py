@@ -33,7 +33,7 @@ class StoredStrings(unittest.TestCase):
     def test_rewording_fails_even_with_add(self):
         changes = [("statemachine/archive/cursor.c", "no archive is configured"),  # another file has it too
                    ("statemachine/statemachine.h", "not prepared: "),  # a macro
-                   ("statemachine/txn_status.c", "ROLLING_BACK"),  # a table
+                   ("statemachine/shared/txn_status.c", "ROLLING_BACK"),  # a table
                    ("common/codec/parameters.c", "the name is declared twice"),
                    ("common/clock.c", "CONCURRENT")]
         for name, string in changes:

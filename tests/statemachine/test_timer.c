@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "sm_harness.h"
-#include "statemachine/timer.h"
+#include "statemachine/shared/timer.h"
 
 #define FINISHED     1000
 #define RETENTION_MS 60000

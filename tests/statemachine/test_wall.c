@@ -1,7 +1,7 @@
 /* Wall time beside elapsed time: limits follow the one, people see the other, and no replica forgets how far
  * they are apart. */
 #include "clock_case.h"
-#include "statemachine/wall.h"
+#include "statemachine/shared/wall.h"
 
 #define SECOND INT64_C(1000000)
 #define HOUR   (3600 * SECOND)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "archive_case.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 
 static void shorten_retention(struct sm_harness *h)
 {

@@ -4,7 +4,7 @@
 
 #include "archive_case.h"
 #include "common/codec/bytes.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 
 #define BRANCH(name) "{'branch':'" name "','confirmUrl':'http://p/c','cancelUrl':'http://p/x','payload':[1]}"
 

@@ -3,7 +3,7 @@
 
 #include "clock_case.h"
 #include "common/codec/level.h"
-#include "statemachine/wall.h"
+#include "statemachine/shared/wall.h"
 
 static void raise_level(struct sm_harness *h)
 {

@@ -9,7 +9,7 @@
 
 #include "assent/error.h"
 #include "sm_harness.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/store/history.h"
 #include "store_case.h"
 

@@ -8,7 +8,7 @@
 #ifndef STATEMACHINE_RESTORES_H
 #define STATEMACHINE_RESTORES_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 #define LEVEL_RESTORES 12
 

@@ -1,5 +1,5 @@
 /* Timers: the index of (due time, kind, id) in the store. */
-#include "statemachine/timer.h"
+#include "statemachine/shared/timer.h"
 
 #include <assert.h>
 

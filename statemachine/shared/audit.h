@@ -14,9 +14,9 @@
 #define STATEMACHINE_AUDIT_H
 
 #include "common/codec/text.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
+#include "statemachine/shared/txn_status.h"
 #include "statemachine/store/row.h"
-#include "statemachine/txn_status.h"
 
 #define AUDIT_REASON_BYTES_MAX 1024 /* the field tables allow no longer one */
 #define AUDIT_REMOVE_ROWS      4    /* removed by one firing of the timer */

@@ -3,7 +3,7 @@
 #define STATEMACHINE_APPLY_CLOCKS_H
 
 #include "common/codec/commands/clocks.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 CLOCK_COMMANDS(DECLARE_APPLY_FUNCTION)
 CLOCK_QUERIES(DECLARE_QUERY_FUNCTION)

@@ -13,7 +13,7 @@
  *             (2, time)            key: remembered keys, the oldest first
  * TIMERS hold one TIMER_SESSION per session (id: client) and one TIMER_REPLY for the
  * oldest key. */
-#include "statemachine/session.h"
+#include "statemachine/shared/session.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -22,11 +22,11 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/sm.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
-#include "statemachine/timer.h"
-#include "statemachine/usage.h"
 
 #define HEAD_FORMAT 1
 #define HEAD_SIZE   (1 + 7 * 8)

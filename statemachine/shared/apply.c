@@ -1,10 +1,10 @@
 /* What a command's function may do besides reading and writing the store. */
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/sm_private.h"
 
 void apply_explain(struct apply *a, const char *format, ...)
 {

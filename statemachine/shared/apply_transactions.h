@@ -3,7 +3,7 @@
 #define STATEMACHINE_APPLY_TRANSACTIONS_H
 
 #include "common/codec/commands/transactions.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 TRANSACTION_COMMANDS(DECLARE_APPLY_FUNCTION)
 TRANSACTION_QUERIES(DECLARE_QUERY_FUNCTION)

@@ -1,11 +1,11 @@
 /* Reading the state machine between commands. */
-#include "statemachine/sm.h"
+#include "statemachine/shared/sm.h"
 
 #include <assert.h>
 
 #include "statemachine/disk_space.h"
 #include "statemachine/fault.h"
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/store/failure.h"
 
 bool sm_polls(const struct sm *sm)

@@ -2,8 +2,8 @@
 #ifndef STATEMACHINE_ARCHIVE_LOOKUP_H
 #define STATEMACHINE_ARCHIVE_LOOKUP_H
 
-#include "statemachine/apply.h"
 #include "statemachine/lookup.h"
+#include "statemachine/shared/apply.h"
 
 /* The result may be incomplete.  `field` is the query's argument `archive`, which can forbid the lookup.
  * Returns the lookup, or NULL if there will be none. */

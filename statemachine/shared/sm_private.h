@@ -4,8 +4,8 @@
 
 #include "statemachine/quota.h"
 #include "statemachine/samples.h"
-#include "statemachine/timer.h"
-#include "statemachine/usage.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 
 struct sm {
     struct store *store;

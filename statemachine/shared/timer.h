@@ -16,7 +16,7 @@
 #ifndef STATEMACHINE_TIMER_H
 #define STATEMACHINE_TIMER_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* Timers fired before one command; the rest waits for the next one (a leader proposes TICK after TICK
  * while something is due), so that a million that are due at once never stop the loop.  The same on

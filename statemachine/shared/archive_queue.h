@@ -11,8 +11,8 @@
 #define STATEMACHINE_ARCHIVE_QUEUE_H
 
 #include "common/codec/commands/admin.h"
-#include "statemachine/apply.h"
 #include "statemachine/archive.h"
+#include "statemachine/shared/apply.h"
 
 /* First bytes of keys in STORE_AUDIT, beside those of audit.c. */
 enum { ARCHIVE_KEY_ENTRY = 16, ARCHIVE_KEY_WRITE = 17 };

@@ -7,7 +7,7 @@
 #ifndef STATEMACHINE_SESSION_H
 #define STATEMACHINE_SESSION_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 /* A session unused for this long of log time is gone, if it did not ask otherwise. */
 #define SESSION_TTL_MS 3600000

@@ -3,7 +3,7 @@
 #define STATEMACHINE_APPLY_ADMIN_H
 
 #include "common/codec/commands/admin.h"
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 ADMIN_COMMANDS(DECLARE_APPLY_FUNCTION)
 ADMIN_QUERIES(DECLARE_QUERY_FUNCTION)

@@ -12,7 +12,7 @@
 #ifndef STATEMACHINE_USAGE_H
 #define STATEMACHINE_USAGE_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 #define LEVEL_USAGE  12
 #define USAGE_PREFIX "usage/"

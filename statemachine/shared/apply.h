@@ -4,11 +4,11 @@
 
 #include "assent/clock.h"
 #include "common/codec/command.h"
-#include "statemachine/names.h"
-#include "statemachine/sm.h"
+#include "statemachine/shared/names.h"
+#include "statemachine/shared/sm.h"
+#include "statemachine/shared/wall.h"
 #include "statemachine/statemachine.h"
 #include "statemachine/store/store.h"
-#include "statemachine/wall.h"
 
 struct apply {
     struct store_txn *txn;

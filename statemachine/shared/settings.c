@@ -1,5 +1,5 @@
 /* Settings of the whole cluster: how long what has ended is kept. */
-#include "statemachine/settings.h"
+#include "statemachine/shared/settings.h"
 
 #include "statemachine/store/row.h"
 

@@ -1,8 +1,8 @@
 /* Which results of queries need the archive.  Listings decide that themselves. */
-#include "statemachine/archive_lookup.h"
+#include "statemachine/shared/archive_lookup.h"
 
-#include "statemachine/archive_queue.h"
-#include "statemachine/restores.h"
+#include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/restores.h"
 
 struct sm_lookup *lookup_request(const struct apply *a, uint32_t field)
 {

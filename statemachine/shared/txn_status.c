@@ -1,5 +1,5 @@
 /* The names of the statuses. */
-#include "statemachine/txn_status.h"
+#include "statemachine/shared/txn_status.h"
 
 #include <assert.h>
 

@@ -1,17 +1,17 @@
 /* The record of what operators did: written with the act itself, in the order of the log, read
  * newest first. */
-#include "statemachine/audit.h"
+#include "statemachine/shared/audit.h"
 
 #include <stdio.h>
 
 #include "common/codec/chain.h"
 #include "common/codec/mask.h"
-#include "statemachine/apply_admin.h"
-#include "statemachine/archive_lookup.h"
-#include "statemachine/archive_queue.h"
-#include "statemachine/settings.h"
-#include "statemachine/timer.h"
-#include "statemachine/usage.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/archive_lookup.h"
+#include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 /* Rows were written without subjects first, then without a place in the chain. */

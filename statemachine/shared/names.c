@@ -1,11 +1,11 @@
 /* The cluster's draw, and tokens that grow beyond the life of one cluster. */
-#include "statemachine/names.h"
+#include "statemachine/shared/names.h"
 
 #include "common/codec/commands/admin.h"
-#include "statemachine/apply.h"
 #include "statemachine/lineage.h"
-#include "statemachine/sm.h"
-#include "statemachine/sm_private.h"
+#include "statemachine/shared/apply.h"
+#include "statemachine/shared/sm.h"
+#include "statemachine/shared/sm_private.h"
 #include "statemachine/store/row.h"
 
 #define NAMES_FORMAT 1

@@ -1,5 +1,5 @@
 /* Rows of META: "wall", from_us u64 -> apart_us, as an i64 in 8 bytes. */
-#include "statemachine/wall.h"
+#include "statemachine/shared/wall.h"
 
 #include <assert.h>
 #include <stdio.h>

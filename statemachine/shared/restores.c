@@ -1,5 +1,5 @@
 /* Records restores, and converts between elapsed time and places in listings. */
-#include "statemachine/restores.h"
+#include "statemachine/shared/restores.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

@@ -5,7 +5,7 @@
 #ifndef STATEMACHINE_SETTINGS_H
 #define STATEMACHINE_SETTINGS_H
 
-#include "statemachine/apply.h"
+#include "statemachine/shared/apply.h"
 
 struct settings {
     uint64_t retention_ms;       /* how long a transaction is kept after its end */

@@ -1,12 +1,12 @@
 /* Charges rows to their owners, and counts those that are older than the charging. */
-#include "statemachine/usage.h"
+#include "statemachine/shared/usage.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/share.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/store/row.h"
-#include "statemachine/timer.h"
 
 #define LOGINS_PREFIX "logins/"
 #define ALL_COUNTED   UINT8_MAX

@@ -1,8 +1,8 @@
 /* The archive's rows: appending to the queue, and what must stay. */
-#include "statemachine/archive_queue.h"
+#include "statemachine/shared/archive_queue.h"
 
+#include "statemachine/shared/timer.h"
 #include "statemachine/store/row.h"
-#include "statemachine/timer.h"
 
 #define STATE_FORMAT 1
 /* The timer has one row: it is always due, and precedes all other removals. */
