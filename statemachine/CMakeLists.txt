@@ -65,42 +65,42 @@ add_library(assent_statemachine STATIC
     store/store_open.c
     store/totals.c
     store/values.c
-    transactions/acknowledge.c
+    transactions/saga/acknowledge.c
     transactions/branch.c
     transactions/branch_plan.c
-    transactions/broker.c
-    transactions/business.c
-    transactions/business_query.c
+    transactions/message/broker.c
+    transactions/business/business.c
+    transactions/business/business_query.c
     transactions/database.c
-    transactions/database_use.c
+    transactions/business/database_use.c
     transactions/decision.c
     transactions/doubt.c
     transactions/fate.c
-    transactions/import.c
-    transactions/message.c
-    transactions/ordering.c
-    transactions/outbox.c
-    transactions/namespaces.c
+    transactions/operator/import.c
+    transactions/message/message.c
+    transactions/message/ordering.c
+    transactions/message/outbox.c
+    transactions/operator/namespaces.c
     transactions/nest.c
-    transactions/nest_query.c
-    transactions/operate.c
+    transactions/operator/nest_query.c
+    transactions/operator/operate.c
     transactions/phase_two.c
     transactions/result.c
     transactions/retry.c
-    transactions/saga.c
-    transactions/saga_plan.c
+    transactions/saga/saga.c
+    transactions/saga/saga_plan.c
     transactions/seata.c
     transactions/shrink.c
     transactions/statistics.c
     transactions/suspend.c
-    transactions/topic.c
+    transactions/message/topic.c
     transactions/two_phase.c
     transactions/txn.c
     transactions/txn_begin.c
     transactions/txn_head.c
     transactions/txn_incarnation.c
     transactions/txn_index.c
-    transactions/txn_list.c
+    transactions/operator/txn_list.c
     transactions/txn_query.c
     transactions/whole.c
     transactions/work.c

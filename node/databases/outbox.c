@@ -1,5 +1,5 @@
 /* The query of a message whose sender writes a guard row in a registered database
- * (statemachine/transactions/outbox.h).  One upsert decides it:
+ * (statemachine/transactions/message/outbox.h).  One upsert decides it:
  *
  *     the sender's row is there       its transaction has committed            SUCCESS
  *     the row is locked               its transaction is still open            ONGOING

@@ -3,8 +3,8 @@
 
 #include "statemachine/resources/resource.h"
 #include "statemachine/shared/apply_admin.h"
-#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/message/broker.h"
 
 #define USER_BYTES_MAX 200
 

@@ -3,8 +3,8 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/archive_queue.h"
 #include "statemachine/shared/audit.h"
-#include "statemachine/transactions/broker.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/message/broker.h"
 
 int resource_remove(struct apply *a)
 {

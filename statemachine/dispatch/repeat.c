@@ -6,7 +6,7 @@
 
 #include "statemachine/shared/session.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/business.h"
+#include "statemachine/transactions/business/business.h"
 #include "statemachine/transactions/txn_begin.h"
 
 /* The prefix is this byte, which no command begins with, and the original in big-endian order. */

@@ -20,7 +20,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/two_phase.h"

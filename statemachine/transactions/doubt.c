@@ -3,7 +3,7 @@
 
 #include "statemachine/transactions/fate.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
 

@@ -9,7 +9,7 @@
 #include "common/planted.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/two_phase.h"
 
 /* ---- the row of a child: one byte.  Numbers are stored and never reused. */

@@ -5,7 +5,7 @@
 
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/seata.h"
 
 /* Results in a status; GET /transaction/{xid} has more. */

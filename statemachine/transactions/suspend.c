@@ -21,9 +21,9 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
-#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 

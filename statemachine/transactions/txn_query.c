@@ -3,7 +3,7 @@
 #include "statemachine/shared/archive_lookup.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/outbox.h"
+#include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Transactions and branches that are looked at, because a command may only take a moment: 10 ms. */

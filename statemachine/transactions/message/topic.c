@@ -1,6 +1,6 @@
 /* Topics: subscribe, unsubscribe, remove, ask.  What they are is in topic.h; message.c
  * expands them. */
-#include "statemachine/transactions/topic.h"
+#include "statemachine/transactions/message/topic.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
-#include "statemachine/transactions/broker.h"
+#include "statemachine/transactions/message/broker.h"
 
 enum { TOPIC_FORMAT = 1 };
 #define LIST_LIMIT_DEFAULT 100u

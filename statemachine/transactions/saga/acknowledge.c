@@ -18,7 +18,7 @@
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/work.h"

@@ -7,7 +7,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/txn_index.h"
 
 /* Rows a page may look at for one it gives, and at least. */

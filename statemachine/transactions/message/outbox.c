@@ -1,5 +1,5 @@
 /* The database of a message's sender: checks, and the rows that keep the resource bound to it. */
-#include "statemachine/transactions/outbox.h"
+#include "statemachine/transactions/message/outbox.h"
 
 #include <stdio.h>
 

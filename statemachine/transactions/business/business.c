@@ -6,7 +6,7 @@
  * arguments again with the xid, the key and the data in their places and runs the mode's own
  * function: execution, refusals and idempotency are the mode's.  A type that is changed or
  * removed leaves what was executed before as it is. */
-#include "statemachine/transactions/business.h"
+#include "statemachine/transactions/business/business.h"
 
 #include <stdlib.h>
 

@@ -30,7 +30,7 @@
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/nest.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/work.h"

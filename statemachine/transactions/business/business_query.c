@@ -1,7 +1,7 @@
 /* Reads the business catalogue: which types use a database, and types as the API shows them. */
 #include "common/codec/parameters.h"
 #include "statemachine/shared/sm.h"
-#include "statemachine/transactions/business.h"
+#include "statemachine/transactions/business/business.h"
 #include "statemachine/transactions/database.h"
 
 #define BUSINESS_LIMIT      100

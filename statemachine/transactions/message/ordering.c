@@ -1,5 +1,5 @@
 /* The queues of ordering keys, and the query that lists them. */
-#include "statemachine/transactions/ordering.h"
+#include "statemachine/transactions/message/ordering.h"
 
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/txn_index.h"

@@ -25,12 +25,12 @@
 
 #include "common/mark.h"
 #include "common/planted.h"
-#include "statemachine/transactions/broker.h"
-#include "statemachine/transactions/ordering.h"
-#include "statemachine/transactions/outbox.h"
+#include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/ordering.h"
+#include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/message/topic.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
-#include "statemachine/transactions/topic.h"
 #include "statemachine/transactions/txn_begin.h"
 #include "statemachine/transactions/whole.h"
 

@@ -8,7 +8,7 @@
 
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/result.h"
-#include "statemachine/transactions/saga.h"
+#include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/txn_begin.h"
 
 /* All the steps that all steps name: four for each of the largest saga. */
