@@ -26,6 +26,7 @@ add_library(assent_statemachine STATIC
     archive/cursor.c
     archive/records.c
     archive/release.c
+    clocks/advance.c
     clocks/domain.c
     clocks/event_vectors.c
     clocks/inventory.c

@@ -103,6 +103,7 @@ static void finish(struct leader_call *call, struct codec_writer *w)
         end(call, ASSENT_OK, codec_written(w), NULL);
     } else {
         call->answer = copy_of(codec_written(w));
+        upgrade_record_members(&call->node->upgrade);
         if (propose_record(call, on_recorded) != ASSENT_OK)
             fail(call, ASSENT_UNKNOWN_OUTCOME, "it was done, but is missing in the audit log");
     }

@@ -3,6 +3,7 @@
 #define NODE_SEAL_WATCH_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <uv.h>
 
 struct node;
@@ -14,6 +15,7 @@ struct seal_watch {
     bool open, busy, again; /* busy: the file is being read; again: it has changed since */
     bool good;              /* of the last reading; else `err` says why not */
     char err[400];
+    uint32_t missing_key; /* one that the restored backup needs and this node lacks; 0: none */
 };
 
 /* Read node->seal if the node has a key file, and watch it.  INVALID with a sentence in `err`. */

@@ -2,11 +2,14 @@
 #include "node/replica/upgrade.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
+#include "common/codec/bytes.h"
 #include "node/replica/context.h"
+#include "statemachine/restore_state.h"
 
 #define LOOK_MS 1000
 /* The newest level at which names are made of positions. */
@@ -103,19 +106,34 @@ static uint64_t draw(void)
     return n & INT64_MAX;
 }
 
+/* The voters, as --cluster takes them. */
+static struct assent_bytes list_voters(const struct node *node, char out[MEMBERS_BYTES_MAX])
+{
+    struct raftlog_peer peer;
+    size_t size = 0;
+    for (uint32_t i = 0; i < ASSENT_NODES_MAX && raftlog_member_at(node->log, i, &peer); i++)
+        if (peer.voter)
+            size += (size_t)snprintf(out + size, MEMBERS_BYTES_MAX - size, "%s%llu=%s", size > 0 ? "," : "",
+                                     (unsigned long long)peer.id, peer.address);
+    return (struct assent_bytes){(const uint8_t *)out, size};
+}
+
 static void propose(struct upgrade *u, uint32_t level)
 {
+    char voters[MEMBERS_BYTES_MAX];
     static const struct command_session none = {.kind = SESSION_NONE};
     struct codec_writer w;
     struct raftlog_status s;
     raftlog_status(u->node->log, &s);
     codec_writer_init(&w);
-    command_begin(&w, COMMAND_FEATURE_LEVEL, &none, 5);
+    command_begin(&w, COMMAND_FEATURE_LEVEL, &none, level >= LEVEL_RESTORE_STATE ? 6 : 5);
     codec_uint(&w, level);
     codec_uint(&w, draw());
     codec_uint(&w, s.cluster_id & INT64_MAX);
     codec_uint(&w, s.incarnation);
     codec_uint(&w, (uint64_t)node_now_us());
+    if (level >= LEVEL_RESTORE_STATE)
+        codec_text(&w, list_voters(u->node, voters));
     memset(&u->propose, 0, sizeof u->propose);
     u->propose.data = u;
     u->pending = raftlog_propose(u->node->log, &u->propose, codec_written(&w), on_raised) == ASSENT_OK;
@@ -123,6 +141,19 @@ static void propose(struct upgrade *u, uint32_t level)
     if (u->pending)
         u->proposed = level;
     raftlog_set_level(u->node->log, upgrade_level(u)); /* who does not support it stays out from now on */
+}
+
+void upgrade_record_members(struct upgrade *u)
+{
+    struct node *node = u->node;
+    char voters[MEMBERS_BYTES_MAX];
+    if (u->pending || u->restoring || node->role != RAFTLOG_LEADER || !node->ready ||
+        u->holds < LEVEL_RESTORE_STATE || !node_sm_enter(node))
+        return;
+    const bool changed = !bytes_equal(sm_load_members(node->sm), list_voters(node, voters));
+    node_sm_leave(node);
+    if (changed)
+        propose(u, upgrade_level(u));
 }
 
 static void look(struct upgrade *u)
@@ -136,10 +167,9 @@ static void look(struct upgrade *u)
         propose(u, hindrance(u, LEVEL_NEWEST, &peer) ? level - 1 : LEVEL_NEWEST);
         return;
     }
-    if (level > LEVEL_NEWEST) {
-        uv_timer_stop(&u->timer);
+    upgrade_record_members(u);
+    if (level > LEVEL_NEWEST || u->pending)
         return;
-    }
     if (!hindrance(u, level, &peer)) {
         propose(u, is_new_cluster(node) ? LEVEL_NEWEST : level);
     } else if (u->waiting != peer.id) {

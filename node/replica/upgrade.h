@@ -34,6 +34,9 @@ void upgrade_init(struct upgrade *u, struct node *node);
 void upgrade_role(struct upgrade *u);
 /* The state moved on or was replaced. */
 void upgrade_applied(struct upgrade *u);
+/* The leader records the voters in the state if they have changed, so that backups name them.  It also does so
+ * once a second. */
+void upgrade_record_members(struct upgrade *u);
 void upgrade_close(struct upgrade *u);
 
 /* The first command of a restored or recovered cluster puts undecided transactions in doubt.  No branch

@@ -1,7 +1,9 @@
 /* The cluster's feature level as replicated state. */
 #include <assert.h>
 
+#include "statemachine/restore_state.h"
 #include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/sm.h"
 #include "statemachine/transactions/doubt.h"
 
 static const struct assent_bytes key = {(const uint8_t *)"feature_level", sizeof "feature_level" - 1};
@@ -24,6 +26,12 @@ bool feature_level_restores(const struct names *names, const struct command *com
            names_renewed(names, command);
 }
 
+struct assent_bytes sm_load_members(struct sm *sm)
+{
+    struct assent_bytes row;
+    return store_get(sm_read(sm), STORE_META, bytes_of(SM_MEMBERS_KEY), &row) ? row : bytes_of("");
+}
+
 /* Raise the level; a lower one, of a leader that did not know better, changes nothing. */
 int feature_level(struct apply *a)
 {
@@ -36,6 +44,9 @@ int feature_level(struct apply *a)
         store_put(a->txn, STORE_META, key, key_bytes(&row));
         a->level = level;
     }
+    const struct assent_bytes members = arg_bytes(a->command, FEATURE_LEVEL_MEMBERS);
+    if (members.size > 0)
+        store_put(a->txn, STORE_META, bytes_of(SM_MEMBERS_KEY), members);
     names_take(a);
     if (restored)
         doubt_after_restore(a, before);

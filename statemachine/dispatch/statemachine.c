@@ -14,6 +14,7 @@
 #include "common/codec/commands/all.h"
 #include "statemachine/admin/hooks.h"
 #include "statemachine/admin/quota_check.h"
+#include "statemachine/clocks/advance.h"
 #include "statemachine/repeat.h"
 #include "statemachine/samples.h"
 #include "statemachine/shared/apply_admin.h"
@@ -222,7 +223,9 @@ static int execute(struct apply *a)
     codec_list(a->out, 3);
     codec_uint(a->out, ASSENT_OK);
     size_t data = codec_written(a->out).size;
-    int code = quota_run_command(a, commands[a->command->type]);
+    int code = advance_check_hold(a);
+    if (code == ASSENT_OK)
+        code = quota_run_command(a, commands[a->command->type]);
     nest_settle(a);
     if (code == ASSENT_OK) {
         if (codec_written(a->out).size == data)
@@ -328,8 +331,10 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
         result_refusal(a.out, code, "the restored cluster is still putting its transactions in doubt");
     else
         code = once ? execute_once(sm, &a) : execute(&a);
-    if (restores)
+    if (restores) {
         restores_record(&a, previous_us, sm->names.incarnation);
+        advance_note_restore(&a, previous_us);
+    }
     if (command.type == COMMAND_FEATURE_LEVEL)
         sm->marking = doubt_is_marking(txn);
     usage_end(&a);

@@ -114,6 +114,9 @@ struct txn_filter {
 };
 /* Take the filter whose fields begin at `at`, in the order of QUERY_TXN_LIST.  INVALID. */
 int txn_filter_parse(struct apply *a, uint32_t at, struct txn_filter *f);
+/* Does the filter find this transaction, wherever its page begins?  `xid` as stored. */
+bool txn_filter_matches(struct store_txn *store, const struct txn_filter *f, struct assent_bytes xid,
+                        const struct txn *t);
 /* Look at one page of rows: `found` is told of those that match, at most `limit`, and writes
  * nothing.  False: the page is the last one; else the following one begins after `next`. */
 typedef void (*txn_found_fn)(void *data, struct assent_bytes xid, const struct txn *t);

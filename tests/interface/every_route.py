@@ -218,6 +218,7 @@ def clocks(c):
     for kind, name in ("lamport", "a"), ("vector", "v"), ("version", "o"), ("sequence", "s"):
         c.getClocksKind(kind=kind, prefix="")
         c.deleteClocksKindName(kind=kind, name=name, by="ann", reason="a test")
+    c.postClocksAdvance(margin=1, by="ann", reason="a test")
     c.postSession(ttlMs=60000)
     c.postNodes(node="app", address="somewhere", metadata={"rack": 1})
     c.getNodes()

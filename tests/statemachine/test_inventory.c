@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "sm_harness.h"
+#include "statemachine/restore_state.h"
 
 #define ok(type, args)     assert_int_equal(sm_run(h, type, args), ASSENT_OK)
 #define asked(query, args) assert_int_equal(sm_ask(h, query, args), ASSENT_OK)
@@ -103,6 +104,58 @@ static void the_clock_of_events_stays(void **state)
     ok(COMMAND_INVENTORY_REMOVE, "{'kind':'sequence','name':'default'}");
 }
 
+static void begin_incarnation(struct sm_harness *h, uint64_t incarnation)
+{
+    char args[160];
+    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':%llu,'wallUs':7}",
+             LEVEL_NEWEST, (unsigned long long)incarnation);
+    ok(COMMAND_FEATURE_LEVEL, args);
+}
+
+static void held_counters_wait_until_all_pages_are_advanced(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[200], after[32];
+    begin_incarnation(h, 1);
+    make_all(h);
+    for (int i = 0; i < 1200; i++) {
+        snprintf(args, sizeof args, "{'name':'s%d'}", i);
+        ok(COMMAND_SEQUENCE_NEXT, args);
+    }
+    ok(COMMAND_LAMPORT_SYNC, "{'clock':'full','received':9223372036854775800}");
+    assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{}"), ASSENT_CONFLICT);
+    begin_incarnation(h, 2);
+    assert_int_equal(sm_load_counter_status(h->sm), SM_COUNTERS_STALE);
+    ok(COMMAND_SEQUENCE_NEXT, "{'name':'b'}");
+    sm_advance(h, 3600000);
+    begin_incarnation(h, 3 | SM_HOLD_COUNTERS);
+    assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{'after':'9'}"), ASSENT_INVALID);
+    ok(COMMAND_CLOCKS_ADVANCE, "{}");
+    assert_int_equal(sm_uint(h, "margin"), 100000000); /* an hour at 10,000 a second */
+    assert_int_equal(sm_uint(h, "sequences"), 1000);
+    snprintf(after, sizeof after, "%s", sm_text(h, "next"));
+    assert_int_equal(sm_run(h, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"), ASSENT_CONFLICT);
+    assert_int_equal(sm_run(h, COMMAND_LAMPORT_TICK, "{}"), ASSENT_CONFLICT);
+    assert_int_equal(sm_run(h, COMMAND_VECTOR_TICK, "{'clock':'a','node':'m0'}"), ASSENT_CONFLICT);
+    snprintf(args, sizeof args, "{'after':'%s'}", after);
+    ok(COMMAND_CLOCKS_ADVANCE, args);
+    assert_int_equal(sm_uint(h, "sequences"), 204);
+    assert_int_equal(sm_uint(h, "lamportClocks"), 5);
+    assert_int_equal(sm_uint(h, "vectorClocks"), 4);
+    assert_string_equal(sm_text(h, "next"), "");
+    assert_int_equal(sm_load_counter_status(h->sm), SM_COUNTERS_CURRENT);
+    ok(COMMAND_SEQUENCE_NEXT, "{'name':'b'}");
+    assert_int_equal(sm_uint(h, "first"), 100000003);
+    ok(COMMAND_SEQUENCE_NEXT, "{'name':'s999'}");
+    assert_int_equal(sm_uint(h, "first"), 100000002);
+    assert_int_equal(sm_run(h, COMMAND_LAMPORT_TICK, "{'clock':'full'}"), ASSENT_OVERFLOW);
+    ok(COMMAND_LAMPORT_TICK, "{'clock':'a b'}");
+    assert_int_equal(sm_uint(h, "value"), 100000005);
+    ok(COMMAND_VECTOR_TICK, "{'clock':'ab','node':'m1'}");
+    assert_int_equal(sm_uint(h, "vector.m1"), 100000002);
+    assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{}"), ASSENT_CONFLICT);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
@@ -110,6 +163,7 @@ int main(void)
         T(each_name_is_listed_once),
         T(what_is_removed_begins_anew_and_nothing_else_is_touched),
         T(the_clock_of_events_stays),
+        T(held_counters_wait_until_all_pages_are_advanced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -153,6 +153,7 @@ static const struct field feature_level_fields[] = {
     [FEATURE_LEVEL_CLUSTER] = UINT("cluster", 0, 0),
     [FEATURE_LEVEL_INCARNATION] = UINT("incarnation", 0, 0),
     [FEATURE_LEVEL_WALL_US] = UINT("wallUs", 0, TIME_US_MAX),
+    [FEATURE_LEVEL_MEMBERS] = TEXT("members", SINCE(16), MEMBERS_BYTES_MAX),
     END,
 };
 static const struct field query_audit_fields[] = {

@@ -106,9 +106,11 @@ enum {
     FEATURE_LEVEL_DRAW,        /* a random number, not 0 */
     FEATURE_LEVEL_CLUSTER,     /* what the number was drawn for: the cluster's id without its top bit, */
     FEATURE_LEVEL_INCARNATION, /* and its incarnation */
-    FEATURE_LEVEL_WALL_US      /* the leader's wall clock, microseconds since 1970 */
+    FEATURE_LEVEL_WALL_US,     /* the leader's wall clock, microseconds since 1970 */
+    FEATURE_LEVEL_MEMBERS      /* statemachine/restore_state.h */
 };
-#define RESOURCE_POOL_MAX 256 /* connections of one node to one database */
+#define MEMBERS_BYTES_MAX (ASSENT_NODES_MAX * 152) /* an id, an address and two separators for each */
+#define RESOURCE_POOL_MAX 256                      /* connections of one node to one database */
 enum {
     RESOURCE_PUT_RESOURCE,
     RESOURCE_PUT_KIND,

@@ -130,6 +130,12 @@ static const struct field inventory_remove_fields[] = {
     WHO_AND_WHY(INVENTORY_REMOVE_BY),
     END,
 };
+static const struct field clocks_advance_fields[] = {
+    [CLOCKS_ADVANCE_MARGIN] = UINT("margin", 0, CLOCKS_MARGIN_MAX),
+    [CLOCKS_ADVANCE_AFTER] = TEXT("after", 0, 1 + ASSENT_NAME_BYTES_MAX),
+    WHO_AND_WHY(CLOCKS_ADVANCE_BY),
+    END,
+};
 static const struct field query_sequence_fields[] = {[QUERY_SEQUENCE_NAME] = NAME("name", REQ), END};
 static const struct field query_lamport_fields[] = {[QUERY_LAMPORT_CLOCK] = NAME("clock", 0), END};
 static const struct field query_vector_fields[] = {

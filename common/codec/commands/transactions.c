@@ -254,6 +254,12 @@ static const struct field txn_correct_fields[] = {
     [TXN_CORRECT_PAYLOAD] = BODY("payload", 0),
     END,
 };
+static const struct field previewed_fields[] = {
+    [PREVIEWED_XID] = TEXT("xid", FIELD_NAME | REQ, ASSENT_XID_BYTES_MAX),
+    [PREVIEWED_CREATED_US] = UINT("createdUs", REQ, 0),
+    [PREVIEWED_STATUS] = WORD("status", 0, WORDS_STATUS),
+    END,
+};
 static const struct field txn_act_many_fields[] = {
     [TXN_ACT_MANY_ACT] = WORD("act", REQ, "retry force pause resume back settle"),
     [TXN_ACT_MANY_BY] = NAME("by", REQ),
@@ -262,6 +268,7 @@ static const struct field txn_act_many_fields[] = {
     [TXN_ACT_MANY_DECISION] = DECISION,
     [TXN_ACT_MANY_OVERRIDE] = OVERRIDE,
     [TXN_ACT_MANY_EVIDENCE] = EVIDENCE,
+    [TXN_ACT_MANY_ONLY] = OBJECTS("only", SINCE(16), ASSENT_PAGE_ROWS_MAX, previewed_fields),
     END,
 };
 static const struct field topic_subscribe_fields[] = {

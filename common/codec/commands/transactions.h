@@ -221,6 +221,8 @@ enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILT
 #define TXN_ACT_MANY_DECISION 17 /* after the filter: a further filter field goes after these */
 #define TXN_ACT_MANY_OVERRIDE 18
 #define TXN_ACT_MANY_EVIDENCE 19
+#define TXN_ACT_MANY_ONLY     20 /* the rows of a preview: no other transaction is affected */
+enum { PREVIEWED_XID, PREVIEWED_CREATED_US, PREVIEWED_STATUS };
 enum { TOPIC_TOPIC, TOPIC_URL, TOPIC_REMARK };
 /* Who and why, for the record, after each command's own fields. */
 enum { TOPIC_SUBSCRIBE_BY = TOPIC_REMARK + 1, TOPIC_SUBSCRIBE_REASON };

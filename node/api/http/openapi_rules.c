@@ -134,7 +134,7 @@ static const struct {
     {"/transaction/resume", "move=retry branch"},
     {"/transaction/resume", "move=back branch"},
     {"/transactions/{act}", "!status !mode !businessType !businessKey !fromUs !toUs !errorText !olderThanMs "
-                            "!failing !nextAfterMs !outcome"},
+                            "!failing !nextAfterMs !outcome !only"},
     {"/business/{businessType}", "mode=SAGA !steps"},
     {"/business/{businessType}", "mode=MESSAGE !steps"},
     {"/business/{businessType}", "mode=SAGA branches"},

@@ -104,7 +104,9 @@ SHAPE(finding, "BranchEvidence", TEXT("branch"), TEXT("resource"), BOOL("registe
       WORD("evidence", "PREPARED COMMITTED ROLLED_BACK ABSENT UNKNOWN"), TEXT("detail"));
 SHAPE(evidence, "TransactionEvidence", TEXT("xid"), WORD("status", WORDS_STATUS),
       WORD_IF("suggestion", "COMMIT ROLLBACK MIXED"), BOOL("more"), LIST("branches", finding));
-SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"), NEXT);
+SHAPE(refusal, "ActionRefused", TEXT("xid"), TEXT("error"));
+SHAPE(acted_many, "ManyActed", UINT("acted"), UINT("refused"),
+      {"refusals", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &refusal}, NEXT);
 
 SHAPE(step, "WorkflowStep", TEXT("branch"), TEXT("op"), WORD("status", "SUCCEEDED FAILED"), JSON("data"),
       TIME("recordedUs"));
@@ -321,6 +323,8 @@ SHAPE(app_node_removed, "ApplicationNodeRemoved", TEXT("node"));
 
 SHAPE(named, "NamedClock", TEXT("name"), MAYBE(UINT, "value"));
 SHAPE(inventory, "NamedClockPage", LIST("names", named), NEXT);
+SHAPE(advanced, "ClocksAdvanced", UINT("margin"), UINT("sequences"), UINT("lamportClocks"),
+      UINT("vectorClocks"), NEXT);
 SHAPE(named_removed, "ClockRemoved", WORD("kind", WORDS_CLOCK_KIND), TEXT("name"));
 
 /* ---- who may log in */
@@ -345,7 +349,9 @@ SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), MAYBE(TEXT, "c
       MAYBE(TEXT, "generation"), UINT("incarnation"), UINT("nodeId"), UINT("term"), UINT("leaderId"),
       UINT("index"), UINT("commitIndex"), UINT("appliedIndex"), UINT("snapshotIndex"), BOOL("ready"),
       MAYBE(TEXT, "digest"), UINT("stateBytes"), UINT("stateLimitBytes"), {"warnings", ANSWER_NAMES},
-      BOOL("insecure"), BOOL("exposed"), UINT("featureLevel"), LIST("nodes", cluster_node));
+      MAYBE(TEXT, "dtmNamespace"), MAYBE(TEXT, "restoredDigest"), MAYBE(BOOL, "lacksKeys"),
+      MAYBE(BOOL, "staleCounters"), BOOL("insecure"), BOOL("exposed"), UINT("featureLevel"),
+      LIST("nodes", cluster_node));
 SHAPE(warning, "LoggedWarning", TIME("timeUs"), WORD("level", "warning error"), TEXT("event"),
       TEXT("details"));
 SHAPE(warnings, "RecentWarnings", UINT("nodeId"), LIST("warnings", warning));
@@ -609,6 +615,8 @@ const struct route routes[] = {
      "Compare two version vectors."},
 
     /* all of these by name */
+    {"POST", "/clocks/advance", ROUTE_COMMAND, COMMAND_CLOCKS_ADVANCE, &advanced,
+     "After a restore: add a margin to a page of all sequences, Lamport clocks and vector clocks."},
     {"GET", "/clocks/{kind}", ROUTE_QUERY, QUERY_INVENTORY, &inventory,
      "List Lamport clocks, vector clocks, versioned objects or sequences."},
     {"DELETE", "/clocks/{kind}/{name}", ROUTE_COMMAND, COMMAND_INVENTORY_REMOVE, &named_removed,

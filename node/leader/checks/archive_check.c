@@ -105,13 +105,15 @@ static void want_if_in_doubt(struct archive_check *check, const struct codec_nod
                                         "created", (json_int_t)codec_as_int(codec_get(txn, "createdUs"))));
 }
 
-/* The page of a listing with the command's filter holds every transaction that the command acts on. */
-static void write_query(const struct archive_check *check, struct codec_writer *query)
+/* The query for `xid`.  Without one: the page of a listing with the command's filter, which holds every
+ * transaction that the command acts on. */
+static void write_query(const struct archive_check *check, struct assent_bytes xid,
+                        struct codec_writer *query)
 {
     const struct command_session session = {.kind = SESSION_NONE, .ns = check->command.session.ns};
-    if (check->command.type == COMMAND_TXN_ACT) {
+    if (xid.size > 0) {
         command_begin(query, QUERY_TXN, &session, 1);
-        codec_text(query, scoped_name(get_argument(check, TXN_ACT_XID), NULL));
+        codec_text(query, xid);
         return;
     }
     command_begin(query, QUERY_TXN_LIST, &session, QUERY_TXN_LIST_NR);
@@ -124,16 +126,14 @@ static void write_query(const struct archive_check *check, struct codec_writer *
     }
 }
 
-static void want_in_doubt(struct archive_check *check)
+static void want_queried(struct archive_check *check, struct assent_bytes xid)
 {
     struct codec_writer query;
     struct codec_arena arena;
     struct result result;
-    if (get_decision(check).size == 0) /* another action than settle */
-        return;
     codec_writer_init(&query);
     codec_arena_init(&arena);
-    write_query(check, &query);
+    write_query(check, xid, &query);
     if (result_decode(&arena, sm_query(check->node->sm, codec_written(&query)), &result) &&
         result.code == ASSENT_OK) {
         const struct codec_node *rows = codec_get(result.data, "transactions");
@@ -143,6 +143,19 @@ static void want_in_doubt(struct archive_check *check)
     }
     codec_arena_close(&arena);
     codec_writer_close(&query);
+}
+
+static void want_in_doubt(struct archive_check *check)
+{
+    const struct codec_node *previewed = codec_at(check->command.args, TXN_ACT_MANY_ONLY);
+    if (get_decision(check).size == 0) /* another action than settle */
+        return;
+    if (check->command.type == COMMAND_TXN_ACT)
+        want_queried(check, scoped_name(get_argument(check, TXN_ACT_XID), NULL));
+    else if (codec_kind(previewed) == CODEC_NIL)
+        want_queried(check, bytes_of(""));
+    for (uint32_t i = 0; i < codec_size(previewed); i++)
+        want_queried(check, codec_as_bytes(codec_at(codec_at(previewed, i), PREVIEWED_XID)));
 }
 
 /* ---- what follows from the archive's rows ---- */

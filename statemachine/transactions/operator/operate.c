@@ -41,6 +41,10 @@
 #define ACT_BRANCHES_MAX 50000u
 #endif
 
+/* From this level on, a filter must filter something, and a page names its first refusals. */
+#define LEVEL_STRICT_FILTERS 16
+#define REFUSALS_SHOWN       20
+
 enum act {
     ACT_RETRY = 1,
     ACT_SKIP,
@@ -445,13 +449,36 @@ static void herd_add(void *data, struct assent_bytes xid, const struct txn *t)
     key_tail(&herd->xids[herd->n++], xid);
 }
 
-static bool filter_given(const struct command *c)
+/* A filter that is given but matches everything is usually a variable that was not set.  That is an error
+ * if no other filter is left, or if the action cannot be undone. */
+static int check_filter(struct apply *a, const struct order *o)
 {
-    for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++)
-        if (i != QUERY_TXN_LIST_AFTER && i != QUERY_TXN_LIST_LIMIT && i != QUERY_TXN_LIST_ORDER &&
-            arg_present(c, TXN_ACT_MANY_FILTER + i))
-            return true;
-    return false;
+    const struct command *c = a->command;
+    const struct field *fields = command_schema(c->type)->fields + TXN_ACT_MANY_FILTER;
+    const char *empty = NULL;
+    bool given = arg_present(c, TXN_ACT_MANY_ONLY);
+    for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++) {
+        const uint32_t at = TXN_ACT_MANY_FILTER + i;
+        if (i == QUERY_TXN_LIST_AFTER || i == QUERY_TXN_LIST_LIMIT || i == QUERY_TXN_LIST_ORDER ||
+            !arg_present(c, at))
+            continue;
+        if (a->level < LEVEL_STRICT_FILTERS)
+            given = true;
+        else if (fields[i].kind == FIELD_UINT)
+            given |=
+                arg_uint(c, at, 0) > 0 || (i != QUERY_TXN_LIST_FROM_US && i != QUERY_TXN_LIST_OLDER_THAN_MS);
+        else if (fields[i].kind == FIELD_BOOL ? arg_bool(c, at, false) : arg_bytes(c, at).size > 0)
+            given = true;
+        else
+            empty = fields[i].name;
+    }
+    if (empty != NULL && (!given || o->act == ACT_FORCE || o->act == ACT_BACK || o->act == ACT_SETTLE))
+        return refuse(a, ASSENT_INVALID, "%s: this value filters nothing; give another, or leave it out",
+                      empty);
+    if (!given)
+        return refuse(a, ASSENT_INVALID,
+                      "say which transactions: status, mode, olderThanMs or another filter");
+    return ASSENT_OK;
 }
 
 static void place_of(struct assent_bytes xid, const struct txn *t, struct txn_place *place)
@@ -470,6 +497,50 @@ static uint64_t measure_branches(struct store_txn *store, struct assent_bytes xi
     return bytes;
 }
 
+static struct assent_bytes get_previewed_xid(const struct codec_node *rows, uint32_t i)
+{
+    return codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_XID));
+}
+
+/* The index of the first row with this xid, or the number of rows. */
+static uint32_t find_previewed_row(const struct codec_node *rows, struct assent_bytes xid)
+{
+    uint32_t i = 0;
+    while (i < codec_size(rows) && !bytes_equal(get_previewed_xid(rows, i), xid))
+        i++;
+    return i;
+}
+
+/* As txn_page(), among the rows of `only` and in their order.  A transaction that is no longer what the preview
+ * showed is passed over. */
+static bool find_previewed(struct apply *a, const struct txn_filter *f, struct herd *herd,
+                           struct txn_place *next)
+{
+    const struct codec_node *rows = codec_at(a->command->args, TXN_ACT_MANY_ONLY);
+    uint32_t i = f->range.after != NULL ? find_previewed_row(rows, key_bytes(&f->after.name)) + 1 : 0;
+    for (; i < codec_size(rows) && herd->n < f->limit; i++) {
+        const struct assent_bytes name = get_previewed_xid(rows, i);
+        const struct assent_bytes status = codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_STATUS));
+        const uint64_t created_us = codec_as_uint(codec_at(codec_at(rows, i), PREVIEWED_CREATED_US));
+        struct store_key xid;
+        struct txn t;
+        key_init(&xid);
+        if (f->range.ns.size > 0) {
+            key_tail(&xid, f->range.ns);
+            key_u8(&xid, NAMESPACE_MARK);
+        }
+        key_tail(&xid, name);
+        if (find_previewed_row(rows, name) == i && txn_load(a->txn, key_bytes(&xid), &t) &&
+            (uint64_t)wall_of(a->wall, t.created_us) == created_us &&
+            (status.size == 0 || txn_status_by_name(status) == t.status) &&
+            txn_filter_matches(a->txn, f, key_bytes(&xid), &t)) {
+            herd_add(herd, key_bytes(&xid), &t);
+            place_of(key_bytes(&xid), &t, next);
+        }
+    }
+    return i < codec_size(rows);
+}
+
 /* Find the page of a TXN_ACT_MANY.  The caller frees `herd->xids`.  `*more`: `next` is where another
  * begins. */
 static int find_page(struct apply *a, const struct order *o, struct herd *herd, struct txn_place *next,
@@ -481,11 +552,10 @@ static int find_page(struct apply *a, const struct order *o, struct herd *herd, 
     int rv = order_check(a, o);
     if (rv == ASSENT_OK)
         rv = txn_filter_parse(a, TXN_ACT_MANY_FILTER, &f);
+    if (rv == ASSENT_OK)
+        rv = check_filter(a, o);
     if (rv != ASSENT_OK)
         return rv;
-    if (!filter_given(a->command))
-        return refuse(a, ASSENT_INVALID,
-                      "say which transactions: status, mode, olderThanMs or another filter");
     if (o->act != ACT_SETTLE)
         f.range.statuses &= txn_unfinished();
     else if (f.range.outcomes == 0)
@@ -494,8 +564,18 @@ static int find_page(struct apply *a, const struct order *o, struct herd *herd, 
         f.branch_bytes_max = ACT_BYTES_MAX;
     herd->xids = calloc(f.limit, sizeof(*herd->xids));
     assert(herd->xids != NULL);
-    *more = txn_page(a->txn, &f, herd_add, herd, next);
+    *more = arg_present(a->command, TXN_ACT_MANY_ONLY) ? find_previewed(a, &f, herd, next)
+                                                       : txn_page(a->txn, &f, herd_add, herd, next);
     return ASSENT_OK;
+}
+
+static void write_refusal(const struct apply *a, struct codec_writer *out, struct assent_bytes xid, int code)
+{
+    codec_map(out, 2);
+    codec_pair_text(out, "xid", scoped_name(xid, NULL));
+    codec_pair_text(out, "error",
+                    a->detail[0] != '\0' ? text_cut(bytes_of(a->detail), sizeof a->detail)
+                                         : bytes_of(assent_error_name(code)));
 }
 
 /* The same act to a page of unfinished transactions, each as if it were alone: one that refuses
@@ -512,6 +592,8 @@ int txn_act_many(struct apply *a)
     if (rv != ASSENT_OK)
         return rv;
     uint64_t acted = 0, refused = 0, branches = 0, bytes = 0;
+    struct codec_writer refusals;
+    codec_writer_init(&refusals);
     for (uint32_t i = 0; i < herd.n; i++) {
         struct txn t;
         bool there = txn_load(a->txn, key_bytes(&herd.xids[i]), &t);
@@ -525,10 +607,12 @@ int txn_act_many(struct apply *a)
         branches += t.branches;
         if (a->level >= LEVEL_ACT_BYTES)
             bytes += measure_branches(a->txn, key_bytes(&herd.xids[i]), &t);
-        if (act_one(a, key_bytes(&herd.xids[i]), &t, &o) == ASSENT_OK)
+        a->detail[0] = '\0';
+        const int code = act_one(a, key_bytes(&herd.xids[i]), &t, &o);
+        if (code == ASSENT_OK)
             acted++;
-        else
-            refused++;
+        else if (refused++ < REFUSALS_SHOWN)
+            write_refusal(a, &refusals, key_bytes(&herd.xids[i]), code);
         if (o.act == ACT_SETTLE) /* a parent further down the page may be waiting for this one */
             nest_settle(a);
         if ((branches >= ACT_BRANCHES_MAX || bytes >= ACT_BYTES_MAX) && i + 1 < herd.n) {
@@ -538,9 +622,16 @@ int txn_act_many(struct apply *a)
         }
     }
     free(herd.xids);
-    codec_map(a->out, 3);
+    const bool explains = refused > 0 && a->level >= LEVEL_STRICT_FILTERS;
+    codec_map(a->out, explains ? 4 : 3);
     codec_pair_uint(a->out, "acted", acted);
     codec_pair_uint(a->out, "refused", refused);
+    if (explains) {
+        codec_cstr(a->out, "refusals");
+        codec_list(a->out, refused < REFUSALS_SHOWN ? (uint32_t)refused : REFUSALS_SHOWN);
+        codec_raw(a->out, codec_written(&refusals));
+    }
+    codec_writer_close(&refusals);
     codec_cstr(a->out, "next");
     if (more)
         txn_place_write(a, &next);

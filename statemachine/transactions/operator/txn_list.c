@@ -187,6 +187,23 @@ static bool matches(const struct txn_filter *f, struct assent_bytes name, const 
            (f->error.size == 0 || contains(t->error, f->error)) && (!f->failing || t->failures > 0);
 }
 
+/* Adds the cost to `bytes`. */
+static bool matches_branches(struct store_txn *store, const struct txn_filter *f, struct assent_bytes xid,
+                             const struct txn *t, uint64_t *bytes)
+{
+    return (f->next_after_us == 0 || next_later(store, f, xid, t, bytes)) &&
+           (f->resource.size == 0 || has_branch_at(store, xid, t, f->resource, bytes));
+}
+
+bool txn_filter_matches(struct store_txn *store, const struct txn_filter *f, struct assent_bytes xid,
+                        const struct txn *t)
+{
+    uint64_t bytes = 0;
+    return t->created_us >= f->range.from_us && t->created_us < f->range.to_us &&
+           (f->range.business_key.size == 0 || bytes_equal(f->range.business_key, t->business_key)) &&
+           matches(f, scoped_name(xid, NULL), t) && matches_branches(store, f, xid, t, &bytes);
+}
+
 bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn found, void *data,
               struct txn_place *next)
 {
@@ -207,8 +224,7 @@ bool txn_page(struct store_txn *store, const struct txn_filter *f, txn_found_fn 
         bool there = txn_load(store, key_bytes(&xid), &t);
         assert(there);
         if (matches(f, key_bytes(&place.name), &t) &&
-            (f->next_after_us == 0 || next_later(store, f, key_bytes(&xid), &t, &bytes)) &&
-            (f->resource.size == 0 || has_branch_at(store, key_bytes(&xid), &t, f->resource, &bytes))) {
+            matches_branches(store, f, key_bytes(&xid), &t, &bytes)) {
             found(data, key_bytes(&xid), &t);
             n++;
         }

@@ -147,6 +147,8 @@ static const struct {
      "{'act':'settle','by':'ann','reason':'r','outcome':'IN_DOUBT','decision':'commit'}"},
     {COMMAND_TXN_ACT_MANY, "{'act':'back','by':'ann','reason':'r',"
                            "'override':true,'evidence':[{'xid':'x','found':5,'detail':'d'}]}"},
+    {COMMAND_TXN_ACT_MANY,
+     "{'act':'force','by':'ann','reason':'r','only':[{'xid':'x','createdUs':5,'status':'RUNNING'}]}"},
     {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','retentionMs':86400000,'auditRetentionMs':864000000}"},
     {COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','presumeAbort':true}"},
     {COMMAND_CALL_LIMIT_PUT,
@@ -189,6 +191,7 @@ static const struct {
     {COMMAND_BUSINESS_REMOVE, "{'businessType':'b','by':'ann','reason':'r'}"},
     {COMMAND_AUDIT, "{'act':'member_add','subject':'4 h:1','by':'ann','reason':'r'}"},
     {COMMAND_FEATURE_LEVEL, "{'level':2,'draw':9,'cluster':8,'incarnation':1,'wallUs':7}"},
+    {COMMAND_FEATURE_LEVEL, "{'level':16,'draw':9,'cluster':8,'incarnation':1,'wallUs':7,'members':'1=a:1'}"},
     {COMMAND_TXN_CORRECT,
      "{'xid':'x','by':'ann','reason':'r','branch':'b','url':'http://h/c','payload':{'n':1}}"},
     {COMMAND_RESOURCE_PUT,
@@ -201,6 +204,7 @@ static const struct {
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','force':true}"},
     {COMMAND_RESOURCE_BIND, "{'resource':'r','revision':1,'identity':'i','location':'l','role':'o','database'"
                             ":'d','synchronous':true}"},
+    {COMMAND_CLOCKS_ADVANCE, "{'margin':5,'after':'0n','by':'ann','reason':'r'}"},
     {COMMAND_INVENTORY_REMOVE, "{'kind':'lamport','name':'n','by':'ann','reason':'r'}"},
     {COMMAND_IDENTITY_PUT, "{'identity':'i','role':'viewer','grants':[{'namespace':'n','role':'client'}],"
                            "'tokenHash':'0a','subject':'CN=i','by':'ann','reason':'r'}"},

@@ -127,6 +127,68 @@ static void a_repeated_key_acts_once(void **state)
     assert_int_equal(recorded(h), 1);
 }
 
+static void a_filter_that_filters_nothing_is_refused(void **state)
+{
+    static const char *const empty[] = {"'errorText':''", "'status':''", "'mode':''", "'outcome':''",
+                                        "'failing':false"};
+    struct sm_harness *h = *state;
+    make(h, "a", "RUNNING");
+    assert_int_equal(many(h, "retry", empty[0]), ASSENT_OK); /* as released */
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, "{'level':16}"), ASSENT_OK);
+    for (size_t i = 0; i < sizeof empty / sizeof *empty; i++) {
+        char beside[64];
+        snprintf(beside, sizeof beside, "'olderThanMs':1,%s", empty[i]);
+        assert_int_equal(many(h, "retry", empty[i]), ASSENT_INVALID);
+        assert_int_equal(many(h, "force", beside), ASSENT_INVALID);
+        assert_int_equal(many(h, "back", beside), ASSENT_INVALID);
+        assert_int_equal(many(h, "retry", beside), ASSENT_OK);
+    }
+    assert_int_equal(many(h, "force", "'olderThanMs':0,'fromUs':0"), ASSENT_INVALID);
+    assert_string_equal(status_of(h, "a"), "RUNNING");
+}
+
+static unsigned long long read_created_us(struct sm_harness *h, const char *xid)
+{
+    asked(h, QUERY_TXN, format("{'xid':'%s'}", xid));
+    return sm_uint(h, "createdUs");
+}
+
+static void only_previewed_transactions_are_affected(void **state)
+{
+    static const char *const xids[] = {"a", "b", "changed", "reused", "tcc"};
+    struct sm_harness *h = *state;
+    char rows[640] = "{'xid':'gone','createdUs':1}", filter[800];
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, "{'level':16}"), ASSENT_OK);
+    for (size_t i = 0; i < 6; i++) { /* the first one twice */
+        if (i < 5)
+            make(h, xids[i], i == 4 ? "COMMITTING" : "RUNNING");
+        const unsigned long long created_us = read_created_us(h, xids[i % 5]) - (i == 3);
+        snprintf(rows + strlen(rows), sizeof rows - strlen(rows), ",{'xid':'%s','createdUs':%llu%s}",
+                 xids[i % 5], created_us, i == 2 ? ",'status':'SUSPENDED'" : "");
+    }
+    make(h, "later", "RUNNING");
+    assert_int_equal(many(h, "force", "'mode':'SAGA','only':[]"), ASSENT_OK);
+    assert_int_equal(sm_uint(h, "acted"), 0);
+    snprintf(filter, sizeof filter, "'only':[%s]", rows);
+    assert_int_equal(many(h, "resume", filter), ASSENT_OK);
+    assert_int_equal(sm_uint(h, "refused"), 3);
+    assert_int_equal(sm_count(h, "refusals"), 3);
+    char after[96] = "";
+    for (int page = 0; page < 3; page++) {
+        snprintf(filter, sizeof filter, "'mode':'SAGA','limit':1,'after':'%s','only':[%s]", after, rows);
+        assert_int_equal(many(h, "force", filter), ASSENT_OK);
+        assert_int_equal(sm_uint(h, "acted"), page < 2);
+        snprintf(after, sizeof after, "%s", sm_text(h, "next"));
+    }
+    assert_string_equal(after, "");
+    assert_string_equal(status_of(h, "a"), "STOPPED");
+    assert_string_equal(status_of(h, "b"), "STOPPED");
+    assert_string_equal(status_of(h, "changed"), "RUNNING");
+    assert_string_equal(status_of(h, "reused"), "RUNNING");
+    assert_string_equal(status_of(h, "later"), "RUNNING");
+    assert_string_equal(status_of(h, "tcc"), "COMMITTING");
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
@@ -136,6 +198,8 @@ int main(void)
         T(a_page_of_large_transactions_ends_earlier),
         T(an_act_on_all_must_say_which),
         T(a_repeated_key_acts_once),
+        T(a_filter_that_filters_nothing_is_refused),
+        T(only_previewed_transactions_are_affected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

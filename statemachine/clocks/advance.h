@@ -1,0 +1,13 @@
+/* Advancing all sequences and clocks after a restore (statemachine/restore_state.h).  Private to
+ * statemachine/. */
+#ifndef STATEMACHINE_ADVANCE_H
+#define STATEMACHINE_ADVANCE_H
+
+#include "statemachine/shared/apply.h"
+
+/* Call it after the first command of a restored cluster.  `backup_us` is the time of the command before. */
+void advance_note_restore(struct apply *a, int64_t backup_us);
+/* CONFLICT if the command would hand out a number while the counters are held. */
+int advance_check_hold(struct apply *a);
+
+#endif /* STATEMACHINE_ADVANCE_H */
