@@ -93,6 +93,7 @@ add_library(assent_statemachine STATIC
     transactions/seata.c
     transactions/shrink.c
     transactions/statistics.c
+    transactions/step.c
     transactions/suspend.c
     transactions/message/topic.c
     transactions/two_phase.c

@@ -271,6 +271,7 @@ struct sm_work {
     struct assent_bytes ordering_key; /* of a message; empty: none */
     struct assent_bytes headers;      /* of the branch; walk with sm_work_header(); empty: none */
     struct assent_bytes txn_headers;  /* of all calls of the transaction; the branch's go first */
+    struct assent_bytes signing_key;  /* of a declared step, perhaps encrypted; empty: it is none */
     uint32_t timeout_ms;              /* 0: the executor's default */
     enum sm_style style;
     enum sm_protocol protocol;

@@ -137,10 +137,9 @@ static void put_digest(char out[SIGNATURE_BYTES_MAX], const char *name, struct h
     assert(n < SIGNATURE_BYTES_MAX);
 }
 
-bool signature_make(const struct signature_keys *keys, const struct signature_call *call, int64_t now_ms,
-                    char out[SIGNATURE_BYTES_MAX])
+static bool sign_call(const struct key *key, const struct signature_call *call, int64_t now_ms,
+                      char out[SIGNATURE_BYTES_MAX])
 {
-    const struct key *key = key_of(keys, call->url);
     char *target = key != NULL ? url_target(call->url) : NULL;
     if (target == NULL)
         return false;
@@ -167,4 +166,18 @@ bool signature_make(const struct signature_keys *keys, const struct signature_ca
     put_digest(out, "v3", &v3);
     free(target);
     return true;
+}
+
+bool signature_make(const struct signature_keys *keys, const struct signature_call *call, int64_t now_ms,
+                    char out[SIGNATURE_BYTES_MAX])
+{
+    return sign_call(key_of(keys, call->url), call, now_ms, out);
+}
+
+bool signature_make_with_key(struct assent_bytes key, const struct signature_call *call, int64_t now_ms,
+                             char out[SIGNATURE_BYTES_MAX])
+{
+    struct key own = {.prefix = NULL};
+    hmac_sha256_set_key(&own.ctx, key.size, key.base);
+    return sign_call(&own, call, now_ms, out);
 }

@@ -53,6 +53,10 @@ struct signature_call {
 bool signature_make(const struct signature_keys *keys, const struct signature_call *call, int64_t now_ms,
                     char out[SIGNATURE_BYTES_MAX]);
 
+/* The same with a key of the call's own.  False: the URL is not valid. */
+bool signature_make_with_key(struct assent_bytes key, const struct signature_call *call, int64_t now_ms,
+                             char out[SIGNATURE_BYTES_MAX]);
+
 /* Does `url` lie below `prefix`?  Case-sensitive; behind the prefix the URL ends, or a new part of it begins,
  * so that http://bank does not stand for http://bank.example. */
 bool url_below(struct assent_bytes url, const char *prefix);

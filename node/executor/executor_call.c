@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "assent/error.h"
+#include "common/call/members.h"
 #include "common/codec/bytes.h"
 #include "common/codec/service_url.h"
 #include "common/codec/text.h"
@@ -48,7 +49,7 @@ struct call_form_options call_make_form_options(const struct executor *ex, const
     return (struct call_form_options){
         .seal = ex->config.seal,
         .keys = ex->config.keys,
-        .signed_ms = ex->config.keys != NULL ? executor_wall_us(ex) / 1000 : 0,
+        .signed_ms = ex->config.keys != NULL || work->signing_key.size > 0 ? executor_wall_us(ex) / 1000 : 0,
         .timeout_ms = call_timeout_ms(ex, work),
     };
 }
@@ -167,12 +168,24 @@ static_assert((int)CALL_SUCCESS == SM_OUTCOME_SUCCESS && (int)CALL_FAILURE == SM
                   (int)CALL_ONGOING == SM_OUTCOME_ONGOING && (int)CALL_ERROR == SM_OUTCOME_ERROR,
               "outcomes convert by a cast");
 
+/* A login page or a catch-all route also responds with 200. */
+static bool is_step_done(const struct caller_call *http)
+{
+    struct assent_bytes value;
+    return members_find(members_trim(caller_answer(http)), "step", &value) &&
+           bytes_equal(value, bytes_of("\"done\""));
+}
+
 static enum sm_outcome classify_native(const struct call *c, int status, bool *unreadable)
 {
     const bool must_succeed = c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL;
     const enum call_outcome word = must_succeed ? CALL_SUCCESS : find_word(c->http);
     const enum call_outcome outcome = call_outcome_classify(status, word, must_succeed);
     *unreadable = word == CALL_ERROR && outcome == CALL_ERROR;
+    if (outcome == CALL_SUCCESS && c->is_step && !is_step_done(c->http)) {
+        *unreadable = true;
+        return SM_OUTCOME_ERROR;
+    }
     return (enum sm_outcome)outcome;
 }
 
@@ -326,6 +339,8 @@ static void take_response(struct call *c, int status, const char *error)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
         const char *cause = !unreadable ? ""
+                            : c->is_step
+                                ? "the response is not that of a step's callback; check the service's URL: "
                             : caller_answer_size(http) > CALLER_BODY_MAX
                                 ? "the response is too large to find its outcome: "
                                 : "the response is not one complete JSON object, so its outcome is unknown: ";
@@ -423,6 +438,7 @@ static const char *service_call(struct call *c, const struct sm_work *work, char
     bool formed = call_form_open(&form, &options, work, &why) == ASSENT_OK;
     c->prepares = work->prepared_id.size > 0 && c->ex->config.databases != NULL;
     c->keeps_result = work->keep_result;
+    c->is_step = work->signing_key.size > 0;
     c->ordinal = work->ordinal;
     c->jsonrpc = form.jsonrpc;
     c->grpc = form.request.grpc;

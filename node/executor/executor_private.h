@@ -72,6 +72,7 @@ struct call {
     struct databases_request *database;
     struct broker_request *broker;
     struct discovery_call *discovered; /* instead of `http`, for a service URL */
+    bool is_step;                      /* a callback of a declared step */
     bool keeps_result;                 /* its response is a step result */
     bool prepares;                     /* it is the try of a service for a branch at a database */
     uint32_t ordinal;                  /* of that branch */

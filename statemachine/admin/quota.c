@@ -92,6 +92,7 @@ static enum demand classify_type(uint32_t type)
     case COMMAND_BUSINESS_EXECUTE:
         return DEMAND_TRANSACTION;
     case COMMAND_TXN_BRANCH:
+    case COMMAND_TXN_STEP:
     case COMMAND_WORKFLOW_STEP:
     case COMMAND_FREEZE:
         return DEMAND_GROWTH;

@@ -149,7 +149,7 @@ void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint
         assert(r.size == 0);
         return;
     }
-    if (t->waits)
+    if (t->waits && !phase_two_is_released(t, plan))
         return;
     if (stands == TXN_RUNNING || stands == TXN_PREPARING) {
         if (t->execute)

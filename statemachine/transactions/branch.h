@@ -71,6 +71,9 @@ struct branch_plan {
     struct sm_try_options try_options;
     char database_url[sizeof("xa://") + RESOURCE_NAME_BYTES_MAX]; /* private: database.h */
 
+    bool is_step;                          /* these three: step.h; the first belongs to the head */
+    struct assent_bytes step, signing_key; /* the latter may be encrypted */
+
     bool keep_result;                     /* these three: result.h */
     struct assent_bytes sources;          /* useResults as stored */
     const struct codec_node *source_list; /* as in the command */

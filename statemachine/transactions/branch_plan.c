@@ -183,7 +183,7 @@ int branch_plan_check(struct apply *a, const struct codec_node *args, uint32_t o
 
 /* ---- the plan in the store ---- */
 
-enum { PLAN_FORMAT = 2 };
+enum { PLAN_FORMAT = 2, PLAN_FORMAT_STEP = 3 /* the same, with name and key before the headers */ };
 #define PLAN_BUSINESS_DATA 0x40 /* these two: in the protocol's byte */
 #define PLAN_KEEP_RESULT   0x20
 /* Bytes of the options that follow the payload. */
@@ -267,14 +267,15 @@ static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[
     size_t headers = stored ? p->headers.size : headers_size(p->header_map), n_ops = 0;
     size_t sources = result_sources_size(p), statements = plan_statements_size(p, sources);
     size_t room = 1 + 8 + 4 + row_bytes_size(p->name) + 1 + 4 + headers + row_bytes_size(p->payload) +
-                  PLAN_OPTIONS + statements + sources;
+                  PLAN_OPTIONS + statements + sources +
+                  (p->is_step ? row_bytes_size(p->step) + row_bytes_size(p->signing_key) : 0);
     for (int op = SM_OP_CONFIRM; op < SM_OP_NR; op++) {
         room += branch_has(p, op) ? 1 + row_bytes_size(p->url[op]) : 0;
         n_ops += branch_has(p, op);
     }
     struct row_writer w = {room <= PLAN_BYTES_SMALL ? small : malloc(room), 0, room};
     assert(w.base != NULL);
-    row_put_u8(&w, PLAN_FORMAT);
+    row_put_u8(&w, p->is_step ? PLAN_FORMAT_STEP : PLAN_FORMAT);
     row_put_u64(&w, (uint64_t)p->registered_us);
     row_put_u32(&w, p->timeout_ms);
     row_put_bytes(&w, p->name);
@@ -284,6 +285,10 @@ static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[
             continue;
         row_put_u8(&w, (uint8_t)op);
         row_put_bytes(&w, p->url[op]);
+    }
+    if (p->is_step) {
+        row_put_bytes(&w, p->step);
+        row_put_bytes(&w, p->signing_key);
     }
     if (stored) {
         row_put_bytes(&w, p->headers);
@@ -336,7 +341,8 @@ static void take_plan_head(struct assent_bytes *r, size_t row_size, struct branc
 {
     *p = (struct branch_plan){.row_size = row_size};
     uint64_t format = row_take_u8(r);
-    assert(format == PLAN_FORMAT);
+    assert(format == PLAN_FORMAT || format == PLAN_FORMAT_STEP);
+    p->is_step = format == PLAN_FORMAT_STEP;
     p->registered_us = (int64_t)row_take_u64(r);
     p->timeout_ms = row_take_u32(r);
     p->name = row_take_bytes(r);
@@ -369,6 +375,10 @@ static bool holds_plan_head(struct assent_bytes r)
 
 static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
 {
+    if (p->is_step) {
+        p->step = row_take_bytes(&r);
+        p->signing_key = row_take_bytes(&r);
+    }
     p->headers = row_take_bytes(&r);
     p->payload = row_take_bytes(&r);
     uint8_t protocol = row_take_u8(&r);

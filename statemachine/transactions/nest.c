@@ -4,6 +4,7 @@
  * announced its end as final (TOLD, of a saga that was COMMITTED before those around it).  The
  * head's open_children is the number of OPEN rows, so counting a child again
  * changes nothing. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/planted.h"
@@ -334,6 +335,26 @@ static void commit_children(struct apply *a, struct assent_bytes xid, const stru
     free(list);
 }
 
+/* Its steps belong to a transaction around it, and only that can undo them. */
+static void roll_back_step_owner(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct txn parent;
+    struct store_key at;
+    char reason[ASSENT_XID_BYTES_MAX + 64];
+    if (!t->steps || (txn_stands(t) != TXN_ROLLING_BACK && t->status != TXN_ROLLED_BACK))
+        return;
+    key_init(&at);
+    key_tail(&at, t->parent);
+    if (at.size == 0 || !txn_load(a->txn, key_bytes(&at), &parent) || !parent.steps ||
+        !is_undecided(&parent) || parent.outcome == TXN_OUTCOME_IN_DOUBT)
+        return;
+    const struct assent_bytes name = scoped_name(xid, NULL);
+    snprintf(reason, sizeof reason, "the nested transaction %.*s ran steps and rolled back", (int)name.size,
+             (const char *)name.base);
+    parent.asked = t->asked;
+    txn_back(a, key_bytes(&at), &parent, bytes_of(reason));
+}
+
 /* The application sees the outermost transaction, so a heuristic or unverified outcome rises to it. */
 static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
@@ -363,6 +384,7 @@ void nest_settle(struct apply *a)
             continue;
         raise_outcome(a, key_bytes(&xid), &t);
         account(a, key_bytes(&xid), &t);
+        roll_back_step_owner(a, key_bytes(&xid), &t);
         if (t.children == 0)
             continue;
         if (t.status == TXN_ROLLING_BACK && t.waits)

@@ -8,7 +8,8 @@
  *   AT
  *   saga      runs at once and is COMMITTED when its steps are done, but while a transaction around
  *             it is undecided it may still turn: COMMITTED -> ROLLING_BACK
- *   either    rolls back whenever it must; the parent is not bound by that and may commit without it
+ *   either    rolls back whenever it must; the parent is not bound by that and may commit without it,
+ *             unless the child has run declared steps (step.h)
  *
  * and a parent heeds its children:
  *
@@ -16,7 +17,8 @@
  *             there).  A saga or tries whose last call is done stay RUNNING until then; a commit is
  *             refused
  *   back      it turns its children back first.  Its own calls begin when all of them are
- *             ROLLED_BACK or STOPPED, so the leaves are undone first, level by level
+ *             ROLLED_BACK or STOPPED, so the leaves are undone first, level by level.  Only its
+ *             prepared branches are rolled back at once
  *   decided   when nobody around it can turn it back any more, its waiting children become
  *             COMMITTING, and so on down
  *   stopped   by an operator: its children are left alone.  One that waits for it may from then on

@@ -8,13 +8,16 @@
  *   as registered       of Seata's clients: forward to commit, with branches of type AT all at once;
  *                       reverse to roll back.  The cursor is behind the last branch when none is left
  *                       that others could wait for
+ *   declared steps      are cancelled as in reverse, beside the other branches (step.h)
  *
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
  * (branch_progress_load()), save those whose turn came later. */
 #include "statemachine/transactions/phase_two.h"
 #include "common/mark.h"
+#include "statemachine/transactions/database.h"
 #include "statemachine/transactions/seata.h"
+#include "statemachine/transactions/step.h"
 #include "statemachine/transactions/work.h"
 
 enum sm_op phase_two_op(const struct txn *t)
@@ -52,9 +55,16 @@ static void due_put(struct apply *a, struct assent_bytes xid, const struct txn *
     branch_progress_put(a->txn, xid, i, t, &turn);
 }
 
+bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan)
+{
+    return t->releases && database_has(plan) && memcmp(plan->url[SM_OP_CONFIRM].base, "xa:", 3) == 0;
+}
+
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan)
 {
     struct seata_url url;
+    if (phase_two_is_released(t, plan) || (t->steps && t->order == TXN_PARALLEL && !plan->is_step))
+        return true;
     return t->order == TXN_REGISTERED && phase_two_op(t) == SM_OP_CONFIRM &&
            seata_url_read(&url, plan->url[SM_OP_CONFIRM]) && url.type == SEATA_URL_AT;
 }
@@ -71,11 +81,11 @@ static void turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, en
 {
     struct branch_plan plan;
     for (;; i = goes_up(t) ? i + 1 : i - 1) {
-        if (t->order == TXN_REGISTERED && i >= t->branches) { /* what is pending was called at once */
+        if (i >= t->branches) { /* what is pending was called at once */
+            assert(t->order == TXN_REGISTERED || t->steps || t->releases);
             t->cursor = t->branches;
             return;
         }
-        assert(i < t->branches); /* something is pending, so a branch is found before the end */
         bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
         if (plan.url[op].size > 0 && !left_alone(a, xid, t, i) && !phase_two_aside(t, &plan))
@@ -85,21 +95,38 @@ static void turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, en
     due_put(a, xid, t, op, i, plan.name, due_us);
 }
 
-/* Everything is due, or (`aside`) what waits for nobody. */
+enum selection { SELECT_RELEASED, SELECT_ASIDE, SELECT_ALL };
+
+static bool is_selected(const struct txn *t, const struct branch_plan *plan, enum selection selection)
+{
+    if (phase_two_is_released(t, plan))
+        return selection == SELECT_RELEASED;
+    return selection == SELECT_ALL || (selection == SELECT_ASIDE && phase_two_aside(t, plan));
+}
+
+/* The selected branches are due. */
 static uint32_t all_put(struct apply *a, struct assent_bytes xid, const struct txn *t, enum sm_op op,
-                        int64_t due_us, bool aside)
+                        int64_t due_us, enum selection selection)
 {
     uint32_t planned = 0;
     for (uint32_t i = 0; i < t->branches; i++) {
         struct branch_plan plan;
         bool there = branch_plan_load_head(a->txn, xid, i, &plan);
         assert(there);
-        if (plan.url[op].size == 0 || left_alone(a, xid, t, i) || (aside && !phase_two_aside(t, &plan)))
+        if (plan.url[op].size == 0 || left_alone(a, xid, t, i) || !is_selected(t, &plan, selection))
             continue;
         due_put(a, xid, t, op, i, plan.name, due_us);
         planned++;
     }
     return planned;
+}
+
+void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    t->waits = true;
+    t->releases = a->level >= LEVEL_STEPS;
+    if (t->releases)
+        t->releases = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_RELEASED) > 0;
 }
 
 void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
@@ -108,12 +135,12 @@ void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
     int64_t due_us = phase_two_due_us(t) > a->now_us ? phase_two_due_us(t) : a->now_us;
     assert(t->pending > 0);
     if (!txn_in_order(t)) {
-        uint32_t planned = all_put(a, xid, t, op, due_us, false);
-        assert(planned == t->pending);
+        uint32_t planned = all_put(a, xid, t, op, due_us, SELECT_ALL);
+        assert(planned == t->pending || (t->releases && planned < t->pending));
         return;
     }
-    if (t->order == TXN_REGISTERED && op == SM_OP_CONFIRM)
-        all_put(a, xid, t, op, due_us, true);
+    if (t->steps || (t->order == TXN_REGISTERED && op == SM_OP_CONFIRM))
+        all_put(a, xid, t, op, due_us, SELECT_ASIDE);
     turn_put(a, xid, t, op, goes_up(t) ? 0 : t->branches - 1, due_us);
 }
 
@@ -121,7 +148,7 @@ void phase_two_done(struct apply *a, struct assent_bytes xid, struct txn *t, uin
 {
     enum sm_op op = phase_two_op(t);
     txn_call_succeeded(a, xid, t);
-    if (!txn_in_order(t) || t->pending == 0 || ordinal != t->cursor)
+    if (!txn_in_order(t) || t->pending == 0 || t->waits || ordinal != t->cursor)
         return;
     turn_put(a, xid, t, op, goes_up(t) ? ordinal + 1 : ordinal - 1, a->now_us);
 }

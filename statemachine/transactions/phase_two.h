@@ -10,10 +10,15 @@ enum sm_op phase_two_op(const struct txn *t);
 /* When the first calls are due: at the decision; of a delayed message not before its time, and of branches
  * that the application commits itself when it had time to do so. */
 int64_t phase_two_due_us(const struct txn *t);
-/* Of a transaction in the order of Seata, when it commits: is the branch called at once, beside those that
- * wait for each other?  Branches of type AT are, because they have committed already, and only forget how to
- * take it back. */
+/* Is the branch rolled back without waiting for the transaction's children?  A prepared one is: no child can
+ * have seen its work, and its locks would last for as long as any of their services is down. */
+bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
+/* Is the branch called at once, beside those that wait for each other?  That holds for the released ones, for
+ * all but the declared steps of a parallel rollback, and for Seata's branches of type AT at a commit, because
+ * those have committed already, and only forget how to take it back. */
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
+/* It is decided for rollback and has children: make only the released branches due.  Does not save. */
+void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Make what is to be called for the decision due; something is pending.  Moves the cursor; does
  * not save. */
 void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t);

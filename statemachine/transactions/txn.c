@@ -259,7 +259,9 @@ void txn_decide(struct apply *a, struct assent_bytes xid, struct txn *t, enum tx
     t->token = a->token;
     t->decided_us = a->now_us;
     t->pending = to == TXN_COMMITTING ? t->confirmable : t->cancellable;
-    if ((to == TXN_ROLLING_BACK && t->children > 0) || (t->pending > 0 && ordering_is_behind(a->txn, xid, t)))
+    if (to == TXN_ROLLING_BACK && t->children > 0)
+        phase_two_await_children(a, xid, t);
+    else if (t->pending > 0 && ordering_is_behind(a->txn, xid, t))
         t->waits = true;
     else if (t->pending > 0)
         phase_two_begin(a, xid, t);
@@ -309,7 +311,7 @@ void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     assert(t->pending > 0);
     t->pending--;
-    if (t->pending == 0)
+    if (t->pending == 0 && !(t->waits && t->releases))
         txn_finish(a, xid, t);
 }
 

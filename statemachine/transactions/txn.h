@@ -16,7 +16,7 @@
  *                  is due
  *   COMMITTING     decided, which never changes (but see txn_turn()): token and decided_us set,
  *                  no deadline, something pending.  Nothing is due while a message `waits` (ordering.h)
- *   ROLLING_BACK   the same; while it `waits` for its children nothing of its own is due
+ *   ROLLING_BACK   the same; while it `waits` for its children, only its prepared branches are due
  *   SUSPENDED      nothing is due; suspended_from is the status it goes back to, whose token
  *                  and pending stay
  *   COMMITTED, ROLLED_BACK, STOPPED
@@ -132,6 +132,8 @@ struct txn {
     bool keeps_results;       /* a branch has keepResult */
     bool held;                /* an ACTIVE saga: prepared only */
     bool waits;               /* its calls begin when its children are back, or it is first in its key */
+    bool steps;               /* it owns declared steps, or one was registered through it: step.h */
+    bool releases;            /* its prepared branches are rolled back although it `waits` */
     bool outbox;              /* a message whose query goes to a registered database: outbox.h */
     bool asked;               /* to roll back, by the application: nothing went wrong */
     uint32_t call_timeout_ms; /* 0: the executor's default */
@@ -236,12 +238,6 @@ void txn_finish(struct apply *a, struct assent_bytes xid, struct txn *t);
 int txn_calls_change(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t headers_at,
                      uint32_t timeout_at, uint32_t base_at);
 
-/* Do the calls after its decision go strictly one after the other? */
-static inline bool txn_in_order(const struct txn *t)
-{
-    return t->order == TXN_FORWARD || t->order == TXN_REVERSE || t->order == TXN_REGISTERED;
-}
-
 /* The branches that get rows of their own in the archive.  The steps of a workflow are part of its record. */
 static inline uint32_t txn_count_archived_branches(const struct txn *t)
 {
@@ -250,6 +246,13 @@ static inline uint32_t txn_count_archived_branches(const struct txn *t)
 
 /* The status a suspended or stopped transaction was in; that of any other. */
 enum txn_status txn_stands(const struct txn *t);
+
+/* Do the calls after its decision go one after the other, except for those of phase_two_aside()? */
+static inline bool txn_in_order(const struct txn *t)
+{
+    return t->order == TXN_FORWARD || t->order == TXN_REVERSE || t->order == TXN_REGISTERED ||
+           (t->steps && txn_stands(t) == TXN_ROLLING_BACK);
+}
 
 /* ---- answers: txn.c, txn_query.c ---- */
 

@@ -44,7 +44,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
 static size_t plan_size(const struct branch_plan *p)
 {
     return p->payload.size + p->headers.size + p->url[p->forward].size + p->url[p->forward + 1].size +
-           p->sources.size + ASSENT_NAME_BYTES_MAX + 640 +
+           p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 640 +
            (database_has(p) ? p->statements.size + DATABASE_VIEW_BYTES : 0);
 }
 
@@ -93,8 +93,11 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     assert(there);
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
-    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) + result_branch_pairs(&plan));
+    codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) + result_branch_pairs(&plan) +
+                          plan.is_step);
     codec_pair_text(a->out, "branch", plan.name);
+    if (plan.is_step)
+        codec_pair_text(a->out, "step", plan.step);
     codec_pair_cstr(a->out, "status", branch_status_name(p.status));
     codec_pair_cstr(a->out, "outcome", txn_outcome_name(p.outcome));
     write_urls(a->out, &plan);

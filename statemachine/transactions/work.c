@@ -239,6 +239,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->keep_result = false;
     out->result = NULL;
     out->n_sources = 0;
+    out->signing_key = (struct assent_bytes){NULL, 0};
     out->txn_headers =
         t->headers ? txn_row_get(w->txn, out->xid, TXN_ROW_HEADERS) : (struct assent_bytes){NULL, 0};
     if (out->op == SM_OP_QUERY || out->op == SM_OP_CALLBACK) {
@@ -264,9 +265,11 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->forgotten_us = seata_has(&plan) ? seata_forgotten_us(t) : 0;
     out->late = seata_late(t) && sm_level(sm) >= LEVEL_SAGA_TURNS;
     out->headers = plan.headers;
+    out->signing_key = plan.signing_key;
     out->protocol = plan.protocol_given ? plan.protocol : t->protocol;
     out->callback_name = (struct assent_bytes){NULL, 0};
     out->urgent = out->op == SM_OP_TRY || t->order != TXN_PARALLEL || t->ordering_key.size > 0 ||
+                  (plan.is_step && txn_in_order(t) && t->pending > 1) ||
                   (t->mode == TXN_MODE_SAGA && (!t->saga.concurrent || t->saga.edges) && t->pending > 1);
     return true;
 }

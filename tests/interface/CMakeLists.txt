@@ -28,6 +28,10 @@ set_tests_properties(interface_tenants PROPERTIES TIMEOUT 300 LABELS cluster)
 add_test(NAME interface_quotas COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/quotas.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_quotas PROPERTIES TIMEOUT 300 LABELS cluster)
 
+# The callbacks of declared steps.
+add_test(NAME interface_steps COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/steps.py ${CMAKE_BINARY_DIR})
+set_tests_properties(interface_steps PROPERTIES TIMEOUT 120 LABELS cluster)
+
 # Input as people type and save it: assentctl and HTTP at a local cluster.
 add_test(NAME interface_typed COMMAND ${SYSTEM_PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/typed.py ${CMAKE_BINARY_DIR})
 set_tests_properties(interface_typed PROPERTIES TIMEOUT 300 LABELS cluster)

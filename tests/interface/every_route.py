@@ -41,6 +41,7 @@ def transactions(c, url):
                            Idempotency_Key="k1", timeoutMs=0)
     c.postTransactionBranch(xid="t1", branch="b", **branch)
     c.postTransactionBranchChange(xid="t1", branch="b", payload={"x": 2})
+    c.postTransactionStep(xid="t1", branch="s", step="reserve", cancelUrl=url, signingKey="k" * 32)
     c.getTransactionXid(xid="t1")
     c.getTransactionXidTree(xid="t1")
     c.getTransactionStatusXid(xid="t1", stale=True)

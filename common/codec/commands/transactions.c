@@ -111,6 +111,19 @@ static const struct field txn_branch_fields[] = {
     BRANCH_FIELDS(0),
     END,
 };
+static const struct field txn_step_fields[] = {
+    [TXN_STEP_XID] = XID("xid", REQ),
+    [TXN_STEP_BRANCH] = NAME("branch", REQ),
+    [TXN_STEP_INCARNATION] = TEXT("incarnation", 0, WORD_BYTES_MAX),
+    [TXN_STEP_STEP] = NAME("step", 0),
+    [TXN_STEP_CONFIRM_URL] = TEXT("confirmUrl", 0, ASSENT_URL_BYTES_MAX),
+    [TXN_STEP_CANCEL_URL] = TEXT("cancelUrl", 0, ASSENT_URL_BYTES_MAX),
+    [TXN_STEP_PAYLOAD] = BODY("payload", 0),
+    [TXN_STEP_KEEP_RESULT] = BOOL("keepResult", 0),
+    [TXN_STEP_SIGNING_KEY] = TEXT("signingKey", FIELD_BODY | FIELD_SECRET, STEP_KEY_BYTES_MAX),
+    [TXN_STEP_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
+    END,
+};
 #define TRACESTATE TEXT("tracestate", FIELD_VOLATILE | SINCE(4), TRACESTATE_BYTES_MAX)
 /* A transaction without an xid gets one made of the cluster tag and its position in the log. */
 #define HEAD_FIELDS(modes)                                                                                   \

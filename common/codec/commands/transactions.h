@@ -9,6 +9,8 @@
 #define TRANSACTION_COMMANDS(X) \
     X(COMMAND_TXN_BEGIN, 48, txn_begin, FOR(CLIENT), 1, EFFECT_BEGINS) \
     X(COMMAND_TXN_BRANCH, 49, txn_branch, FOR(CLIENT), 1, EFFECT_BEGINS) \
+    /* a declared step, which becomes a branch of the outermost transaction */ \
+    X(COMMAND_TXN_STEP, 121, txn_step, FOR(CLIENT), 16, EFFECT_BEGINS) \
     X(COMMAND_TXN_COMMIT, 50, txn_commit, FOR(CLIENT), 1, EFFECT_DECIDES) \
     X(COMMAND_TXN_ROLLBACK, 51, txn_rollback, FOR(CLIENT), 1, EFFECT_DECIDES) \
     X(COMMAND_BRANCH_REPORT, 52, branch_report, INTERNAL, 1, EFFECT_FREES) \
@@ -103,6 +105,20 @@ enum {
     TXN_BRANCH_HEADERS,
     TXN_BRANCH_TIMEOUT_MS
 };
+enum {
+    TXN_STEP_XID,
+    TXN_STEP_BRANCH,
+    TXN_STEP_INCARNATION,
+    TXN_STEP_STEP,
+    TXN_STEP_CONFIRM_URL,
+    TXN_STEP_CANCEL_URL,
+    TXN_STEP_PAYLOAD,
+    TXN_STEP_KEEP_RESULT,
+    TXN_STEP_SIGNING_KEY,
+    TXN_STEP_TIMEOUT_MS
+};
+#define STEP_KEY_BYTES_MIN 32
+#define STEP_KEY_BYTES_MAX 512 /* as stored, which may be encrypted */
 enum { STATEMENT_SQL, STATEMENT_ANY /* it may change no row */ };
 /* A try is one database transaction of a few statements; longer texts belong in a stored procedure. */
 #define STATEMENTS_MAX      16 /* of a branch */

@@ -95,6 +95,8 @@ SHAPE(begun, "TransactionBegun", STANDING, MAYBE(BOOL, "created"), MAYBE(TEXTS, 
       MAYBE(TEXT, "guardKey"), MAYBE(UINT, "globalStatus"));
 SHAPE(registered, "BranchRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       UINT("branchCount"), MAYBE(TEXT, "preparedId"));
+SHAPE(step_registered, "StepRegistered", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
+      UINT("branchCount"), MAYBE(TEXT, "incarnation"));
 SHAPE(branch_changed, "BranchChanged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS));
 SHAPE(acknowledged, "BranchAcknowledged", TEXT("xid"), TEXT("branch"), WORD("status", WORDS_STATUS),
       WORD("branchStatus", BRANCHES));
@@ -131,7 +133,7 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       JSON("payload"), UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"),
       TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
       {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
-      MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"));
+      MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
       WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), TEXT("reason"));
 SHAPE(transaction, "Transaction", HEAD, MAYBE(TEXT, "incarnation"), ARCHIVED, MAYBE(BOOL, "detailsOmitted"),
@@ -380,6 +382,8 @@ const struct route routes[] = {
     /* transactions */
     {"POST", "/transaction/begin", ROUTE_COMMAND, COMMAND_TXN_BEGIN, &begun, "Begin a global transaction."},
     {"POST", "/transaction/branch", ROUTE_COMMAND, COMMAND_TXN_BRANCH, &registered, "Register a branch."},
+    {"POST", "/transaction/step", ROUTE_COMMAND, COMMAND_TXN_STEP, &step_registered,
+     "Register a declared step at the outermost transaction."},
     {"POST", "/transaction/branch/change", ROUTE_COMMAND, COMMAND_BRANCH_CHANGE, &branch_changed,
      "Change a branch before the decision."},
     {"POST", "/transaction/commit", ROUTE_COMMAND, COMMAND_TXN_COMMIT, &standing, "Decide to commit."},

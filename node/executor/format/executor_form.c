@@ -206,13 +206,19 @@ static int jsonrpc_form(struct call_form *f, const struct sm_work *work, const c
     return f->body != NULL ? ASSENT_OK : ASSENT_INVALID;
 }
 
-/* Behind our own headers, which it covers. */
-static void put_signature(struct call_form *f, const struct call_form_options *options,
+/* Behind our own headers, which it covers.  False: a sentence in the form's `why`. */
+static bool put_signature(struct call_form *f, const struct call_form_options *options,
                           const struct sm_work *work)
 {
     const struct caller_request *r = &f->request;
-    if (options->keys == NULL)
-        return;
+    struct assent_bytes ns, key = work->signing_key;
+    uint8_t opened[STEP_KEY_BYTES_MAX];
+    if (options->keys == NULL && key.size == 0)
+        return true;
+    assert(key.size <= sizeof opened);
+    (void)sm_work_xid(work, &ns);
+    if (key.size > 0 && !call_unseal(options->seal, ns, &key, opened, f->why, sizeof f->why))
+        return false;
     struct signature_call call = {.url = r->url, .method = r->get ? "GET" : "POST"};
     if (!r->get)
         call.body = r->body;
@@ -221,8 +227,10 @@ static void put_signature(struct call_form *f, const struct call_form_options *o
         call.body = grpc_message_of(r->body);
     }
     call_headers_select_signed(&f->own, &call);
-    if (signature_make(options->keys, &call, options->signed_ms, f->signature))
+    if (key.size > 0 ? signature_make_with_key(key, &call, options->signed_ms, f->signature)
+                     : signature_make(options->keys, &call, options->signed_ms, f->signature))
         call_form_header(f, bytes_of("Assent-Signature"), bytes_of(f->signature));
+    return true;
 }
 
 /* What a branch of DTM's clients reads of its call when that comes by gRPC. */
@@ -287,9 +295,8 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
     if (work->keep_result && f->request.keep_max == 0)
         f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
     put_own(f, work);
-    put_signature(f, options, work);
     *why = f->why;
-    if (!put_lists(f, options, work))
+    if (!put_signature(f, options, work) || !put_lists(f, options, work))
         return ASSENT_INVALID;
     call_form_header(f, bytes_of("Content-Type"), bytes_of("application/json"));
     if (dtm && !f->request.grpc)

@@ -79,6 +79,9 @@ static const struct {
     {COMMAND_TXN_BRANCH, "{'xid':'x','branch':'b','resource':'r','isolation':'SERIALIZABLE'}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'7','payload':{'a':1},'over':true}"},
     {COMMAND_BRANCH_CHANGE, "{'xid':'x','branch':'b','result':[1]}"},
+    {COMMAND_TXN_STEP,
+     "{'xid':'x','branch':'b','incarnation':'i','step':'s','confirmUrl':'c','cancelUrl':'x',"
+     "'payload':[1],'keepResult':true,'signingKey':'k','timeoutMs':7}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x'}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','keep':true,'headers':{'k':'v'},'callTimeoutMs':7,'retryBaseMs':10}"},
     {COMMAND_TXN_COMMIT, "{'xid':'x','finishMs':500}"},

@@ -1,0 +1,131 @@
+/* Registers a declared step at its owner. */
+#include "statemachine/transactions/step.h"
+
+#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/txn_incarnation.h"
+
+/* The transactions from the one in which the step runs up to its owner. */
+struct step_path {
+    uint32_t n;
+    struct store_key xids[NEST_DEPTH_MAX + 1];
+};
+
+static bool can_own_steps(const struct txn *t)
+{
+    return txn_two_phase(t->mode) && !t->execute && t->style == SM_STYLE_NATIVE &&
+           (t->order == TXN_PARALLEL || t->order == TXN_REVERSE);
+}
+
+static int check_url(struct apply *a, const char *field, struct assent_bytes url)
+{
+    if (url.size == 0)
+        return ASSENT_OK;
+    if (url.size < 4 || memcmp(url.base, "http", 4) != 0)
+        return refuse(a, ASSENT_INVALID, "%s: a step is called at http:// or https://", field);
+    return branch_url_check(a, field, url);
+}
+
+static int parse_plan(struct apply *a, struct branch_plan *plan)
+{
+    const struct command *c = a->command;
+    *plan = (struct branch_plan){
+        .registered_us = a->now_us,
+        .forward = SM_OP_CONFIRM,
+        .name = arg_bytes(c, TXN_STEP_BRANCH),
+        .is_step = true,
+        .step = arg_bytes(c, TXN_STEP_STEP),
+        .signing_key = arg_bytes(c, TXN_STEP_SIGNING_KEY),
+        .payload = arg_bytes(c, TXN_STEP_PAYLOAD),
+        .keep_result = arg_bool(c, TXN_STEP_KEEP_RESULT, false),
+        .timeout_ms = (uint32_t)arg_uint(c, TXN_STEP_TIMEOUT_MS, 0),
+        .protocol_given = true,
+        .url[SM_OP_CONFIRM] = arg_bytes(c, TXN_STEP_CONFIRM_URL),
+        .url[SM_OP_CANCEL] = arg_bytes(c, TXN_STEP_CANCEL_URL),
+    };
+    if (plan->step.size == 0 && plan->url[SM_OP_CONFIRM].size + plan->url[SM_OP_CANCEL].size > 0)
+        return refuse(a, ASSENT_INVALID, "step: a step with a URL needs a name");
+    if (plan->step.size > 0 && plan->url[SM_OP_CANCEL].size == 0)
+        return refuse(a, ASSENT_INVALID, "cancelUrl: a step needs one");
+    if (plan->step.size > 0 && plan->signing_key.size < STEP_KEY_BYTES_MIN)
+        return refuse(a, ASSENT_INVALID, "signingKey: a step needs one of at least %d bytes",
+                      STEP_KEY_BYTES_MIN);
+    const int rv = check_url(a, "confirmUrl", plan->url[SM_OP_CONFIRM]);
+    return rv == ASSENT_OK ? check_url(a, "cancelUrl", plan->url[SM_OP_CANCEL]) : rv;
+}
+
+static bool matches_incarnation(struct assent_bytes given, const struct txn *t)
+{
+    struct incarnation incarnation;
+    return given.size == 0 || (incarnation_read(&incarnation, (const char *)given.base, given.size) &&
+                               incarnation_equal(incarnation, t->incarnation));
+}
+
+/* `t` is the transaction that the command names, and becomes the owner. */
+static int find_owner(struct apply *a, struct step_path *path, struct txn *t)
+{
+    struct assent_bytes xid = arg_bytes(a->command, TXN_STEP_XID);
+    if (!txn_load(a->txn, xid, t) || !matches_incarnation(arg_bytes(a->command, TXN_STEP_INCARNATION), t))
+        return txn_not_found(a, xid);
+    if (!can_own_steps(t))
+        return refuse(a, ASSENT_INVALID,
+                      "a step needs a TCC, XA or AT transaction of this API, without execute or the order "
+                      "forward");
+    for (path->n = 0;; xid = t->parent) {
+        struct store_key *last = &path->xids[path->n++];
+        struct txn parent;
+        key_init(last);
+        key_tail(last, xid);
+        if (path->n > 1)
+            (void)txn_load(a->txn, key_bytes(last), t);
+        if (t->status != TXN_ACTIVE)
+            return txn_decided(a, t);
+        if (path->n > NEST_DEPTH_MAX || t->parent.size == 0 || !txn_load(a->txn, t->parent, &parent) ||
+            !can_own_steps(&parent))
+            return ASSENT_OK;
+    }
+}
+
+static void mark_path(struct apply *a, const struct step_path *path)
+{
+    for (uint32_t i = 0; i + 1 < path->n; i++) {
+        struct txn t;
+        const bool there = txn_load(a->txn, key_bytes(&path->xids[i]), &t);
+        assert(there);
+        if (t.steps)
+            return; /* and so are those above it */
+        t.steps = true;
+        txn_save(a, key_bytes(&path->xids[i]), &t);
+    }
+}
+
+/* A name that exists is refused whatever its content: that is how a service finds a repeated request. */
+int txn_step(struct apply *a)
+{
+    struct branch_plan plan;
+    struct step_path path;
+    struct txn owner;
+    uint32_t ordinal;
+    int rv = parse_plan(a, &plan);
+    if (rv == ASSENT_OK)
+        rv = find_owner(a, &path, &owner);
+    if (rv != ASSENT_OK)
+        return rv;
+    const struct assent_bytes xid = key_bytes(&path.xids[path.n - 1]);
+    if (branch_find(a->txn, xid, plan.name, &ordinal))
+        return refuse(a, ASSENT_BRANCH_EXISTS, "branch %.*s has been registered before", (int)plan.name.size,
+                      (const char *)plan.name.base);
+    if (owner.branches == ASSENT_BRANCHES_MAX)
+        return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
+    mark_path(a, &path);
+    owner.steps = true;
+    branch_add(a, xid, &owner, &plan);
+    txn_save(a, xid, &owner);
+    codec_map(a->out, 4 + txn_incarnation_pairs(&owner));
+    codec_pair_text(a->out, "xid", scoped_name(xid, NULL));
+    codec_pair_text(a->out, "branch", plan.name);
+    codec_pair_cstr(a->out, "status", txn_status_name(owner.status));
+    codec_pair_uint(a->out, "branchCount", owner.branches);
+    txn_show_incarnation(a->out, &owner);
+    return ASSENT_OK;
+}

@@ -1,0 +1,17 @@
+/* Declared steps: the saga steps and TCC tries that the libraries register for annotated methods.  Private to
+ * statemachine/.
+ *
+ * A step may run in any transaction of a tree, but it is stored as a branch of the outermost one, its owner.
+ * The owner's ordinals therefore give the order of execution across all services, and a rollback cancels the
+ * steps one at a time against that order (phase_two.c).
+ *
+ * The owner and each transaction between it and the step have the flag `steps`.  Such a nested transaction
+ * cannot undo its steps alone, so its rollback rolls its parent back (nest.c).
+ *
+ * The calls of a step are signed with a key of its own, which no query shows. */
+#ifndef STATEMACHINE_STEP_H
+#define STATEMACHINE_STEP_H
+
+#define LEVEL_STEPS 16 /* also: a rollback releases prepared branches without waiting for children */
+
+#endif /* STATEMACHINE_STEP_H */

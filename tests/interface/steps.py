@@ -1,0 +1,71 @@
+#!/usr/bin/env python3
+"""The callbacks of declared steps: their signature, their order, and which response counts as success.
+
+    steps.py BUILD"""
+import hashlib
+import hmac
+import http.server
+import json
+import subprocess
+import sys
+import tempfile
+import threading
+
+from node import Cluster, until
+
+KEY = "5e" * 32
+SIGNED = ["Assent-Xid", "Assent-Namespace", "Assent-Encoding", "Assent-Branch", "Assent-Op", "Assent-Token",
+          "Assent-Incarnation"]
+
+
+class Service(http.server.BaseHTTPRequestHandler):
+    response = b"<html>Please log in</html>"
+    calls = []
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        parts = dict(part.split("=", 1) for part in self.headers["Assent-Signature"].split(","))
+        lines = [parts["t"], "POST", self.path] + [self.headers.get(name, "") for name in SIGNED]
+        digest = hmac.new(KEY.encode(), "".join(f"{line}\n" for line in lines).encode() + body, hashlib.sha256)
+        response = self.response
+        self.calls.append((self.headers["Assent-Branch"], digest.hexdigest() == parts["v3"], json.loads(body), response))
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(response)))
+        self.end_headers()
+        self.wfile.write(response)
+
+    def log_message(self, *_):
+        pass
+
+
+def check_callbacks(cluster, url):
+    step = {"step": "reserve", "cancelUrl": url, "signingKey": KEY, "payload": [7]}
+    cluster.call("POST", "/transaction/begin", {"xid": "order"})
+    cluster.call("POST", "/transaction/begin", {"xid": "request", "parent": "order"})
+    assert cluster.call("POST", "/transaction/step", {"xid": "request", "branch": "a", **step})["xid"] == "order"
+    cluster.call("POST", "/transaction/step", {"xid": "order", "branch": "b", "keepResult": True, **step})
+    cluster.call("POST", "/transaction/branch/change", {"xid": "order", "branch": "b", "result": {"id": 1}})
+    cluster.call("POST", "/transaction/rollback", {"xid": "order"})
+
+    error = until(lambda: cluster.call("GET", "/transaction/order")["lastError"], "the login page is an error")
+    assert "not that of a step's callback" in error and "Please log in" in error, error
+    Service.response = b'{"step":"done"}'
+    until(lambda: cluster.call("GET", "/transaction/order")["status"] == "ROLLED_BACK", "the steps are compensated")
+
+    done = [call[:3] for call in Service.calls if call[3] == Service.response]
+    assert done == [("b", True, {"payload": [7], "resultKind": "JSON", "result": {"id": 1}}), ("a", True, [7])], done
+    assert KEY not in json.dumps(cluster.call("GET", "/transaction/order"))
+    for path in cluster.folder.rglob("*"):
+        assert not path.is_file() or KEY.encode() not in path.read_bytes(), f"{path} holds the key"
+
+
+def main(build):
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service) as server, tempfile.TemporaryDirectory() as folder:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        subprocess.run([f"{build}/client/ctl/assentctl", "key", "new", f"{folder}/keys"], check=True, stdout=subprocess.DEVNULL)
+        with Cluster(build, options=["--seal-key-file", f"{folder}/keys"]) as cluster:
+            check_callbacks(cluster, f"http://127.0.0.1:{server.server_port}/assent/steps/reserve")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
