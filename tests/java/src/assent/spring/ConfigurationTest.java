@@ -116,9 +116,10 @@ class ConfigurationTest {
         assertRefused(name, () -> describe(name + "=" + value, "logging.level.root=off").run());
     }
 
-    @Test
-    void aPrimaryPoolOutsideTheTransactionsIsRefused() {
-        assertRefused("'own' is a HikariCP pool", () -> describe("logging.level.root=off")
+    @ParameterizedTest
+    @ValueSource(strings = {"assent.strict=true", "assent.datasource-resource=bank-a"})
+    void aPrimaryPoolOutsideTheTransactionsIsRefused(String setting) {
+        assertRefused("'own' is a HikariCP pool", () -> describe(setting, "logging.level.root=off")
                 .initializers((GenericApplicationContext context) -> context.registerBean("own", HikariDataSource.class,
                         () -> new HikariDataSource(), definition -> definition.setPrimary(true))).run());
     }

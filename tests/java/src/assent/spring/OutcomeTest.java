@@ -63,7 +63,7 @@ class OutcomeTest {
                 }
             }, ROLLED_BACK, COMMITTED),
             new Event("unwrapped commit()", (c, url) -> c.unwrap(Connection.class).commit(), "flagged [0, 0]", THROWN),
-            new Event("hidden ROLLBACK", (c, url) -> c.createStatement().execute("select 1; rollback"), "flagged [0, 0]", THROWN),
+            new Event("hidden ROLLBACK", (c, url) -> c.createStatement().execute("select 1; rollback"), THROWN, THROWN),
             new Event("failing commit", OutcomeTest::doomCommit, ROLLED_BACK, ROLLED_BACK));
 
     @TestFactory

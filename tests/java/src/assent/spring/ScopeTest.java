@@ -249,6 +249,19 @@ class ScopeTest {
         }
     }
 
+    @Test
+    void aFurtherChangeWithinTheTransactionIsWritten() {
+        listJtaStacks().forEach(stack -> {
+            int account = World.openAccount(stack.url);
+            inView(stack, true, () -> {
+                Account entity = stack.load(account);
+                entity.balance += 1;
+                run(manager, false, () -> entity.balance += 2);
+            });
+            assertEquals(3, World.balance(stack.url, account));
+        });
+    }
+
     @TestFactory
     Stream<DynamicTest> aJoinedRequestWritesWhatItWouldWriteAlone() {
         return listJtaStacks().flatMap(stack -> Stream.of(true, false).flatMap(view -> HANDLERS.stream()

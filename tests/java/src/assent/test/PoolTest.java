@@ -227,6 +227,27 @@ class PoolTest {
     }
 
     @ParameterizedTest
+    @ValueSource(strings = {"select 1; rollback", "select '--', E'\\'';/* /* ; */ */ ABORT", "select $a$'$a$; rollback and chain",
+        "select 1 as \"'\"; -- '\n prepare transaction 'x'"})
+    void aScriptCannotRollBackAndCommitItsRest(String start) throws Exception {
+        open();
+        beginTransfer();
+        assertThrows(DataAccessException.class, () -> new JdbcTemplate(a).execute(
+                start + "; update account set balance = 9 where id = " + account));
+        assertThrows(RollbackException.class, jta::commit);
+        assertEquals(UNMOVED, balances(account));
+    }
+
+    @Test
+    void aScriptMayMentionARollback() throws Exception {
+        open();
+        beginTransfer();
+        new JdbcTemplate(a).execute("savepoint s; select '; rollback', $$; abort$$ /* ; rollback */; rollback to s");
+        jta.commit();
+        assertEquals(MOVED, balances(account));
+    }
+
+    @ParameterizedTest
     @ValueSource(strings = {"abort()", "call undo_all()", "begin not atomic rollback; end"})
     void workThatTheApplicationHasTriedToDiscardIsNotCommitted(String attempt) throws Exception {
         World.sql(MARIADB).execute("create or replace procedure undo_all() rollback");

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.GuardBegin;
+import assent.client.internal.GuardScope;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -89,6 +90,9 @@ final class SpringTransaction {
             throws SQLException {
         Connection connection = DataSourceUtils.doGetConnection(source);
         try {
+            if (!jta) {
+                GuardScope.open();
+            }
             return work.run(connection, jta);
         } catch (Throwable e) {
             if (!jta) { // after a failed rollback, Spring would restore auto-commit and so commit

@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentClient;
 import assent.client.internal.GuardBegin;
+import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
 import assent.jta.internal.OpenManagers;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -53,6 +54,7 @@ public final class AssentJta
     private final Duration defaultTimeout;
     private final TransactionManagerImpl geronimo;
     private final Recovery recovery;
+    private final EscapeLog escapeLog;
     private final ThreadLocal<Duration> threadTimeout = new ThreadLocal<>();
     private final Map<String, Resource> resources = new ConcurrentHashMap<>();
     private final List<Runnable> closers = new CopyOnWriteArrayList<>();
@@ -76,6 +78,7 @@ public final class AssentJta
         this.client = Objects.requireNonNull(client, "client");
         this.defaultTimeout = defaultTimeout;
         this.recovery = new Recovery(client);
+        this.escapeLog = new EscapeLog(client);
         try {
             this.geronimo = new TransactionManagerImpl();
         } catch (XAException e) {
@@ -144,8 +147,38 @@ public final class AssentJta
     }
 
     /** Not part of the API; the starter calls it. */
+    public Framework framework() {
+        return framework;
+    }
+
+    /** Not part of the API; the starter calls it. */
+    public EscapeLog escapeLog() {
+        return escapeLog;
+    }
+
+    /** Not part of the API; the starter calls it. */
     public boolean isStrict() {
         return framework.isStrict();
+    }
+
+    /** Not part of the API. Whether work can still join the thread's transaction. */
+    public boolean isActive() {
+        return activeTransaction() != null;
+    }
+
+    /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. */
+    public void markForRollback(Throwable cause) {
+        requireTransaction().markForRollback(cause);
+    }
+
+    /** Not part of the API. Whether the thread's transaction forbids a write that it does not cover. */
+    public boolean refusesOutsideWrites() {
+        return isStrict();
+    }
+
+    /** Not part of the API. A write has been committed outside the thread's transaction, so a rollback is flagged. */
+    public void noteOutsideWrite(String reason) {
+        requireTransaction().completion.children().recordOutsideWrite(reason);
     }
 
     /**
@@ -287,10 +320,6 @@ public final class AssentJta
 
     AssentClient client() {
         return client;
-    }
-
-    Framework framework() {
-        return framework;
     }
 
     Duration defaultTimeout() {

@@ -55,6 +55,11 @@ public final class AssentPropagation {
         return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod());
     }
 
+    /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
+    public void noteOutsideCall(String origin) {
+        jta.framework().noteOutsideCall(origin);
+    }
+
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
     public boolean isCalling(String header) {
         GlobalTransaction transaction = jta.activeTransaction();

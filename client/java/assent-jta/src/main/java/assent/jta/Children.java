@@ -24,6 +24,7 @@ final class Children {
     private final Set<String> unvoted = ConcurrentHashMap.newKeySet();
     private volatile boolean empty = true;
     private volatile String escape;
+    private volatile String outsideWrite;
 
     Children(AssentClient client, String xid) {
         this.client = client;
@@ -60,6 +61,15 @@ final class Children {
 
     void recordEscape(String reason) {
         escape = reason;
+    }
+
+    /** Why a write that may be deliberate has been committed outside the transaction, or null. */
+    String outsideWrite() {
+        return outsideWrite;
+    }
+
+    void recordOutsideWrite(String reason) {
+        outsideWrite = reason;
     }
 
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.jta.Branch.Ending;
+import assent.jta.internal.EscapeLog;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -42,7 +43,6 @@ final class Completion {
     private static final int FINISH_MS = 500;
     /** Between the leader's checks of an unreported application branch; the third raises an alert. */
     private static final int APPLICATION_RETRY_MS = 10_000;
-    private static final int REASON_BYTES_MAX = 1024;
     private static final Set<String> REFUSALS = Set.of("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT");
     private static final SecureRandom RANDOM = new SecureRandom();
 
@@ -228,12 +228,13 @@ final class Completion {
         String escape = escaped != null ? "the application had ended the local transaction at " + escaped.resource.name()
                 + " by itself, and may have committed part of the work"
                 : children.escape() != null ? "work outside it may have been committed: " + children.escape() : null;
+        String flag = escape != null ? escape : flagOutsideWrite();
         Runnable tell = () -> {
-            postRollback(escape);
+            postRollback(flag);
             report(endings);
         };
         // Other services hold locks, or may still receive a request.
-        boolean urgent = !found.isEmpty() || !children.isEmpty() || escape != null;
+        boolean urgent = !found.isEmpty() || !children.isEmpty() || flag != null;
         if (begun && !urgent) {
             jta.sendLater(tell);
         }
@@ -259,22 +260,20 @@ final class Completion {
 
     /** {@code escape} says why part of the work may have been committed, and makes the outcome heuristic; or it is null. */
     private void postRollback(String escape) {
-        Map<String, Object> fields = new HashMap<>(Map.of("xid", xid, "reason", "the application rolled back"));
         if (escape != null) {
-            String reason = escape.replaceAll("[^ -~]", "?");
-            fields.put("reason", reason.substring(0, Math.min(reason.length(), REASON_BYTES_MAX)));
-            fields.put("outcome", "HEURISTIC");
-            try {
-                client.post("/transaction/rollback", fields, null);
-                return;
-            } catch (AssentException e) { // a cluster below feature level 15 cannot record the outcome
-                if (!e.code().equals("INVALID") && !e.code().equals("UPGRADE_PENDING")) {
-                    throw e;
-                }
-                fields.remove("outcome");
-            }
+            EscapeLog.postHeuristicRollback(client, xid, escape);
+        } else {
+            client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
         }
-        client.post("/transaction/rollback", fields, null);
+    }
+
+    /** Returns the reason that the rollback is to report, or null. */
+    private String flagOutsideWrite() {
+        String reason = children.outsideWrite();
+        if (reason != null && !begun) {
+            jta.escapeLog().report(xid, reason);
+        }
+        return reason != null && begun && jta.escapeLog().log(xid, reason) ? reason : null;
     }
 
     private void vote(List<Branch> writers, List<Branch> readers, Deque<Branch> late) throws XAException, SQLException {
@@ -454,6 +453,9 @@ final class Completion {
         if (begun) { // only for its incarnation
             String path = failure == null ? "/transaction/commit" : "/transaction/rollback";
             jta.sendLater(() -> client.post(path, Map.of("xid", xid), null));
+        }
+        if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite() != null) {
+            jta.escapeLog().report(begun ? null : xid, children.outsideWrite());
         }
         if (failure != null) {
             throw failure;

@@ -232,11 +232,11 @@ final class GlobalTransaction implements Transaction {
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
     }
 
-    private static Outcome classify(XAException e) {
+    private Outcome classify(XAException e) {
         return switch (e.errorCode) {
             case XAException.XAER_RMFAIL -> Outcome.UNKNOWN;
             case XAException.XA_HEURMIX, XAException.XA_HEURRB -> Outcome.HEURISTIC;
-            default -> Outcome.ROLLED_BACK;
+            default -> completion.children().outsideWrite() != null ? Outcome.HEURISTIC : Outcome.ROLLED_BACK;
         };
     }
 

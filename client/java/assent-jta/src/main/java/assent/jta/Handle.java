@@ -1,7 +1,8 @@
 package assent.jta;
 
 import assent.jta.internal.Framework;
-import java.lang.System.Logger.Level;
+import assent.jta.internal.Jdbc;
+import assent.jta.internal.RouteCheck;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -10,33 +11,28 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
-import javax.sql.DataSource;
 
 /** The application's connection in a branch. It sees the calls that Agroal refuses before they reach the {@link Session}. */
 final class Handle implements InvocationHandler {
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicInteger SAVEPOINTS = new AtomicInteger();
 
     private final Pool.Lease lease;
     private final Connection target;
-    private final Framework framework;
-    private final DataSource pool;
+    private final RouteCheck routeCheck;
 
     /** An effect of the guard may use savepoints, but Agroal and pgjdbc refuse to roll back to one in a branch. */
     private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
     }
 
-    private Handle(Pool.Lease lease, Connection target, Framework framework, DataSource pool) {
+    private Handle(Pool.Lease lease, Connection target, Framework framework) {
         this.lease = lease;
         this.target = target;
-        this.framework = framework;
-        this.pool = pool;
+        this.routeCheck = new RouteCheck(framework, lease::fail);
     }
 
-    static Connection open(Pool.Lease lease, Framework framework, DataSource pool) throws SQLException {
-        return Session.createProxy(Framework.Enlisted.class, new Handle(lease, lease.open(), framework, pool));
+    static Connection open(Pool.Lease lease, Framework framework) throws SQLException {
+        return Jdbc.createProxy(Framework.Tracked.class, new Handle(lease, lease.open(), framework));
     }
 
     @Override
@@ -44,9 +40,9 @@ final class Handle implements InvocationHandler {
         String name = method.getName();
         if (name.equals("equals")) {
             return self == args[0];
-        } else if (name.equals("unwrap") && args[0] == Framework.Enlisted.class) {
+        } else if (name.equals("unwrap") && args[0] == Framework.Tracked.class) {
             return self;
-        } else if (name.equals("isWrapperFor") && args[0] == Framework.Enlisted.class) {
+        } else if (name.equals("isWrapperFor") && args[0] == Framework.Tracked.class) {
             return true;
         } else if (name.equals("setSavepoint") && lease.belongsToGuard()) {
             return execute("savepoint", new SqlSavepoint(SAVEPOINTS.incrementAndGet(), args == null ? null : (String) args[0]));
@@ -57,11 +53,12 @@ final class Handle implements InvocationHandler {
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
             lease.fail(new SQLException("the application has aborted a connection of the transaction", "08003"));
         }
-        String wrongRoute = !Statement.class.isAssignableFrom(method.getReturnType()) ? null
-                : framework.explainWrongRoute((Framework.Enlisted) self, pool);
-        Object result = Session.forward(target, method, args);
-        return wrap(wrongRoute == null ? result : allowOnlyQueries(result, method.getReturnType(), wrongRoute),
-                method.getReturnType(), self, self);
+        Object result = Jdbc.forward(target, method, args);
+        Class<?> type = method.getReturnType();
+        if (Statement.class.isAssignableFrom(type)) {
+            result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));
+        }
+        return wrap(result, type, self, self);
     }
 
     private Savepoint execute(String command, SqlSavepoint savepoint) throws SQLException {
@@ -71,32 +68,13 @@ final class Handle implements InvocationHandler {
         return savepoint;
     }
 
-    /** A query may be meant for the first target, as when the router has chosen a replica of it. */
-    private Object allowOnlyQueries(Object statement, Class<?> type, String wrongRoute) {
-        return Session.createProxy(type, (self, method, args) -> {
-            String name = method.getName();
-            if (!name.startsWith("execute")) {
-                return Session.forward(statement, method, args);
-            }
-            boolean mayQuery = !framework.isStrict() && (name.equals("execute") || name.equals("executeQuery"));
-            Object result = mayQuery ? Session.forward(statement, method, args) : null;
-            if (!Session.hasRows(result)) {
-                throw lease.fail(new SQLException(wrongRoute, "25000"));
-            }
-            if (!WARNED.getAndSet(true)) {
-                AssentJta.LOG.log(Level.WARNING, "A query may have reached the wrong database: {0}", wrongRoute);
-            }
-            return result;
-        });
-    }
-
     /** Wraps the objects from which the application could reach Agroal's connection. {@code parent} has returned this one. */
     private static Object wrap(Object result, Class<?> type, Object parent, Object connection) {
         if (result == null
                 || type != ResultSet.class && type != DatabaseMetaData.class && !Statement.class.isAssignableFrom(type)) {
             return result;
         }
-        return Session.createProxy(type, (self, method, args) -> {
+        return Jdbc.createProxy(type, (self, method, args) -> {
             Class<?> returned = method.getReturnType();
             if (returned == Connection.class) {
                 return connection;
@@ -104,7 +82,7 @@ final class Handle implements InvocationHandler {
                 return parent;
             }
             return method.getName().equals("equals") ? self == args[0]
-                    : wrap(Session.forward(result, method, args), returned, self, connection);
+                    : wrap(Jdbc.forward(result, method, args), returned, self, connection);
         });
     }
 }

@@ -71,11 +71,11 @@ final class PoolDataSource implements AgroalDataSource {
         GlobalTransaction transaction = jta.activeTransaction();
         Pool.Lease lease = pool.findLease(transaction);
         if (lease != null) {
-            return Handle.open(lease, jta.framework(), this);
+            return Handle.open(lease, jta.framework());
         }
         ConnectionWrapper connection = borrow(transaction);
         if (transaction != null) {
-            return Handle.open(pool.enlist(transaction, connection), jta.framework(), this);
+            return Handle.open(pool.enlist(transaction, connection), jta.framework());
         }
         // Agroal then refuses to use this connection inside a later transaction.
         connection.getHandler().transactionCheckCallback(() -> jta.activeTransaction() != null);

@@ -1,8 +1,11 @@
 package assent.jta;
 
+import static assent.jta.internal.Jdbc.createProxy;
+import static assent.jta.internal.Jdbc.forward;
+
+import assent.jta.internal.Jdbc;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
-import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.Array;
@@ -32,7 +35,8 @@ final class Session implements InvocationHandler {
     static final String READ_ONLY_TRANSACTION = "25006";
     static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
-            + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|prepare\\s+transaction\\s+')");
+            + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
+    private static final Pattern MAY_DISCARD = Pattern.compile("(?i)rollback|abort|prepare");
     private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
@@ -292,15 +296,10 @@ final class Session implements InvocationHandler {
         boolean autoCommit = driver.getAutoCommit();
         Object result = forbidden != null && (isPostgresql() || isMysql()) && autoCommit
                 ? executeReadOnly(execution, forbidden) : execution.run();
-        if (autoCommit && !hasRows(result)) {
+        if (autoCommit && Jdbc.seemsToWrite(given != null ? given : prepared, result)) {
             jta.framework().noteAutoCommit();
         }
         return result;
-    }
-
-    /** Whether the result of one of the {@code execute} methods is that of a query. */
-    static boolean hasRows(Object result) {
-        return result instanceof ResultSet || Boolean.TRUE.equals(result);
     }
 
     /** The server decides whether the statement writes. */
@@ -319,7 +318,8 @@ final class Session implements InvocationHandler {
 
     /**
      * Refuses the plain statements that end a transaction, so that the branch survives a refused COMMIT. The server refuses
-     * every other form of a commit: MariaDB in any XA branch, and PostgreSQL because of the {@link Fence}.
+     * every other form of a commit: MariaDB in any XA branch, and PostgreSQL because of the {@link Fence}. PostgreSQL
+     * would execute a ROLLBACK within a script and commit the rest, so such a script is refused here.
      */
     private void inspect(String sql) throws SQLException {
         if (sql == null) {
@@ -332,6 +332,13 @@ final class Session implements InvocationHandler {
                     : new SQLException(ONLY_MANAGER, INVALID_TRANSACTION_TERMINATION);
         }
         boolean several = sql.indexOf(';') >= 0;
+        if (several && branch != null && isPostgresql() && MAY_DISCARD.matcher(sql).find()) {
+            for (int start : Scripts.findStatements(sql)) {
+                if (ending.region(start, sql.length()).lookingAt() && (ending.group(1) != null || ending.group(2) != null)) {
+                    throw branch.refuseRollback();
+                }
+            }
+        }
         opaque |= several;
         changedBySql |= several || CHANGES_SESSION.matcher(sql).lookingAt();
     }
@@ -384,17 +391,5 @@ final class Session implements InvocationHandler {
 
     static String quoteMysql(String identifier) {
         return "`" + identifier.replace("`", "``") + "`";
-    }
-
-    static <T> T createProxy(Class<T> type, InvocationHandler handler) {
-        return type.cast(Proxy.newProxyInstance(Session.class.getClassLoader(), new Class<?>[] {type}, handler));
-    }
-
-    static Object forward(Object target, Method method, Object[] args) throws Throwable {
-        try {
-            return method.invoke(target, args);
-        } catch (InvocationTargetException e) {
-            throw e.getCause();
-        }
     }
 }

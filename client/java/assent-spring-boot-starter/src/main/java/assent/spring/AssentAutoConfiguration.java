@@ -65,6 +65,11 @@ public class AssentAutoConfiguration {
         return new Outbox(client, AssentProperties.bind(environment).outboxResource(), dataSource);
     }
 
+    @Bean
+    static ForeignPools assentForeignPools(ListableBeanFactory beans, Environment environment) {
+        return new ForeignPools(beans, AssentProperties.bind(environment));
+    }
+
     /** An application that only uses the client keeps its own pool and transaction manager. */
     static final class UsesJta implements Condition {
         @Override
@@ -94,8 +99,8 @@ public class AssentAutoConfiguration {
         }
 
         @Bean
-        ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans) {
-            return new ForeignDataSourceCheck(beans);
+        ForeignDataSourceCheck assentDataSourceCheck(ListableBeanFactory beans, Environment environment) {
+            return new ForeignDataSourceCheck(beans, environment);
         }
 
         @Bean

@@ -41,6 +41,7 @@ record AssentProperties(
         String outboxResource,
         boolean strict,
         boolean stickyRouting,
+        @DefaultValue List<String> outsideDatasources,
         @DefaultValue Propagation propagation,
         @DefaultValue Map<String, Database> datasources) {
 

@@ -2,9 +2,18 @@ package assent.spring;
 
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+import org.hibernate.Hibernate;
 import org.hibernate.Session;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -12,9 +21,12 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /**
  * The sessions of open-in-view whose entities were changed before a transaction began. Such changes may be meant only for
- * display, so a session joins that transaction only when it is used. This class is loaded only if Hibernate is present.
+ * display, so a session joins that transaction only when it is used, or when the transaction changes an entity further. This
+ * class is loaded only if Hibernate is present.
+ *
+ * @param states the attributes of the sessions' entities at the begin
  */
-record ChangedSessions(List<EntityManagerHolder> holders) implements TransactionSynchronization {
+record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> states) implements TransactionSynchronization {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
 
@@ -27,7 +39,27 @@ record ChangedSessions(List<EntityManagerHolder> holders) implements Transaction
                 holders.add(holder);
             }
         });
-        return holders.isEmpty() ? null : new ChangedSessions(holders);
+        return holders.isEmpty() ? null : new ChangedSessions(holders, readStates(holders));
+    }
+
+    private static Map<Object, Object[]> readStates(List<EntityManagerHolder> holders) {
+        Map<Object, Object[]> states = new IdentityHashMap<>();
+        for (EntityManagerHolder holder : holders) {
+            if (holder.getEntityManager().getDelegate() instanceof SessionImplementor session) {
+                for (Map.Entry<Object, EntityEntry> each : session.getPersistenceContext().reentrantSafeEntityEntries()) {
+                    states.put(each.getKey(), Stream.of(each.getValue().getPersister().getValues(each.getKey()))
+                            .map(ChangedSessions::copyValue).toArray());
+                }
+            }
+        }
+        return states;
+    }
+
+    /** Comparing a lazy value would load it. */
+    private static Object copyValue(Object value) {
+        return !Hibernate.isInitialized(value) ? (Object) System.identityHashCode(value)
+                : value instanceof Collection<?> elements ? new ArrayList<>(elements)
+                : value instanceof Map<?, ?> entries ? new HashMap<>(entries) : value;
     }
 
     private static boolean isChanged(EntityManagerHolder holder) {
@@ -40,7 +72,14 @@ record ChangedSessions(List<EntityManagerHolder> holders) implements Transaction
 
     @Override
     public void beforeCommit(boolean readOnly) {
-        if (!holders.stream().allMatch(EntityManagerHolder::isSynchronizedWithTransaction) && !WARNED.getAndSet(true)) {
+        if (holders.stream().allMatch(EntityManagerHolder::isSynchronizedWithTransaction)) {
+            return;
+        }
+        Map<Object, Object[]> current = readStates(holders);
+        if (states.entrySet().stream().anyMatch(state -> current.containsKey(state.getKey())
+                && !Arrays.equals(state.getValue(), current.get(state.getKey())))) {
+            EntityManagers.joinBound(null);
+        } else if (!WARNED.getAndSet(true)) {
             LOG.log(Level.WARNING, "An entity was changed before a transaction that has not used JPA, so that transaction writes "
                     + "no entity (spring.jpa.open-in-view). Set assent.strict=true to write them as JpaTransactionManager does, "
                     + "and detach an entity before changing it for display");

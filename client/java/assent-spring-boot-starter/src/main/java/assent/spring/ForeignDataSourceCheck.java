@@ -5,6 +5,7 @@ import java.lang.System.Logger.Level;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.core.env.Environment;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
 
@@ -15,9 +16,15 @@ final class ForeignDataSourceCheck implements SmartInitializingSingleton {
     private static final Class<?> HIKARI = BootClasses.findClass("com.zaxxer.hikari.HikariDataSource");
 
     private final ListableBeanFactory beans;
+    private final AssentProperties properties;
+    /** With {@code assent.datasources}, the transactions may be meant only for those. */
+    private final boolean refusesPrimary;
 
-    ForeignDataSourceCheck(ListableBeanFactory beans) {
+    ForeignDataSourceCheck(ListableBeanFactory beans, Environment environment) {
         this.beans = beans;
+        this.properties = AssentProperties.bind(environment);
+        this.refusesPrimary = properties.strict() || properties.datasourceResource() != null
+                || AssentProperties.bindDatabases(environment).isEmpty();
     }
 
     @Override
@@ -27,7 +34,10 @@ final class ForeignDataSourceCheck implements SmartInitializingSingleton {
         }
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         beans.getBeansOfType(DataSource.class, false, false).forEach((name, source) -> {
-            if (source == primary && HIKARI != null && HIKARI.isInstance(source)) {
+            if (properties.outsideDatasources().contains(name)) {
+                return;
+            }
+            if (refusesPrimary && source == primary && HIKARI != null && HIKARI.isInstance(source)) {
                 throw new IllegalStateException("the primary DataSource bean '" + name + "' is a HikariCP pool, whose statements "
                         + "would commit outside the JTA transactions. Remove the bean and set spring.datasource.url, or create "
                         + "it with AssentJta.dataSource()");

@@ -1,5 +1,7 @@
 package assent.spring;
 
+import assent.client.AssentException;
+import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
 import java.lang.System.Logger.Level;
 import java.sql.SQLException;
@@ -11,55 +13,82 @@ import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Lets the pools refuse statements that Spring would send past their transaction or to the wrong database.
+ * Lets the pools refuse or flag statements that Spring would send past their transaction or to the wrong database.
  *
  * @param localManager the name of a transaction manager bean that has replaced assent's, or null
- * @param refuses a write that its transactions do not cover is refused, instead of causing a warning
+ * @param sideManager it covers neither a pool of assent nor the default data source
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
-record SpringFramework(String localManager, boolean refuses, boolean stickyRouting, boolean isStrict) implements Framework {
+record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict)
+        implements Framework {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
 
+    boolean hasLocalManager() {
+        return localManager != null;
+    }
+
+    /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
     @Override
     public String explainForbiddenAutoCommit() {
-        return refuses ? explainUncoveredWrite() : null;
+        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase())
+                ? explain("this database, where a write commits by itself") : null;
     }
 
     @Override
     public void noteAutoCommit() {
-        String reason = WARNED.get() ? null : explainUncoveredWrite();
-        if (reason != null && !WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "{0}. Set assent.strict=true to refuse such writes", reason);
+        if (isInLocalTransaction()) {
+            noteEscape(explain("this database, where a write commits by itself"));
         }
     }
 
-    private String explainUncoveredWrite() {
-        // While the callbacks after a completion run, the transaction is still active, but the synchronization is not.
-        if (localManager == null || !TransactionSynchronizationManager.isActualTransactionActive()
-                || !TransactionSynchronizationManager.isSynchronizationActive() || isAfterCommit()) {
-            return null;
-        }
-        return "The transaction of the bean '" + localManager + "' does not cover this database, where a write commits by "
-                + "itself. Remove that bean, or add a @Primary bean new AssentTransactionManager(jta). Use "
-                + "Propagation.NOT_SUPPORTED for a write that is meant to be outside the transaction";
-    }
-
-    /** Spring keeps the first connection of a transaction for each data source, and asks no router for a second one. */
     @Override
-    public String explainWrongRoute(Enlisted connection, DataSource pool) {
+    public void noteOutsideCall(String origin) {
+        if (isInLocalTransaction()) {
+            String reason = explain("the service " + origin + ", whose work commits by itself");
+            if (isStrict) {
+                throw new AssentException("UNSUPPORTED", reason, null);
+            }
+            noteEscape(reason);
+        }
+    }
+
+    private void noteEscape(String reason) {
+        if (!WARNED.getAndSet(true)) {
+            LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
+        }
+        LocalScope.find().noteEscape(jta.escapeLog(), reason);
+    }
+
+    /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
+    private boolean isInLocalTransaction() {
+        return localManager != null && TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.isSynchronizationActive() && !isAfterCommit();
+    }
+
+    private String explain(String uncovered) {
+        return "the transaction of the bean '" + localManager + "' does not cover " + uncovered + ". Remove that bean, or add "
+                + "a @Primary bean new AssentTransactionManager(jta). Use Propagation.NOT_SUPPORTED for work that is meant to be "
+                + "outside the transaction";
+    }
+
+    @Override
+    public DataSource findRoute(Tracked connection) {
         if (stickyRouting) {
             return null;
         }
         for (Map.Entry<Object, Object> bound : TransactionSynchronizationManager.getResourceMap().entrySet()) {
-            if (bound.getKey() instanceof DataSource source && bound.getValue() instanceof ConnectionHolder holder
-                    && leadsElsewhere(source, pool) && holds(holder, connection)) {
-                return "the routing data source " + source.getClass().getName() + " has changed its target within a transaction, "
-                        + "but Spring keeps the connection to the first one. Use the DataSource bean of each database, or set "
-                        + "assent.sticky-routing=true if all statements are meant for the first";
+            if (bound.getKey() instanceof DataSource source && !Routes.isPool(source)
+                    && bound.getValue() instanceof ConnectionHolder holder && holds(holder, connection)) {
+                return Routes.findTarget(source);
             }
         }
         return null;
+    }
+
+    @Override
+    public boolean isReplica(DataSource target) {
+        return Routes.isReplica(jta, target);
     }
 
     /** Spring does not expose the phase of a transaction. */
@@ -67,20 +96,11 @@ record SpringFramework(String localManager, boolean refuses, boolean stickyRouti
         return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getMethodName().equals("afterCommit")));
     }
 
-    /** A routing data source unwraps to its current target, and may be unable to say. */
-    private static boolean leadsElsewhere(DataSource source, DataSource pool) {
-        try {
-            return source.isWrapperFor(pool.getClass()) && source.unwrap(pool.getClass()) != pool;
-        } catch (SQLException | RuntimeException e) {
-            return false;
-        }
-    }
-
-    private static boolean holds(ConnectionHolder holder, Enlisted connection) {
+    private static boolean holds(ConnectionHolder holder, Tracked connection) {
         try {
             return holder.getConnectionHandle() instanceof SimpleConnectionHandle handle
-                    && handle.getConnection().isWrapperFor(Enlisted.class)
-                    && handle.getConnection().unwrap(Enlisted.class) == connection;
+                    && handle.getConnection().isWrapperFor(Tracked.class)
+                    && handle.getConnection().unwrap(Tracked.class) == connection;
         } catch (SQLException e) {
             return false;
         }

@@ -14,8 +14,7 @@ import org.springframework.util.ReflectionUtils;
 
 /**
  * An application's own transaction manager replaces the starter's. That is correct as long as each transaction writes only to
- * the database of its manager, so the pools warn of the other writes. They refuse them if all managers belong to databases
- * outside assent, because then no transaction of the application protects any pool.
+ * the database of its manager, so the pools flag or refuse the other writes; see {@link SpringFramework}.
  */
 final class TransactionManagerCheck implements SmartInitializingSingleton {
     private static final System.Logger LOG = System.getLogger("assent.spring");
@@ -44,15 +43,19 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
                     + "a transaction (spring.jpa.open-in-view), and ignores readOnly in joined requests. Remove the bean, or use "
                     + "{0}", AssentTransactionManager.class.getName());
         }
-        boolean refuses = properties.strict() || managers.values().stream().allMatch(TransactionManagerCheck::isForeign);
-        jta.setFramework(new SpringFramework(localManager, refuses, properties.stickyRouting(), properties.strict()));
+        DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
+        boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
+        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.strict()));
+        if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
+            RoutedEntities.install(jta, beans);
+        }
     }
 
     /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
-    private static boolean isForeign(TransactionManager manager) {
+    private static boolean isSideManager(TransactionManager manager, DataSource primary) {
         Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
         return getter != null && getter.trySetAccessible()
                 && ReflectionUtils.invokeMethod(getter, manager) instanceof DataSource source
-                && OpenManagers.findOwner(source) == null;
+                && source != primary && OpenManagers.findOwner(source) == null;
     }
 }

@@ -7,8 +7,8 @@ import javax.sql.DataSource;
 public interface Framework {
     Framework NONE = new Framework() { };
 
-    /** A connection that takes part in a transaction. Wrappers around it unwrap to this type. */
-    interface Enlisted extends Connection {
+    /** A connection that assent observes. Wrappers around it unwrap to this type. */
+    interface Tracked extends Connection {
     }
 
     /** Whether what may be a mistake is refused or corrected, instead of causing a warning. */
@@ -16,7 +16,7 @@ public interface Framework {
         return false;
     }
 
-    /** A statement of this thread that returned no rows has run outside any branch, in auto-commit mode. */
+    /** A statement of this thread that seems to write has run outside any branch, in auto-commit mode. */
     default void noteAutoCommit() {
     }
 
@@ -25,8 +25,17 @@ public interface Framework {
         return null;
     }
 
-    /** Why the next statement on this connection of {@code pool} is meant for another database, or null if it is not. */
-    default String explainWrongRoute(Enlisted connection, DataSource pool) {
+    /** This thread has no JTA transaction, and sends a request that may change data to a listed service. Throws to refuse. */
+    default void noteOutsideCall(String origin) {
+    }
+
+    /** The current target of the data source for which the framework keeps this connection, or null if it is unknown. */
+    default DataSource findRoute(Tracked connection) {
         return null;
+    }
+
+    /** Whether this result of {@link #findRoute} accepts no writes. */
+    default boolean isReplica(DataSource target) {
+        return false;
     }
 }

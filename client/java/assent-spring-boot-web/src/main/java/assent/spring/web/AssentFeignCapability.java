@@ -34,7 +34,7 @@ public final class AssentFeignCapability implements Capability {
     }
 
     private Response execute(Client client, Request request, Request.Options options) throws IOException {
-        AssentPropagation.Call call = !interceptor.propagation().hasTransaction() ? null : interceptor.beginCall(
+        AssentPropagation.Call call = !interceptor.mayJoin() ? null : interceptor.beginCall(
                 request.httpMethod().name(), parse(request.url()), find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
             return client.execute(request, options);

@@ -12,6 +12,7 @@ import org.springframework.http.HttpRequest;
 import org.springframework.http.client.ClientHttpRequestExecution;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.http.client.ClientHttpResponse;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it. */
 public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor {
@@ -57,13 +58,25 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri) : null;
     }
 
+    /** Whether the thread has a transaction of any manager. */
+    boolean mayJoin() {
+        return propagation.hasTransaction() || TransactionSynchronizationManager.isActualTransactionActive();
+    }
+
     /** Whether a request of this thread is part of a transaction. */
     boolean joins(String method, URI uri) {
-        if (!propagation.hasTransaction() || uri.getScheme() == null || uri.getRawAuthority() == null) {
+        if (uri.getScheme() == null || uri.getRawAuthority() == null || !mayJoin()) {
             return false;
         }
         String origin = formatOrigin(uri);
-        if (services.stream().anyMatch((origin + uri.getPath() + "/")::startsWith)) {
+        boolean listed = services.stream().anyMatch((origin + uri.getPath() + "/")::startsWith);
+        if (!propagation.hasTransaction()) {
+            if (listed && !SAFE_METHODS.contains(method)) {
+                propagation.noteOutsideCall(origin);
+            }
+            return false;
+        }
+        if (listed) {
             return true;
         }
         if (!SAFE_METHODS.contains(method) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {

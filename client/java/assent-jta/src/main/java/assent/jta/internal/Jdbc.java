@@ -1,0 +1,48 @@
+package assent.jta.internal;
+
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.sql.ResultSet;
+import java.util.regex.Pattern;
+
+/** Not part of the API. What the wrappers of connections and statements share. */
+public final class Jdbc {
+    private static final Pattern WRITES_AND_RETURNS = Pattern.compile(
+            "(?is)\\b(?:insert|replace|merge|update|delete)\\b.*\\b(?:returning|output)\\b|^\\W*call\\b");
+
+    private Jdbc() {
+    }
+
+    public static <T> T createProxy(Class<T> type, InvocationHandler handler) {
+        return type.cast(Proxy.newProxyInstance(Jdbc.class.getClassLoader(), new Class<?>[] {type}, handler));
+    }
+
+    public static Object forward(Object target, Method method, Object[] args) throws Throwable {
+        try {
+            return method.invoke(target, args);
+        } catch (InvocationTargetException e) {
+            throw e.getCause();
+        }
+    }
+
+    /** Whether this {@code execute} method of a statement can run a query. */
+    public static boolean mayQuery(Method method) {
+        return method.getName().equals("execute") || method.getName().equals("executeQuery");
+    }
+
+    /** The SQL that an {@code execute} method runs, or null if it is unknown. */
+    public static String findSql(String prepared, Object[] args) {
+        return args != null && args[0] instanceof String sql ? sql : prepared;
+    }
+
+    /**
+     * An estimate from the result of an {@code execute} method, for where the server cannot be asked to refuse a write. It
+     * misses a query that calls a function which writes.
+     */
+    public static boolean seemsToWrite(String sql, Object result) {
+        boolean hasRows = result instanceof ResultSet || Boolean.TRUE.equals(result);
+        return hasRows ? sql != null && WRITES_AND_RETURNS.matcher(sql).find() : !Integer.valueOf(0).equals(result);
+    }
+}

@@ -1,0 +1,128 @@
+package assent.spring;
+
+import assent.jta.internal.Framework;
+import assent.jta.internal.Jdbc;
+import assent.jta.internal.RouteCheck;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.stream.Stream;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
+
+/** A connection of one of the {@link ForeignPools}. */
+final class ForeignConnection implements InvocationHandler {
+    private final Connection target;
+    private final ForeignPools pools;
+    private final String name;
+    /** It was taken within a transaction that does not cover it. Otherwise it may belong to a local manager. */
+    private final boolean outside;
+    private final RouteCheck routeCheck;
+    private boolean hasUncommittedWrite;
+
+    private ForeignConnection(Connection target, ForeignPools pools, String name, boolean outside) {
+        this.target = target;
+        this.pools = pools;
+        this.name = name;
+        this.outside = outside;
+        this.routeCheck = new RouteCheck(pools.framework(), pools::fail);
+    }
+
+    static Connection open(Connection target, ForeignPools pools, String name, boolean outside) {
+        return (Connection) createProxy(target, Framework.Tracked.class, new ForeignConnection(target, pools, name, outside));
+    }
+
+    /** The application may cast it to an interface of the driver. */
+    private static Object createProxy(Object target, Class<?> type, InvocationHandler handler) {
+        ClassLoader loader = ForeignConnection.class.getClassLoader();
+        return Proxy.newProxyInstance(loader, Stream.concat(Stream.of(type), ClassUtils.getAllInterfacesForClassAsSet(
+                target.getClass(), loader).stream().filter(each -> Modifier.isPublic(each.getModifiers())))
+                .distinct().toArray(Class<?>[]::new), handler);
+    }
+
+    @Override
+    public Object invoke(Object self, Method method, Object[] args) throws Throwable {
+        String call = method.getName();
+        if (call.equals("equals")) {
+            return self == args[0];
+        } else if ((call.equals("unwrap") || call.equals("isWrapperFor")) && args[0] == Framework.Tracked.class) {
+            return call.equals("unwrap") ? self : Boolean.TRUE;
+        }
+        Object result = Jdbc.forward(target, method, args);
+        if (hasUncommittedWrite) {
+            noteEnd(call, args);
+        }
+        Class<?> type = method.getReturnType();
+        if (!Statement.class.isAssignableFrom(type)) {
+            return result;
+        }
+        String prepared = call.startsWith("prepare") ? (String) args[0] : null;
+        Object statement = createProxy(result, type, (proxy, each, values) -> switch (each.getName()) {
+            case "equals" -> proxy == values[0];
+            case "getConnection" -> self;
+            default -> each.getName().startsWith("execute") ? execute(result, each, values, prepared)
+                    : Jdbc.forward(result, each, values);
+        });
+        return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
+    }
+
+    private void noteEnd(String call, Object[] args) {
+        if (call.equals("commit") || call.equals("setAutoCommit") && (Boolean) args[0]) {
+            pools.noteCommittedWrite(name);
+        } else if (call.equals("close")) {
+            pools.fail(new SQLException("a write through the DataSource bean '" + name + "' was never committed, because its "
+                    + "connection has no auto-commit and takes no part in the transaction. Use a pool of assent", "25000"));
+        } else if (!call.equals("rollback") || args != null) {
+            return;
+        }
+        hasUncommittedWrite = false;
+    }
+
+    private Object execute(Object statement, Method method, Object[] args, String prepared) throws Throwable {
+        if (!outside || !pools.isInScope()) {
+            if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
+                LocalScope.find().noteOwnStatement();
+            }
+            return Jdbc.forward(statement, method, args);
+        }
+        boolean refuses = pools.refusesWrites();
+        if (refuses && !Jdbc.mayQuery(method)) {
+            throw new SQLException(ForeignPools.explain(name), "25000");
+        }
+        boolean autoCommit = target.getAutoCommit();
+        if (refuses && autoCommit && target.getMetaData().getDatabaseProductName().matches("PostgreSQL|MariaDB|MySQL")) {
+            return executeReadOnly(statement, method, args);
+        }
+        Object result = Jdbc.forward(statement, method, args);
+        if (Jdbc.seemsToWrite(Jdbc.findSql(prepared, args), result)) {
+            if (autoCommit) {
+                pools.noteCommittedWrite(name);
+            }
+            hasUncommittedWrite = !autoCommit;
+            if (refuses) {
+                throw pools.fail(new SQLException(ForeignPools.explain(name), "25000"));
+            }
+        }
+        return result;
+    }
+
+    /** The server decides whether the statement writes. */
+    private Object executeReadOnly(Object statement, Method method, Object[] args) throws Throwable {
+        try (Statement control = target.createStatement()) {
+            control.execute("start transaction read only");
+            try {
+                return Jdbc.forward(statement, method, args);
+            } catch (SQLException e) {
+                throw "25006".equals(e.getSQLState()) ? new SQLException(ForeignPools.explain(name), "25000", e) : e;
+            } finally {
+                if (!target.isClosed()) {
+                    control.execute("commit");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+package assent.spring;
+
+import assent.client.AssentClient;
+import assent.client.internal.GuardScope;
+import assent.jta.AssentJta;
+import assent.jta.internal.EscapeLog;
+import assent.jta.internal.Framework;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * Watches the {@link DataSource} beans that are no pools of assent. A write through one of them commits by itself, although it
+ * is made within a JTA transaction or an effect of the guard. It is refused, or a rollback is flagged.
+ */
+final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleton {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+
+    private final ListableBeanFactory beans;
+    private final AssentProperties properties;
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    /** Null without JTA. */
+    private AssentJta jta;
+    /** Null until the application has started. */
+    private volatile EscapeLog escapes;
+
+    ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
+        this.beans = beans;
+        this.properties = properties;
+    }
+
+    @Override
+    public void afterSingletonsInstantiated() {
+        for (String name : properties.outsideDatasources()) {
+            if (!beans.containsBean(name) || !beans.isTypeMatch(name, DataSource.class)) {
+                throw new IllegalArgumentException("assent.outside-datasources: there is no DataSource bean '" + name + "'");
+            }
+        }
+        jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
+        beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
+    }
+
+    /** Spring's delegating data sources may lend a transaction's own connection, so only their targets are watched. */
+    @Override
+    public Object postProcessAfterInitialization(Object bean, String name) {
+        if (!(bean instanceof DataSource source) || Routes.isPool(source) || bean instanceof DelegatingDataSource
+                || properties.outsideDatasources().contains(name)) {
+            return bean;
+        }
+        try {
+            return createProxy(bean, name);
+        } catch (RuntimeException | LinkageError e) {
+            LOG.log(Level.INFO, "Writes through the DataSource bean {0} cannot be watched: {1}", name, e.getMessage());
+            return bean;
+        }
+    }
+
+    /** The proxy has the bean's class. Spring Boot's metrics read the fields of a pool, which starts at its first use. */
+    private Object createProxy(Object bean, String name) {
+        boolean subclass = !Proxy.isProxyClass(bean.getClass());
+        boolean copies = subclass && !AopUtils.isAopProxy(bean);
+        if (copies && Stream.of(bean.getClass().getMethods()).anyMatch(method -> method.getDeclaringClass() != Object.class
+                && Modifier.isFinal(method.getModifiers()) && !Modifier.isStatic(method.getModifiers()))) {
+            throw new IllegalArgumentException("its class has a final method");
+        }
+        ProxyFactory factory = new ProxyFactory(bean);
+        Object[] proxy = new Object[1];
+        AtomicBoolean copied = new AtomicBoolean(!copies);
+        factory.setProxyTargetClass(subclass);
+        factory.addAdvice((MethodInterceptor) call -> {
+            Object result = call.proceed();
+            if (!(result instanceof Connection connection) || !call.getMethod().getName().equals("getConnection")) {
+                return result;
+            }
+            if (!copied.get() && !copied.getAndSet(true)) {
+                ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
+            }
+            return watch(connection, name);
+        });
+        proxy[0] = factory.getProxy(bean.getClass().getClassLoader());
+        if (copies) {
+            ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
+        }
+        return proxy[0];
+    }
+
+    /** A local manager suspends the synchronizations before it takes the connection of its own transaction. */
+    private Connection watch(Connection connection, String name) throws SQLException {
+        if (escapes == null) {
+            return connection;
+        }
+        boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
+                && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
+        boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
+        if (!outside && !hasLocalManager || connection.isWrapperFor(Framework.Tracked.class)) {
+            return connection;
+        }
+        return ForeignConnection.open(connection, this, name, outside);
+    }
+
+    /** Hibernate deliberately advances a table of ids in a transaction of its own. */
+    private static boolean isGeneratingId() {
+        return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getClassName()
+                .startsWith("org.hibernate.") && frame.getClassName().endsWith("IsolationDelegate")));
+    }
+
+    private boolean isInJta() {
+        return jta != null && jta.isActive();
+    }
+
+    boolean isInScope() {
+        return isInJta() || GuardScope.isOpen();
+    }
+
+    boolean refusesWrites() {
+        return properties.strict() || isInJta() && jta.refusesOutsideWrites();
+    }
+
+    Framework framework() {
+        return isInJta() ? jta.framework() : Framework.NONE;
+    }
+
+    /** Makes a JTA transaction rollback-only, and returns the cause. */
+    SQLException fail(SQLException cause) {
+        if (isInJta()) {
+            jta.markForRollback(cause);
+        }
+        return cause;
+    }
+
+    static String explain(String name) {
+        return "a write through the DataSource bean '" + name + "' commits by itself, outside the transaction. Use a pool of "
+                + "assent, or JdbcTemplate in an effect of the guard. If the write is meant to be outside, use "
+                + "Propagation.NOT_SUPPORTED or list the bean in assent.outside-datasources";
+    }
+
+    void noteCommittedWrite(String name) {
+        if (warned.add(name)) {
+            LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", explain(name));
+        }
+        if (isInJta()) {
+            jta.noteOutsideWrite(explain(name));
+        } else if (GuardScope.isOpen()) {
+            LocalScope.find().noteEscape(escapes, explain(name));
+        }
+    }
+}

@@ -1,0 +1,74 @@
+package assent.spring;
+
+import assent.jta.AssentJta;
+import io.agroal.api.AgroalDataSource;
+import jakarta.transaction.InvalidTransactionException;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.List;
+import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.util.ReflectionUtils;
+
+/** Finds out where a routing data source leads. */
+final class Routes {
+    private static final int ROUTERS_MAX = 8;
+    private static final Method DETERMINE_TARGET =
+            ReflectionUtils.findMethod(AbstractRoutingDataSource.class, "determineTargetDataSource");
+
+    static {
+        ReflectionUtils.makeAccessible(DETERMINE_TARGET);
+    }
+
+    private Routes() {
+    }
+
+    static boolean isPool(DataSource source) {
+        return source instanceof DescribedDataSource || source instanceof AgroalDataSource;
+    }
+
+    /** The data source that would provide this thread's next connection, or null if a router cannot choose one now. */
+    static DataSource findTarget(DataSource source) {
+        try {
+            DataSource target = source;
+            for (int i = 0; i < ROUTERS_MAX && target.isWrapperFor(AbstractRoutingDataSource.class); i++) {
+                target = (DataSource) ReflectionUtils.invokeMethod(DETERMINE_TARGET,
+                        target.unwrap(AbstractRoutingDataSource.class));
+            }
+            return target.isWrapperFor(AgroalDataSource.class) ? target.unwrap(AgroalDataSource.class) : target;
+        } catch (SQLException | RuntimeException e) {
+            return null;
+        }
+    }
+
+    /** Whether the database accepts no writes. It is asked outside the thread's transaction. */
+    static boolean isReplica(AssentJta jta, DataSource target) {
+        try {
+            Transaction suspended = jta.suspend();
+            try (Connection connection = target.getConnection()) {
+                return connection.isReadOnly() || isServerReadOnly(connection);
+            } catch (SQLException e) {
+                return false;
+            } finally {
+                if (suspended != null) {
+                    jta.resume(suspended);
+                }
+            }
+        } catch (SystemException | InvalidTransactionException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static boolean isServerReadOnly(Connection connection) throws SQLException {
+        boolean postgresql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
+        try (Statement statement = connection.createStatement();
+                ResultSet row = statement.executeQuery(postgresql ? "show transaction_read_only" : "select @@read_only")) {
+            return row.next() && List.of("on", "ON", "1").contains(row.getString(1));
+        }
+    }
+}

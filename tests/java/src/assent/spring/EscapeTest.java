@@ -1,0 +1,284 @@
+package assent.spring;
+
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.AssentException;
+import assent.client.Guard;
+import assent.spring.StarterTest.Account;
+import assent.test.World;
+import com.zaxxer.hikari.HikariDataSource;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.core.NestedExceptionUtils;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** A write that reaches another database than its transaction's is refused, or its rollback is flagged. */
+@ExtendWith(OutputCaptureExtension.class)
+class EscapeTest {
+    private static final Pattern FLAG = Pattern.compile("Transaction (\\S+) was rolled back, but");
+
+    private final int account = World.openAccount(POSTGRESQL, MARIADB);
+    private final AtomicReference<String> key = new AtomicReference<>("bank-a");
+
+    /** Its class can be proxied. */
+    static class Router extends AbstractRoutingDataSource {
+        private AtomicReference<String> key;
+
+        @Override
+        protected Object determineCurrentLookupKey() {
+            return key.get();
+        }
+    }
+
+    private static ConfigurableApplicationContext start(Consumer<GenericApplicationContext> beans, String... properties) {
+        SpringApplicationBuilder builder = new SpringApplicationBuilder(StarterTest.Bare.class);
+        Map.of("bank-a", POSTGRESQL, "bank-b", MARIADB).forEach((name, url) -> builder.properties(
+                "assent.datasources." + name + ".url=" + url + "?user=assent&password=" + World.PASSWORD));
+        return builder.properties("assent.nodes=" + World.NODES, "logging.level.assent=warn").properties(properties)
+                .initializers((GenericApplicationContext context) -> beans.accept(context)).run();
+    }
+
+    private static Consumer<GenericApplicationContext> addHikari(String url, boolean primary, boolean autoCommit) {
+        return context -> context.registerBean("own", HikariDataSource.class, () -> {
+            HikariDataSource pool = new HikariDataSource();
+            pool.setJdbcUrl(url + "?user=assent&password=" + World.PASSWORD);
+            pool.setMaximumPoolSize(2);
+            pool.setAutoCommit(autoCommit);
+            return pool;
+        }, definition -> definition.setPrimary(primary));
+    }
+
+    private static void run(ConfigurableApplicationContext context, Runnable work) {
+        new TransactionTemplate(context.getBean(PlatformTransactionManager.class)).executeWithoutResult(status -> work.run());
+    }
+
+    private static void runAndFail(ConfigurableApplicationContext context, Runnable work) {
+        assertThrows(ArithmeticException.class, () -> run(context, () -> {
+            work.run();
+            throw new ArithmeticException();
+        }));
+    }
+
+    private void addDirectly(DataSource source) {
+        try (Connection connection = source.getConnection()) {
+            World.add(new SingleConnectionDataSource(connection, true), account, 1);
+        } catch (SQLException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static void assertRefused(String cause, Executable action) {
+        Throwable found = assertThrows(RuntimeException.class, action);
+        for (Throwable each = found; each != null; each = each.getCause()) {
+            if (String.valueOf(each.getMessage()).contains(cause)) {
+                return;
+            }
+        }
+        throw new AssertionError(NestedExceptionUtils.getMostSpecificCause(found));
+    }
+
+    private static void assertFlagged(CapturedOutput output) throws Exception {
+        Matcher line = FLAG.matcher(output.getAll());
+        assertTrue(line.find());
+        World.await("the cluster has the outcome", () -> {
+            try {
+                return World.CLIENT.status(line.group(1)).outcome().equals("HEURISTIC");
+            } catch (AssentException e) {
+                return false;
+            }
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aPrimaryPoolWorksAndItsWritesFlagARollback(boolean directly, CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, true, true))) {
+            HikariDataSource own = context.getBean(HikariDataSource.class);
+            Runnable write = directly ? () -> addDirectly(own) : () -> World.add(own, account, 1);
+            TransactionTemplate outside = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
+            run(context, write);
+            runAndFail(context, () -> {
+                new JdbcTemplate(own).queryForList("select * from account where id = ? for update", account);
+                outside.executeWithoutResult(status -> write.run());
+                new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(s -> World.add(own, account, 1));
+            });
+            assertFalse(FLAG.matcher(output.getAll()).find());
+            runAndFail(context, write);
+            assertFlagged(output);
+            assertNotNull(new DirectFieldAccessor(own).getPropertyValue("pool")); // as Spring Boot's metrics do
+        }
+        assertEquals(List.of(4L, 0L), World.balances(account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"0, ''", "1, ''", "0, own"})
+    void aStrictTransactionRefusesThemUnlessDeclared(int side, String declared) throws Exception {
+        String url = List.of(POSTGRESQL, MARIADB).get(side);
+        try (ConfigurableApplicationContext context =
+                start(addHikari(url, false, true), "assent.strict=true", "assent.outside-datasources=" + declared)) {
+            DataSource own = context.getBean("own", DataSource.class);
+            if (declared.isEmpty()) {
+                assertRefused("bean 'own' commits by itself", () -> run(context, () -> addDirectly(own)));
+                assertRefused("bean 'own' commits by itself", () -> run(context, () -> new JdbcTemplate(own)
+                        .queryForList("delete from account where id = ? returning id", account)));
+            }
+            run(context, () -> new JdbcTemplate(own).queryForList("select * from account where id = ?", account));
+            runAndFail(context, declared.isEmpty() ? () -> { } : () -> addDirectly(own));
+        }
+        assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
+    }
+
+    @Test
+    void aWriteThatNothingCommitsFailsTheTransaction() throws Exception {
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, true, false))) {
+            assertThrows(RuntimeException.class, () -> run(context, () -> {
+                World.add(context.getBean("own", DataSource.class), account, -1);
+                World.add(context.getBean("bank-b", DataSource.class), account, 1);
+            }));
+        }
+        assertEquals(List.of(0L, 0L), World.balances(account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aSecondConnectionOfAnEffectIsNoticedWithoutJta(boolean strict, CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(StarterTest.Bare.class)
+                .properties("assent.nodes=" + World.NODES, "assent.strict=" + strict, "logging.level.assent=warn")
+                .initializers((GenericApplicationContext c) -> addHikari(POSTGRESQL, true, true).accept(c)).run()) {
+            DataSource own = context.getBean(DataSource.class);
+            Guard guard = Guard.unsigned(own);
+            guard.createTable();
+            assertTrue(guard.consume("escape", UUID.randomUUID().toString(), (connection, call) -> World.add(own, account, 5)));
+            assertRefused(strict ? "commits by itself" : "no funds", () -> guard.consume("escape", UUID.randomUUID().toString(),
+                    (connection, call) -> {
+                        addDirectly(own);
+                        throw new Guard.Refusal("no funds");
+                    }));
+            if (!strict) {
+                assertFlagged(output);
+            }
+        }
+        assertEquals(strict ? 5 : 6, World.balance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, false", "false, true"})
+    void aManagerThatIsMeantForItsOwnDatabaseMayWriteElsewhere(boolean primary, boolean usesOwn, CapturedOutput output)
+            throws Exception {
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, primary, true).andThen(c -> c.registerBean(
+                PlatformTransactionManager.class, () -> new JdbcTransactionManager(c.getBean("own", DataSource.class)))))) {
+            Runnable work = () -> {
+                if (usesOwn) {
+                    World.add(context.getBean("own", DataSource.class), account, 1);
+                }
+                World.add(context.getBean("bank-b", DataSource.class), account, 1);
+            };
+            run(context, work);
+            runAndFail(context, work);
+            assertFlagged(output);
+        }
+        assertEquals(List.of(usesOwn ? 1L : 0L, 2L), World.balances(account));
+    }
+
+    private void addRouter(GenericApplicationContext context) {
+        context.registerBean("router", Router.class, () -> {
+            Router router = new Router();
+            router.key = key;
+            router.setTargetDataSources(Map.of("bank-a", context.getBean("bank-a"), "bank-b", context.getBean("bank-b"),
+                    "foreign-a", World.plain(POSTGRESQL), "foreign-b", World.plain(MARIADB),
+                    "replica", World.plain(POSTGRESQL + "?options=-c%20default_transaction_read_only=on")));
+            return router;
+        });
+    }
+
+    @ParameterizedTest
+    @CsvSource({"bank-a, foreign-b, 0", "foreign-a, bank-b, 1", "foreign-a, foreign-b, 1", "bank-a, replica, 2"})
+    void aRouterMayChangeOnlyToAReplica(String first, String second, long expected) throws Exception {
+        try (ConfigurableApplicationContext context = start(this::addRouter)) {
+            DataSource router = context.getBean("router", DataSource.class);
+            Executable transfer = () -> run(context, () -> List.of(first, second).forEach(target -> {
+                key.set(target);
+                World.add(router, account, 1);
+            }));
+            if (expected == 2) {
+                assertDoesNotThrow(transfer);
+            } else {
+                assertRefused("has changed its target", transfer);
+            }
+        }
+        assertEquals(List.of(expected, 0L), World.balances(account));
+    }
+
+    @Test
+    void hibernateWritesAnEntityOnlyToItsOrigin() throws Exception {
+        int other = World.openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = start(c -> {
+            addRouter(c);
+            c.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
+                    factory -> factory.setJtaDataSource(c.getBean("router", DataSource.class)), Map.of()));
+        })) {
+            EntityManager entities =
+                    SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
+            Account created = new Account();
+            created.id = other;
+            for (Runnable wrong : List.<Runnable>of(() -> entities.find(Account.class, account).balance -= 5,
+                    () -> entities.remove(entities.find(Account.class, account)), () -> entities.persist(created))) {
+                assertRefused("has changed its target", () -> run(context, () -> {
+                    key.set("bank-a");
+                    wrong.run();
+                    key.set("bank-b");
+                }));
+            }
+            run(context, () -> List.of("bank-a", "bank-b").forEach(shard -> {
+                key.set(shard);
+                entities.find(Account.class, account).balance += shard.equals("bank-a") ? -5 : 5;
+                entities.flush();
+                entities.clear();
+            }));
+            run(context, () -> {
+                key.set("replica");
+                entities.find(Account.class, other).balance += 1;
+                key.set("bank-a");
+            });
+        }
+        assertEquals(List.of(-5L, 5L), World.balances(account));
+        assertEquals(1, World.balance(POSTGRESQL, other));
+    }
+}
