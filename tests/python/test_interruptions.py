@@ -6,16 +6,18 @@ exception of a signal handler.  The connection must then be closed or clean, and
 import asyncio
 import contextlib
 import secrets
+import time
 import types
 
 import pytest
+import servers
 import stacks
 from processes import until
 from stacks import enter, resolve
 from test_guard import make_request
 
 import assent
-from assent import _database
+from assent import _database, _deadlines
 
 POINTS_MAX = 300
 
@@ -149,3 +151,36 @@ def test_an_interruption_leaves_no_transaction_behind(request, assent_node, asse
     assert len(accounts) > 3 and {account: stored[account] for account in accounts} == expected
     assert mode == "guard" or set(expected.values()) == {0, 25}
     until(lambda: mode == "guard" or not server.list_prepared(), "no branch is prepared")
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, driver, server) for driver, server in (
+    ("psycopg", "postgresql"), ("psycopg_async", "postgresql"), ("psycopg2", "postgresql"), ("asyncpg", "postgresql"),
+    ("pymysql", "mariadb"), ("aiomysql", "mariadb"), ("mysqlclient", "mysql"))], ids=str)
+def test_a_late_wait_for_a_lock_ends_at_the_deadline(request, assent_node, resources, stack, monkeypatch):
+    """The server's own limit is ten minutes.  The library's clock passes the deadline before the wait begins."""
+    server, account, monotonic = request.getfixturevalue(stack.server), secrets.token_hex(8), time.monotonic
+    server.run("insert into account values (%s, 0)", [account])
+
+    async def test(layer):
+        kind = assent.AsyncClient if stacks.is_async(stack.driver) else assent.Client
+        async with stacks.enter(kind(assent_node.url, timeout=90)) as client:
+            await stacks.resolve(client.request("PUT", f"resource/{server.name}", server.resource))
+            if server.name != "postgresql":
+                await layer.execute("set innodb_lock_wait_timeout = 3600")
+            with pytest.raises(Exception, match="user request|Lock wait timeout"):
+                async with stacks.enter(client.transaction(timeout_ms=600_000)) as tx:
+                    await stacks.resolve(tx.join(server.name, layer.handle))
+                    for module in _database, _deadlines:
+                        monkeypatch.setattr(module, "time", types.SimpleNamespace(monotonic=lambda: monotonic() + 600))
+                    with _deadlines.alarms._changed:
+                        _deadlines.alarms._changed.notify()
+                    await layer.add(account, 1)
+            if server.name != "postgresql":
+                assert await layer.execute("select @@innodb_lock_wait_timeout") == 3600
+
+    with contextlib.closing(server.connect()) as holder:
+        servers.execute(holder, "update account set balance = 1 where id = %s", [account])
+        stack.run(server, test)
+    monkeypatch.undo()
+    with _deadlines.alarms._changed:
+        _deadlines.alarms._changed.notify()

@@ -562,7 +562,7 @@ def test_only_a_try_may_commit_a_guard_of_its_own(caller, service, sqlite):
 
 
 @for_services("fastapi-psycopg")
-def test_a_thread_without_the_requests_context_causes_a_warning(caller, service, caplog):
+def test_a_thread_without_the_requests_context_flags_a_rollback(caller, service, caplog):
     def create_account():
         with service.engine.begin() as connection:
             connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0))
@@ -571,9 +571,47 @@ def test_a_thread_without_the_requests_context_causes_a_warning(caller, service,
         with assent.outside():
             create_account()
 
+    def use_queue(_):
+        requested.set()
+        waiting.result()
+
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        for work, warnings in (create_deliberately, 0), (create_account, 1), (create_account, 1):
+        for work, outcome in (create_deliberately, ""), (create_account, "HEURISTIC"):
             service.then = lambda _: pool.submit(work).result()
-            with caller.debit():
-                caller.credit()
-            assert sum("a thread without a request" in message for message in caplog.messages) == warnings
+            with pytest.raises(KeyError), caller.debit():
+                assert caller.credit().status_code == 200
+                raise KeyError
+            caller.check_rollback(outcome=outcome)
+        with caller.debit() as tx:
+            caller.credit()
+        assert (tx.state.status, tx.state.outcome) == ("COMMITTED", "")
+        requested, service.then = threading.Event(), use_queue
+        waiting = pool.submit(lambda: requested.wait(120) and create_account())
+        with caller.debit():
+            caller.credit()
+    assert sum("a thread without a request" in message for message in caplog.messages) == 1
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_request_that_stops_the_holder_of_its_lock_fails_with_the_cause(caller, service, client):
+    """The first request keeps the row until the event loop continues."""
+    entered, ended = threading.Event(), threading.Event()
+
+    def hold_row(session):
+        session.flush()
+        entered.set()
+        assert ended.wait(120)
+
+    def order():
+        with client.transaction(wait=90, timeout_ms=600_000):
+            caller.credit()
+
+    service.then = hold_row
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        first = pool.submit(order)
+        assert entered.wait(120)
+        with pytest.raises(assent.Error, match="stops the request that holds"), client.transaction(timeout_ms=600_000):
+            caller.credit(path="/in-loop")
+        ended.set()
+        first.result()
+    assert caller.read_balances() == (100, 125)

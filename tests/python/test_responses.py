@@ -2,6 +2,7 @@
 
 Each row calls the action as the coordinator would, and compares the account with the outcome that it would report.
 """
+import concurrent.futures
 import contextlib
 import functools
 import secrets
@@ -9,6 +10,7 @@ import secrets
 import django.db.transaction
 import django.http
 import django.test
+import django.urls
 import fastapi
 import fastapi.responses
 import flask
@@ -35,13 +37,15 @@ class Participant:
     def __init__(self, kind, server):
         self.framework, self.handle, self.driver = kind.split("-")
         self.server, self.is_async, self.hooks = server, stacks.is_async(self.driver), []
-        self.guard = (assent.AsyncGuard if self.is_async else assent.Guard)(key=None)
+        self.guard = (assent.AsyncGuard if self.is_async else assent.Guard)(key=None, strict=self.handle == "owned")
 
     @contextlib.asynccontextmanager
     async def open_handle(self):
         """As the tutorial does, the handler closes what it has opened."""
         if self.handle == "alias":
             yield "bank"
+        elif self.handle == "owned":
+            yield self.server.connect_async if self.is_async else self.server.connect
         elif self.handle == "driver":
             with contextlib.closing(self.server.connect()) as connection:
                 yield connection
@@ -60,8 +64,9 @@ class Participant:
         if self.handle == "alias":
             DjangoAccount.objects.using("bank").filter(id=self.account).update(balance=django.db.models.F("balance") + amount)
             django.db.transaction.on_commit(self.note_commit, "bank")
-        elif self.handle == "driver":
-            handle.execute(f"update account set balance = balance + {amount} where id = '{self.account}'")
+        elif self.handle in ("driver", "owned"):
+            cursor = await resolve(self.connection.cursor())
+            await resolve(cursor.execute(f"update account set balance = balance + {amount} where id = '{self.account}'"))
         else:
             (await resolve(handle.get(Account, self.account))).balance += amount
 
@@ -69,14 +74,23 @@ class Participant:
         if self.handle == "alias":
             with django.db.transaction.atomic("bank", durable=True):
                 return DjangoAccount.objects.using("bank").get(id=self.account).balance
-        if self.handle == "driver":
+        if self.handle == "owned":  # another block commits the first
+            await self.guard.create_table(self.server.connect_async) if self.is_async else self.guard.create_table(
+                self.server.connect)
+        if self.handle in ("driver", "owned"):
             return self.read_stored()
         async with enter((AsyncSession if self.is_async else orm.Session)(self.engine)) as session:
             return (await resolve(session.get(Account, self.account))).balance
 
     async def serve(self, request):
+        @contextlib.asynccontextmanager
+        async def open_block():
+            async with enter(self.guard.enter(handle, request)) as call:
+                self.connection = call.connection
+                yield call
+
         async with self.open_handle() as handle:
-            return await self.plan(self, handle, lambda: enter(self.guard.enter(handle, request)))
+            return await self.plan(self, handle, open_block)
 
     def serve_blocking(self, request):
         try:
@@ -179,7 +193,8 @@ DENIALS = {"409": respond_inside(409), "503": respond_inside(503), "302": respon
            "FAILURE": respond_inside(200, {"dtm_result": "FAILURE"}), "Refused": raise_afterwards(assent.Refused("no"))}
 KINDS = ["django-alias-psycopg", "django-alias-mysqlclient", "django-alias-sqlite3", "django-session-psycopg2",
          "flask-session-pymysql", "flask-session-sqlite3", "flask-driver-psycopg", "fastapi-session-psycopg",
-         "fastapi-session-sqlite3", "fastapi-session-asyncpg", "fastapi-session-aiomysql", "fastapi-driver-sqlite3"]
+         "fastapi-session-sqlite3", "fastapi-session-asyncpg", "fastapi-session-aiomysql", "fastapi-driver-sqlite3",
+         "fastapi-owned-sqlite3", "fastapi-owned-aiomysql", "flask-owned-psycopg"]
 
 
 @pytest.fixture
@@ -204,6 +219,8 @@ def participant(request, kind):
 @pytest.mark.parametrize("kind", KINDS)
 def test_only_a_successful_response_commits(participant):
     for name, plan in DENIALS.items():
+        if participant.handle == "driver" and name == "Refused":  # see the next test
+            continue
         for op, balance in ("action", 125), ("compensate", 100):  # after an error, and after a refusal
             participant.begin()
             participant.call(plan)
@@ -213,6 +230,62 @@ def test_only_a_successful_response_commits(participant):
                 assert (status, participant.call(work_unconditionally, op)) == (500, 500), name
             else:
                 assert (status, participant.read_stored(), participant.seen) == (200, balance, balance), name
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" in kind])
+@pytest.mark.parametrize("is_strict", [False, True])
+def test_an_error_after_a_committed_block_stops_only_a_strict_guard(participant, is_strict, caplog):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            await participant.add(handle, 25)
+        return status, {}
+
+    participant.guard = assent.Guard(key=None, strict=is_strict)
+    for status, op, balance in (409, "compensate", 100), (503, "action", 125):
+        participant.begin()
+        assert (participant.call(plan), "and then responded with an error" in caplog.text) == (status, True)
+        found = participant.call(work_unconditionally, op), participant.read_stored()
+        assert found == ((500, 125) if is_strict else (200, balance))
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
+@pytest.mark.parametrize("is_strict", [False, True])
+def test_a_view_without_the_decorator(participant, is_strict, monkeypatch):
+    def serve(request):
+        with contextlib.nullcontext("bank") if participant.handle == "alias" else orm.Session(participant.engine) as handle:
+            with guard.enter(handle, request) as call:
+                if call.first:
+                    run(participant.add(handle, 25 if call.op == "action" else -25))
+                if way == "inside":
+                    return 409
+            seen.append(participant.read_stored())
+            return 409 if way == "after" else 200
+
+    def send(op):
+        return client.post("/", headers=make_request(op, participant.account, "5").headers).status_code
+
+    guard, app = assent.Guard(key=None, strict=is_strict), flask.Flask(__name__)
+    app.post("/")(lambda: ("", serve(assent.flask.read_request())))
+    route = django.urls.path("", lambda request: django.http.HttpResponse(status=serve(assent.django.read_request(request))))
+    monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (route,), raising=False)
+    client = django.test.Client() if participant.handle == "alias" else app.test_client()
+    for way, stored in ("inside", 100), ("after", 100 if is_strict else 125):
+        participant.begin()
+        seen = []
+        assert (send("action"), participant.read_stored(), seen) == (409, stored, [stored] * (way == "after"))
+        way = "success"
+        assert (send("compensate"), participant.read_stored()) == (200, 100)
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql", "fastapi-session-psycopg"])
+def test_a_thread_that_starts_after_the_block_sees_its_rows(participant):
+    async def plan(participant, handle, open_block):
+        response = await respond_inside(200)(participant, handle, open_block)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            participant.seen = pool.submit(participant.read_stored).result()
+        return response
+
+    assert (participant.call(plan), participant.seen) == (200, 110)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -230,7 +303,7 @@ def test_a_repeated_call_cannot_write(participant):
     assert participant.handle != "alias" or participant.hooks == [125, 100]
     participant.begin()
     assert (participant.call(respond_inside(200)), participant.call(respond_inside(200))) == (200, 200)
-    assert participant.hooks == {"driver": [], "alias": [110], "session": [110, 110]}[participant.handle]
+    assert participant.hooks == {"driver": [], "owned": [], "alias": [110], "session": [110, 110]}[participant.handle]
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
@@ -244,7 +317,7 @@ def test_a_repeated_call_that_writes_nothing_runs_its_hooks(participant):
     assert (participant.call(plan), participant.call(plan), participant.hooks) == (200, 200, [100, 100])
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind and "owned" not in kind])
 def test_ongoing_commits_only_work_that_has_begun(participant):
     for _ in range(2):
         assert participant.call(respond_inside(425, amount=0)) == 425

@@ -2,16 +2,20 @@
 
 Each row compares what has stayed in the other database with what the library reports.
 """
+import concurrent.futures
 import contextlib
+import io
 import logging
 import secrets
 import sqlite3
+import threading
 
 import pytest
 import sqlalchemy
 import stacks
 from django.core.cache.backends.db import DatabaseCache
-from django.db import connections, transaction
+from django.db import connections, router, transaction
+from django.db.models import F
 from stacks import Stack, enter, resolve
 from test_guard import make_request
 
@@ -68,7 +72,8 @@ async def run_alone(layer, sql):
 class Blocks:
     """Each method runs `work` in a block that then fails, and returns what the application is told."""
 
-    def __init__(self, client, is_async):
+    def __init__(self, client, is_async, caplog):
+        self.caplog = caplog
         self.client, self.kind = client, assent.AsyncGuard if is_async else assent.Guard
         self.connection = sqlite3.connect(":memory:")
         assent.Guard(key=None).create_table(self.connection)
@@ -88,6 +93,7 @@ class Blocks:
 
     async def guard(self, work, op="action", failure=assent.Refused, **options):
         guard, xid = self.kind(key=None, **options), secrets.token_hex(8)
+        self.caplog.clear()
         with pytest.raises((failure, assent.Error)) as raised:
             async with enter(guard.enter(self.connection, make_request(op, xid, "5"))):
                 await work()
@@ -98,10 +104,15 @@ class Blocks:
         except assent.Error as error:
             assert error.code == "CORRUPT" and raised.type is failure
             return "flagged"
-        return "own" if raised.type is failure else raised.type.__name__
+        if raised.type is not failure:
+            return raised.type.__name__
+        return "logged" if "has failed, but a" in self.caplog.text else "own"
 
     async def repeatable_guard(self, work):
         return await self.guard(work, failure=KeyError)
+
+    async def strict_empty_call(self, work):
+        return await self.guard(work, "compensate", strict=True)
 
     async def strict_guard(self, work):
         return await self.guard(work, strict=True)
@@ -111,12 +122,13 @@ class Blocks:
 
 
 # For an undeclared write: the report, and how much of it stays.
-EXPECTED = {"transaction": ("flagged", 1), "guard": ("flagged", 1), "strict_transaction": ("Error", 0),
-            "strict_guard": ("Error", 0), "empty_call": ("Error", 0), "repeatable_guard": ("own", 1)}
+EXPECTED = {"transaction": ("flagged", 1), "guard": ("logged", 1), "strict_transaction": ("Error", 0),
+            "strict_guard": ("Error", 0), "empty_call": ("own", 1), "strict_empty_call": ("Error", 0),
+            "repeatable_guard": ("logged", 1)}
 
 
 @pytest.fixture
-def run_test(request, assent_node, stack):
+def run_test(request, assent_node, stack, caplog):
     server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
     view = "create view credited" if server.name == "sqlite" else "create or replace view credited"
     for sql in f"insert into account values ('{account}', 0)", f"{view} as select * from account", *ROUTINES[server.name]:
@@ -126,7 +138,7 @@ def run_test(request, assent_node, stack):
         async def main(layer):
             is_async = stacks.is_async(stack.driver)
             async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, timeout=90)) as client:
-                with contextlib.closing((blocks := Blocks(client, is_async)).connection):
+                with contextlib.closing((blocks := Blocks(client, is_async, caplog)).connection):
                     await test(layer, blocks, account, lambda: server.run(READ.format(account))[0][0])
 
         stack.run(server, main)
@@ -177,12 +189,12 @@ def test_the_end_of_the_other_transaction_decides(run_test, stack):
             assert await blocks.strict_guard(run_statements(READ + " for update", then="commit")) == "own"
         await layer.execute(UPDATE.format(account))  # before the block
         assert await blocks.strict_guard(run_statements(READ, then="commit")) == "own"
-        assert await blocks.guard(run_statements(UPDATE, "commit", then="rollback")) == "flagged"
+        assert await blocks.guard(run_statements(UPDATE, "commit", then="rollback")) == "logged"
         assert read_balance() == 2
         for sql in "create table t{} (n int)", "drop table t{}":  # MariaDB commits these by itself
             if stack.server != "sqlite":
                 then = "rollback" if stack.server == "mariadb" else "commit"
-                assert await blocks.guard(run_statements(sql, then=then)) == "flagged"
+                assert await blocks.guard(run_statements(sql, then=then)) == "logged"
 
     run_test(test)
 
@@ -209,8 +221,79 @@ def test_djangos_other_ways_to_write(run_test, stack):
         works = [write_many, write_in_sql_transaction, create_object, *([call_routine] if stack.server != "sqlite" else [])]
         for work in works:  # a refusal must not spoil the session for the same work
             assert work is write_in_sql_transaction or await blocks.strict_guard(work) == "Error"
-        assert [await blocks.guard(work) for work in works] == ["flagged"] * len(works)
+        assert [await blocks.guard(work) for work in works] == ["logged"] * len(works)
         assert read_balance() == len(works)
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
+def test_a_routed_write_stops_a_call_that_fails(run_test, stack, monkeypatch):
+    class Router:
+        def db_for_write(self, model, **hints):
+            return "bank"
+
+    async def test(layer, blocks, account, read_balance):
+        async def write():
+            await layer.execute(UPDATE.format(account) if is_second else "select 1")
+            stacks.DjangoAccount.objects.filter(id=account).update(balance=F("balance") + 1)
+
+        monkeypatch.setattr(router, "routers", [Router()])
+        for is_second in False, True:
+            assert [await blocks.guard(write), await blocks.repeatable_guard(write)] == ["flagged"] * 2
+        before, is_second = read_balance(), False
+        assert (await blocks.empty_call(write), read_balance()) == ("Error", before)
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("is_debug", [False, True])
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.driver == stacks.DJANGO_POSTGRESQL][:2], ids=str)
+def test_copy_is_a_write(run_test, stack, is_debug):
+    async def test(layer, blocks, account, read_balance):
+        async def copy(sql, text=None):
+            with transaction.atomic("bank") if isinstance(layer, Atomic) else contextlib.nullcontext():
+                with connections["bank"].cursor() as cursor:
+                    if stack.driver == "psycopg2":
+                        return cursor.copy_expert(sql, io.StringIO(text))
+                    with cursor.copy(sql) as stream:
+                        return stream.write(text) if text else list(stream)
+
+        connections["bank"].force_debug_cursor = is_debug
+        for block, (report, growth) in EXPECTED.items():
+            name = secrets.token_hex(8)
+            assert await getattr(blocks, block)(lambda: copy("copy account to stdout")) == "own"
+            assert await getattr(blocks, block)(lambda: copy("copy account from stdin", f"{name}\t0\n")) == report
+            assert len(layer.server.run(READ.format(name))) == growth
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("way", ["thread", "pool", "pool in a thread"])
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.driver in ("psycopg", "pymysql")
+                                   and stack.layer in (stacks.Django, stacks.Session)], ids=str)
+def test_a_thread_of_the_block_is_watched(run_test, stack, way):
+    async def test(layer, blocks, account, read_balance):
+        def write(context=contextlib.nullcontext):
+            with contextlib.suppress(assent.Error), context():
+                run(run_alone(layer, UPDATE.format(account)))
+            connections.close_all()
+
+        async def start(*arguments):
+            if way == "pool":
+                return pool.submit(write, *arguments).result()
+            thread = threading.Thread(target=lambda: write(*arguments) if way == "thread" else
+                                      pool.submit(write, *arguments).result())
+            thread.start()
+            thread.join()
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            assert (await blocks.transaction(start), await blocks.guard(start), read_balance()) == ("flagged", "logged", 2)
+            assert await blocks.strict_transaction(lambda: start(assent.outside)) == "own"
+            with pytest.raises(assent.Error, match="a thread's write"), blocks.client.transaction(strict=True):
+                await start()
+            await start()
+        assert read_balance() == 4
 
     run_test(test)
 
@@ -236,7 +319,7 @@ def test_a_log_or_cache_in_a_database_is_not_the_blocks_work(run_test, stack, mo
             for count, block in enumerate(EXPECTED, 1):
                 assert (await getattr(blocks, block)(log_and_cache), cache.get(account)) == ("own", count)
             warn_once.cache_clear()  # the library's own warning is also logged
-            assert await blocks.guard(lambda: layer.execute(UPDATE.format(account))) == "flagged"
+            assert await blocks.guard(lambda: layer.execute(UPDATE.format(account))) == "logged"
 
     run_test(test)
 

@@ -1,5 +1,6 @@
 """The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
 
+import contextlib
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
@@ -32,12 +33,15 @@ class JoinMiddleware:
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
         required: Sequence[str] = (),
+        strict: bool = False,
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
+        strict   refuse a write by a thread that a joined request has started without its context
         """
+        self._is_strict = strict
         self._required = RequiredPaths(required)
         self._app = app
         self._keys = read_keys(key)
@@ -55,11 +59,11 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, headers = current.get(), Headers(scope=scope)
-        prefix = scope.get("app_root_path", scope.get("root_path", ""))
         current.set(request_scope := RequestScope())
         try:
             if TRANSACTION_HEADER in headers:
-                await self._serve_joined(scope, receive, send, headers, prefix)
+                with contextlib.ExitStack() as stack:
+                    await self._serve_joined(scope, receive, send, stack)
             elif self._required.match(scope["path"], scope.get("root_path", "")):
                 refusal = RequiredPaths.REFUSAL
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
@@ -82,9 +86,11 @@ class JoinMiddleware:
         for message in delayed:
             await send(message)
 
-    async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, headers: Headers, prefix: str) -> None:
-        request = Request(scope["method"], read_asgi_target(scope), headers, prefix=prefix)
-        joined = JoinedRequest(self._client, self._keys, request)
+    async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
+        """`stack` ends after the response."""
+        prefix = scope.get("app_root_path", scope.get("root_path", ""))
+        request = Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), prefix=prefix)
+        joined = JoinedRequest(self._client, self._keys, request, self._is_strict)
         messages: list[Message] = []
 
         async def keep(message: Message) -> None:
@@ -99,6 +105,8 @@ class JoinMiddleware:
         try:
             await self._run(joined.begin(self._join))
             current.set(joined.scope)  # another thread may have begun it
+            if joined.watch is not None and not self._is_async:
+                stack.enter_context(joined.watch.share_loop())
             try:
                 await self._app(scope, receive, keep)
             except BaseException as error:

@@ -52,7 +52,7 @@ async def run_concurrently(coroutines: Sequence[Coroutine[Any, Any, None]]) -> N
     if not is_blocking.get():
         await asyncio.gather(*coroutines)
         return
-    threads = [threading.Thread(target=run, args=[coroutine], daemon=True) for coroutine in coroutines[1:]]
+    threads = [threading.Thread(target=run, args=[one], name="assent-probe", daemon=True) for one in coroutines[1:]]
     for thread in threads:
         thread.start()
     await coroutines[0]

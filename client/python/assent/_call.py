@@ -44,6 +44,8 @@ class Call:
     token: int = 0
     body: bytes = b""
     first: bool = False
+    connection: Any = dataclasses.field(default=None, repr=False, compare=False)
+    """The connection of the block, which the guard has opened if it was given a function."""
 
     def json(self) -> Any:
         """Parse the body, with fractions as `Decimal`.  None if it is empty."""

@@ -19,7 +19,7 @@ from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
 from ._guard import query_outcome, run_guarded
 from ._json import name_fields
-from ._local import open_local
+from ._local import is_connector, open_local
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
@@ -172,6 +172,8 @@ class AsyncClient(BaseClient):
         """
         if not query_url:
             raise ValueError("query_url is empty: the message would be sent without a commit")
+        if is_connector(connection):
+            raise TypeError("message_on_commit() takes a connection, not a function that opens one")
         transport, table, named = self._transport, check_table_name(guard_table), [step._fields for step in steps]
         local = await open_local(connection)
         try:

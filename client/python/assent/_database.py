@@ -8,20 +8,24 @@ An exception that interrupts one of our statements closes the connection, whose 
 No driver is imported before one of its connections is seen.
 """
 
+import asyncio
 import contextlib
 import functools
 import math
 import re
 import secrets
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
-from ._blocking import is_blocking, resolve, shield
+from ._blocking import is_blocking, resolve, run, shield, sleep
+from ._deadlines import alarms
 from ._errors import Error
 
 Row = tuple[Any, ...]
 
 GUARD_TABLE = "assent_branch"
+CANCEL_SECONDS = 5.0
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
 ER_SP_DOES_NOT_EXIST = 1305
@@ -29,12 +33,11 @@ ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-# The part of a statement that names what it writes.  It ends before any value, unless it begins with WITH.  The server
-# counts an AT branch's changes itself, and needs this text only to excuse those of allowed tables.
-WRITE_HEAD = re.compile(
-    r"(?:\s|/\*.*?\*/|(?:--|#)[^\n]*\n)*+(with\b.*|"
-    r"(?:insert|replace|update|delete|load|call|prepare|execute)\b(?:(?!\s(?:select|values|where)\s)[^='\"(])*)",
-    re.IGNORECASE | re.DOTALL,
+# The server counts an AT branch's changes itself, and reads its statements only to excuse those of allowed tables.
+# Without their values and comments they are few and short.  The group has what must stay.
+VALUE = re.compile(
+    r"""(`[^`]*`|"[\w$]+")|'(?:[^'\\]|\\.?)*+'?|"(?:[^"\\]|\\.?)*+"?|\b\d+\b|/\*(?!M?!).*?(?:\*/|$)|(?:--\s|#)[^\n]*""",
+    re.DOTALL,
 )
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
@@ -108,7 +111,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
-        self.wait_ms: int | None = None  # limits a branch's waits for locks; set it before the first statement
+        self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
@@ -118,6 +121,12 @@ class Database:
 
     async def _execute(self, sql: str, *values: str | int) -> Row | None:
         raise NotImplementedError
+
+    def _get_remaining_ms(self) -> int | None:
+        return None if self.deadline is None else max(1, int(1000 * (self.deadline - time.monotonic())))
+
+    async def end_work(self) -> None:
+        """The deadline must not interrupt the statements that follow."""
 
     def _replace_method(self, name: str, replacement: Callable[..., Any]) -> None:
         """Until `_restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
@@ -212,6 +221,7 @@ class Database:
         After an error that the application caught, PostgreSQL reports success for a commit or prepare that
         rolls back.  The mark does not survive that, nor MySQL's rollback after a deadlock.
         """
+        await self.end_work()
         if self.is_rollback_only:
             raise Error("CONFLICT", NO_ROLLBACK)
         try:
@@ -245,6 +255,7 @@ class Database:
             self._is_busy = True
             with shield(), contextlib.suppress(Exception):
                 async with DiscardOnInterruption(self):
+                    await self.end_work()
                     await self._end("rollback")
                 self._is_busy = self.is_prepared = False
 
@@ -253,6 +264,7 @@ class Database:
         self._restore_methods()
         try:
             with shield(), contextlib.suppress(Exception):
+                await self.end_work()
                 if not self._is_busy and not self.is_closed():
                     self._is_busy = True
                     if reset is not None:
@@ -294,8 +306,19 @@ class PostgreSql(Database):
     )
 
     async def mark(self) -> None:
-        limit = f"; {self.LIMIT_WAIT.format(min(self.wait_ms, 2**31 - 1))}" if self.wait_ms else ""
-        await self.execute(self.MARK + limit)
+        wait_ms = self._get_remaining_ms()
+        await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
+        if self.deadline is not None:  # the server's limit starts anew with each wait
+            alarms.set(self._cancel_statement, self.deadline)
+
+    def _cancel_statement(self) -> None:
+        """In another thread."""
+        if self.connection.info.transaction_status == 1:  # libpq's PQTRANS_ACTIVE
+            self.connection.cancel()
+
+    async def end_work(self) -> None:
+        while self.deadline is not None and not alarms.clear(self._cancel_statement):
+            await sleep(0.01)
 
     async def enter_at(self, prepared_id: str) -> None:
         try:
@@ -433,7 +456,16 @@ class Asyncpg(PostgreSql):
     async def _close(self) -> None:
         self.connection.terminate()
 
+    def _cancel_statement(self) -> None:
+        """asyncpg cancels a statement only together with the task that waits for it, and has no public method."""
+
+        async def cancel() -> None:
+            await self.connection._cancel(self._loop.create_future())
+
+        asyncio.run_coroutine_threadsafe(cancel(), self._loop).result(CANCEL_SECONDS)
+
     async def _start(self) -> None:
+        self._loop = asyncio.get_running_loop()
         self.transaction = self.transaction or self.connection.transaction()
         await self.transaction.start()
 
@@ -470,15 +502,15 @@ class MySql(Database):
     )
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
+    SAVE_WAIT = "@assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout"
     LIMIT_WAIT = (
-        ", @assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout, "
         "innodb_lock_wait_timeout = cast(least(@@innodb_lock_wait_timeout, {0}) as unsigned), "
         "lock_wait_timeout = cast(least(@@lock_wait_timeout, {0}) as unsigned)"
     )
     RESTORE_WAIT = "set innodb_lock_wait_timeout = @assent_row_wait, lock_wait_timeout = @assent_table_wait"
-    _has_wait_limit = False
+    _wait_seconds = 0  # the limit that the session has got
     _xid = ""
-    _writes: set[str] | None = None  # the matches of WRITE_HEAD in an AT branch
+    _statements: set[str] | None = None  # of an AT branch
 
     async def _execute(self, sql: str, *values: str | int) -> Row | None:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
@@ -492,7 +524,8 @@ class MySql(Database):
     async def has_transaction(self) -> bool:
         # The drivers do not update their status after an error or a result set, and MySQL has no @@in_transaction.
         # This assignment changes nothing, and both servers refuse it in a transaction.
-        limit = self.LIMIT_WAIT.format(math.ceil(self.wait_ms / 1000)) if self.wait_ms else ""  # saves a round trip
+        seconds = 0 if self._wait_seconds else self._get_remaining_seconds()
+        limit = f", {self.SAVE_WAIT}, {self.LIMIT_WAIT.format(seconds)}" if seconds else ""  # saves a round trip
         try:
             await self.execute(
                 "set /*M! @@tx_read_only = @@tx_read_only */ "
@@ -502,8 +535,20 @@ class MySql(Database):
             if error.args[:1] != (ER_CANT_CHANGE_TX_CHARACTERISTICS,):
                 raise
             return True
-        self._has_wait_limit, self.wait_ms = self._has_wait_limit or bool(limit), None
+        self._wait_seconds = self._wait_seconds or seconds
         return False
+
+    def _get_remaining_seconds(self) -> int:
+        return math.ceil((self._get_remaining_ms() or 0) / 1000)
+
+    async def _shorten_wait(self, query: Callable[..., Any]) -> None:
+        """The server's limit starts anew with each wait."""
+        if 0 < (seconds := self._get_remaining_seconds()) < self._wait_seconds - 1:
+            self._wait_seconds = seconds
+            await resolve(query(f"set {self.LIMIT_WAIT.format(seconds)}"))
+
+    async def end_work(self) -> None:
+        self.deadline = None
 
     def is_autocommitting(self) -> bool:
         return bool(self.connection.get_autocommit())
@@ -527,13 +572,14 @@ class MySql(Database):
             self._replace_method("query", self._send_async if self.is_async else self._send)
 
     async def _restore_session(self) -> None:
-        if self._has_wait_limit:
+        if self._wait_seconds:
             await self.execute(self.RESTORE_WAIT)
         await super()._restore_session()
 
     def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
         """All three drivers send every statement with `query()`."""
-        self._record_head(sql)
+        self._record_statement(sql)
+        run(self._shorten_wait(query))
         try:
             return query(sql, *args, **options)
         except Exception as error:
@@ -541,16 +587,17 @@ class MySql(Database):
             raise
 
     async def _send_async(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
-        self._record_head(sql)
+        self._record_statement(sql)
+        await self._shorten_wait(query)
         try:
             return await query(sql, *args, **options)
         except Exception as error:
             self._record_refusal(sql, error)
             raise
 
-    def _record_head(self, sql: str | bytes) -> None:
-        if self._writes is not None and (head := WRITE_HEAD.match(read_start(sql))):
-            self._writes.add(head[1])
+    def _record_statement(self, sql: str | bytes) -> None:
+        if self._statements is not None:
+            self._statements.add(VALUE.sub(lambda found: found[1] or " ", read_start(sql)))
 
     def _record_refusal(self, sql: str | bytes, error: Exception) -> None:
         """The server refuses COMMIT, ROLLBACK and DDL with the same error."""
@@ -578,12 +625,12 @@ class MySql(Database):
             if error.args[:1] == (ER_SP_DOES_NOT_EXIST,):
                 raise Error("INVALID", NOT_ENROLLED) from error
             raise
-        self._writes = set()
+        self._statements = set()
 
     async def check_at(self) -> None:
-        writes, self._writes = self._writes, None
+        statements, self._statements = self._statements, None
         try:
-            await self.execute("call assent_at_check(?)", "\n;".join(sorted(writes or ())))
+            await self.execute("call assent_at_check(?)", "\n;".join(sorted(statements or ())))
         except Exception as error:
             # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
             if error.args[:1] not in ((ER_SP_DOES_NOT_EXIST,), (ER_PROCACCESS_DENIED_ERROR,)):
@@ -672,6 +719,10 @@ DRIVERS: dict[tuple[str, str], tuple[type[Database], bool]] = {
 
 def list_classes(connection: object) -> list[tuple[str, str]]:
     return [(base.__module__.partition(".")[0], base.__name__) for base in type(connection).__mro__]
+
+
+def is_connection(candidate: object) -> bool:
+    return any(name in DRIVERS for name in list_classes(candidate))
 
 
 def wrap_connection(connection: object) -> Database:

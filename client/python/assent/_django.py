@@ -68,6 +68,9 @@ class DjangoLocal(Local):
         self._usage.has_statements = False
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
+    def can_end_hold(self) -> bool:
+        return self._usage.is_autocommit_expected(self.handle)
+
     async def resume(self) -> bool:
         self._usage.recover(self.handle)
         self._usage.held_depth = None

@@ -13,13 +13,15 @@ import django
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
+from django.db.utils import ConnectionRouter
 
 from ._blocking import run
 from ._foreign import SERVERS, Server, Watch, query
 from ._handler import current_handler
-from ._scope import find_watching_scope, members
+from ._scope import current, find_watching_scope, members
 
 WATCH = "_assent_watch"
+COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 
 
 class Usage:
@@ -121,6 +123,60 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
         )
 
 
+@contextlib.contextmanager
+def watch_copy(wrapper: Any) -> Iterator[None]:
+    """COPY cannot be sent twice, so it runs in a transaction whose commit is checked."""
+    is_alone = wrapper.autocommit and not wrapper.in_atomic_block
+    with transaction.atomic(wrapper.alias) if is_alone else contextlib.nullcontext():
+        with wrapper.cursor() as cursor:
+            cursor.execute("select 1")  # the count of writes starts with a statement
+        yield
+
+
+def run_copy(name: str, wrapper: Any, method: Callable[..., Any], *args: Any, **options: Any) -> Any:
+    @contextlib.contextmanager
+    def enter() -> Iterator[Any]:
+        with watch_copy(wrapper), method(*args, **options) as copy:
+            yield copy
+
+    if current.get() is None and current_handler.get() is None:
+        return method(*args, **options)
+    if name == "copy":  # psycopg 3
+        return enter()
+    with watch_copy(wrapper):
+        return method(*args, **options)
+
+
+def get_cursor_attribute(original: Callable[[Any, str], Any], cursor: Any, name: str) -> Any:
+    found = original(cursor, name)
+    return functools.partial(run_copy, name, cursor.db, found) if name in COPY_METHODS else found
+
+
+def run_debug_copy(name: str, original: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+    return run_copy(name, cursor.db, functools.partial(original, cursor), *args, **options)
+
+
+@functools.cache
+def watch_debug_cursors(kind: type) -> None:
+    """With DEBUG, the backend's class has methods of its own."""
+    for name in COPY_METHODS & vars(kind).keys():
+        replace_method(kind, name, functools.partial(run_debug_copy, name))
+
+
+def prepare_cursor(original: Callable[..., Any], wrapper: Any, cursor: Any) -> Any:
+    prepared = original(wrapper, cursor)
+    kind: type = type(prepared)
+    watch_debug_cursors(kind)
+    return prepared
+
+
+def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: Any) -> str:
+    alias = original(router, *args, **hints)
+    if (scope := current.get()) is not None:
+        scope.record_route(repr(alias))
+    return alias
+
+
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     if current_handler.get():
         wrapper = transaction.get_connection(atomic.using)
@@ -168,6 +224,9 @@ def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> N
 
 for method_name in "_execute", "_executemany", "callproc":
     replace_method(CursorWrapper, method_name, run_statement)
+replace_method(CursorWrapper, "__getattr__", get_cursor_attribute)
+replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
+replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)

@@ -85,7 +85,7 @@ class Server:
     def allow_writes(self) -> None:
         pass
 
-    def note_refusal(self) -> None:
+    def note_refusal(self, cursor: Any) -> None:
         """Call it after one of `REFUSALS`."""
 
 
@@ -171,8 +171,10 @@ class MySql(SessionServer):
               "update", "update_multi", "delete", "delete_multi")  # fmt: skip
     COMMITS = (*DDL, "commit")
 
-    def note_refusal(self) -> None:
+    def note_refusal(self, cursor: Any) -> None:
         """MariaDB caches the refused statement of a procedure without its triggers, and then fails every call."""
+        with contextlib.suppress(Exception):  # later, mysqlclient's error would hide the refusal
+            cursor.close()
         self._was_read_only = None
         self._discard()
 
@@ -226,7 +228,7 @@ class Watch:
         if self._start is not None and (scope is not self._scope or commits_alone != self._commits_alone):
             self._update(self.server.count())
             self._start = None
-        if scope is not None and commits_alone and (scope.is_strict or not self.server.COUNTS_COMMITS):
+        if scope is not None and commits_alone and (scope.is_refusing(self.name) or not self.server.COUNTS_COMMITS):
             return self._run_alone(scope, cursor, send)
         self.server.allow_writes()
         if scope is None:
@@ -250,7 +252,7 @@ class Watch:
         except Exception as error:
             if read_error_code(error) not in self.server.REFUSALS:
                 raise
-            self.server.note_refusal()
+            self.server.note_refusal(cursor)
             is_sequence = "nextval()" in str(error)
         else:
             if not self.server.REFUSALS and has_changed_rows(cursor):

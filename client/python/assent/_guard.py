@@ -11,9 +11,9 @@ from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
-from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, classify_exception, current_handler
-from ._local import Local, open_local
-from ._rows import FIRST_STATES, TRIED, Rows
+from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
+from ._local import Local, is_connector, open_local
+from ._rows import FIRST_STATES, Rows
 from ._scope import Block, current, get_transaction, log, warn_once
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -32,6 +32,10 @@ REFUSALS = {
 NOT_DISCARDED = (
     "a repeated or empty call has ended its transaction inside the guarded block, so its writes could not be "
     "discarded: commit and write only if the call is the first"
+)
+NOT_HELD = (
+    "a guarded block on a bare connection commits before the response is known: pass guard.enter() a session, or a "
+    "function that opens the connection"
 )
 
 # The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
@@ -91,7 +95,8 @@ class GuardedBlock:
 
     If the application commits inside the block, the rows say that the work is unfinished until the block returns.
     If the block fails although work may have been committed, they are written again as unfinished.  A write through
-    another connection may be deliberate, so it has this effect only if the call is refused or the block is strict.
+    another connection may be deliberate, so it has this effect only if the block is strict, or if Django has chosen
+    that connection.
     """
 
     def __init__(self, local: Local, table: str, call: Call, *, flags_outside_writes: bool = True) -> None:
@@ -104,7 +109,7 @@ class GuardedBlock:
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
         self._is_committed = False
-        self._is_refused = False
+        self._is_strict = False
         self._has_written = False  # of a first call: known only if the operation is in `ongoing`
 
     @contextlib.asynccontextmanager
@@ -122,7 +127,8 @@ class GuardedBlock:
             if self._call.op == "query":
                 await local.database.limit_lock_wait()
             verdict, earlier_writes = await self._rows.enter(), None
-            scope = Block(get_transaction(), is_strict=is_strict or verdict != "RUN", is_joined=is_joined)
+            scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
+            scope.refuses_routed, self._is_strict = verdict != "RUN", is_strict
             self._stack.enter_context(scope.delay_response())
             if verdict == "RUN":
                 self._scope = scope
@@ -138,9 +144,8 @@ class GuardedBlock:
                 with scope:
                     yield verdict
                     await local.flush()
-            except BaseException as error:
+            except BaseException:
                 self._may_have_escaped = local.is_autocommitting()
-                self._is_refused = classify_exception(error) == "FAILURE"
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)
@@ -171,28 +176,31 @@ class GuardedBlock:
             return
         if outside_write := self._flags_outside_writes and self._scope.outside_write:
             log.error("branch %r of %r has failed, but %s", self._call.branch, self._call.xid, outside_write)
-        is_final = self._is_refused and FIRST_STATES[self._call.op] == TRIED  # other calls are repeated
-        if self._may_have_escaped or (outside_write and (is_final or self._scope.is_strict)):
+        if self._may_have_escaped or (outside_write and (self._scope.has_routed_write or self._scope.is_strict)):
             with shield():
                 await enter_alone(self._local.handle, self._table, self._call)
 
     async def _await_response(self, handler: Handler) -> None:
         if handler.result in ("FAILURE", "ERROR"):  # the block was that of a dependency
             await self._end(self._stack, handler, handler.result)
-        elif self._local.source is not None and handler.can_hold():
+            return
+        can_hold = self._local.source is not None and handler.can_hold()
+        if can_hold and (handler.is_declared or self._is_strict or is_left_by_return()):
             await self._local.hold()
             end = functools.partial(self._end, self._stack.pop_all(), handler)
-            handler.hold(HeldBlock(self._local.source, is_blocking.get(), end))
+            handler.hold(HeldBlock(self._local.source, is_blocking.get(), end, self._local.can_end_hold))
         else:
+            if self._is_strict and self._local.source is None:
+                warn_once(NOT_HELD)
+            handler_returns = is_left_by_return()
             await self._stack.aclose()
-            handler.expect_success(functools.partial(self._report_contradiction, handler, has_continued=False))
+            handler.expect_success(functools.partial(self._report_contradiction, handler, False, handler_returns))
 
     async def _end(
         self, stack: contextlib.AsyncExitStack[bool | None], handler: Handler, result: Result | None
     ) -> None:
         if result == "ONGOING":  # it may also mean that nothing was done.  Without a count, the call is repeated
             ongoing.add(self._call.op)
-        self._is_refused = result == "FAILURE"
         with contextlib.suppress(UnsuccessfulResponse):
             async with stack:
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
@@ -200,10 +208,10 @@ class GuardedBlock:
                 if await self._local.resume() and not await finish_rows(self._local, self._rows):
                     raise Error("CONFLICT", ENDED)
         if result is None:
-            handler.expect_success(functools.partial(self._report_contradiction, handler, has_continued=True))
+            handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
 
-    def _report_contradiction(self, handler: Handler, has_continued: bool) -> None:
-        """An error that arose after the block may ask for a repetition of only the rest of the handler."""
+    def _report_contradiction(self, handler: Handler, has_continued: bool, has_returned: bool) -> None:
+        """An error that arose after the block is correct if the block has done its work."""
         log.error(
             "branch %r of %r has committed its guard row, and then responded with an error: to refuse a call on this "
             "connection, raise assent.Refused inside the block",
@@ -211,7 +219,8 @@ class GuardedBlock:
             self._call.xid,
         )
         may_be_from_block = handler.has_returned and not has_continued
-        if (handler.result == "FAILURE" or may_be_from_block) and len(contradicted) < CONTRADICTED_MAX:
+        is_suspect = handler.result == "FAILURE" or may_be_from_block
+        if is_suspect and (has_returned or has_continued or self._is_strict) and len(contradicted) < CONTRADICTED_MAX:
             contradicted[self._table, make_scoped_key(self._call), self._call.branch] = None
 
 
@@ -261,7 +270,8 @@ class BaseGuard:
         self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE, strict: bool = False
     ) -> None:
         """key     the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls.
-        strict  refuse a write through another alias or engine inside a block, unless `outside()` declares it
+        strict  refuse a write through another alias or engine inside a block, unless `outside()` declares it,
+                and stop a branch whose handler responds with an error after its commit
         """
         self._is_strict = strict
         keys = [key] if isinstance(key, str | bytes) else key
@@ -286,6 +296,8 @@ class AsyncGuard(BaseGuard):
 
         Raises `Refused` instead of running the block if the call is unsigned, malformed or late.  An exception from
         the block rolls back, and the writes of a call that is not the first are discarded.
+
+        `connection` may be a function that opens a driver's connection.  The block finds it in `call.connection`.
         """
         if self._keys:
             verify_signature(request, self._keys)
@@ -295,10 +307,12 @@ class AsyncGuard(BaseGuard):
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
         try:
-            block = GuardedBlock(await open_local(connection), self._table, call)
+            local = await open_local(connection)
+            block = GuardedBlock(local, self._table, call)
             async with block.run(None, self._is_strict, current_handler.get()) as verdict:
                 if verdict not in REFUSALS:
-                    yield dataclasses.replace(call, first=verdict == "RUN")
+                    opened = local.database.connection if is_connector(connection) else connection
+                    yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call
@@ -310,6 +324,8 @@ class AsyncGuard(BaseGuard):
 
         Yields True for the first delivery of the message's `id`; do the work only then.  Acknowledge after the block.
         """
+        if is_connector(connection):
+            raise TypeError("consume() takes a connection, not a function that opens one")
         call = parse_delivery(headers, consumer)
         block = GuardedBlock(await open_local(connection), self._table, call)
         async with block.run(None, self._is_strict, None) as verdict:

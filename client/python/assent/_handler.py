@@ -10,11 +10,14 @@ In the last case an unsuccessful response contradicts the commit, and the branch
 import asyncio
 import contextlib
 import contextvars
+import dis
 import functools
 import inspect
 import json
+import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from types import CodeType
 from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
@@ -55,6 +58,35 @@ def classify_exception(error: BaseException) -> Result | None:
     return None
 
 
+@functools.lru_cache(maxsize=1000)
+def is_exit_of_return(code: CodeType, offset: int) -> bool:
+    """Whether the function returns a value after the instruction at `offset`, without running a later line."""
+    lines = [(start, line) for start, end, line in code.co_lines() if end > offset and line is not None]
+    later = next((start for start, line in lines if line > lines[0][1]), len(code.co_code))
+    previous = None
+    for instruction in dis.get_instructions(code):
+        if offset < instruction.offset < later and instruction.opname.startswith("RETURN_"):
+            source = instruction if instruction.opname == "RETURN_CONST" else previous
+            return source is None or not source.opname.endswith("_CONST") or source.argval is not None
+        previous = instruction
+    return False
+
+
+def is_left_by_return() -> bool:
+    """Whether the application is leaving a `with` statement by a `return` inside it.
+
+    This only selects between two outcomes that are both reported.  Generators are taken for context managers.
+    """
+    frame = sys._getframe()
+    while frame.f_back is not None and (
+        frame.f_globals.get("__package__") == __package__
+        or frame.f_globals.get("__name__") == "contextlib"
+        or frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR)
+    ):
+        frame = frame.f_back
+    return is_exit_of_return(frame.f_code, frame.f_lasti)
+
+
 def identify_caller() -> object:
     try:
         return asyncio.current_task() or threading.get_ident()
@@ -66,12 +98,14 @@ class HeldBlock(NamedTuple):
     source: object  # see `Local.source`
     is_blocking: bool
     end: Callable[[Result | None], Coroutine[Any, Any, None]]  # None: commit before the response is known
+    can_end: Callable[[], bool]
 
 
 class Handler:
     """One call of a handler."""
 
-    def __init__(self, describe: Describe) -> None:
+    def __init__(self, describe: Describe, *, is_declared: bool = True) -> None:
+        self.is_declared = is_declared  # False: an ordinary view, whose code expects the commit at the block's end
         self.result: Result | None = None  # once the handler has ended
         self.has_returned = False
         self._describe = describe
@@ -98,6 +132,11 @@ class Handler:
         for block in [block for block in self._held if block.source == source]:
             self._held.remove(block)
             await block.end(None)
+
+    def commit_for_thread(self) -> None:
+        for block in list(self._held) if self._caller == identify_caller() else ():
+            if block.is_blocking and block in self._held and block.can_end():
+                run(self.commit_early(block.source))
 
     @contextlib.contextmanager
     def _run_here(self, is_async: bool) -> Iterator[None]:

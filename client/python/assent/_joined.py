@@ -18,7 +18,7 @@ from ._database import GUARD_TABLE
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse
 from ._lock_waits import LockWatch
-from ._propagation import REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
+from ._propagation import OUTSIDE_HEADER, REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
 from ._scope import Scope, log
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
@@ -28,13 +28,19 @@ Stack = contextlib.AsyncExitStack[bool | None]
 REFUSAL_CHARACTERS_MAX = 500
 
 
+def format_header(message: str) -> str:
+    return re.sub(r"[^ -~]", "?", message)[:REFUSAL_CHARACTERS_MAX].strip()
+
+
 class JoinedRequest:
     """After `begin()` has returned, call either `finish()` or `roll_back()`.  Add `headers` to any response."""
 
     tx: BaseTransaction | None = None
     scope: Scope | None = None
 
-    def __init__(self, client: Client | AsyncClient, keys: Sequence[bytes], request: Request) -> None:
+    def __init__(self, client: Client | AsyncClient, keys: Sequence[bytes], request: Request, is_strict: bool) -> None:
+        self.watch: LockWatch | None = None
+        self._is_strict = is_strict
         self.headers: dict[str, str] = {}
         self._stack = contextlib.AsyncExitStack()
         self._client = client
@@ -54,6 +60,7 @@ class JoinedRequest:
                 "xid": invitation.xid,
                 "parent": invitation.parent,
                 "timeout_ms": invitation.timeout_ms,
+                "strict": self._is_strict,
             }
             async with contextlib.AsyncExitStack() as stack:
                 after = await stack.enter_async_context(contextlib.AsyncExitStack())
@@ -62,7 +69,7 @@ class JoinedRequest:
                 self.scope = tx._scope
                 await join(tx, stack, after)
                 if tx._members:
-                    watch = LockWatch(transport, tx.xid, tx._scope)
+                    watch = self.watch = LockWatch(transport, tx.xid, tx._scope)
                     for _, resource, local in tx._members:
                         await watch.add(resource, local)
                     await stack.enter_async_context(watch.start())
@@ -81,6 +88,8 @@ class JoinedRequest:
         except Exception as error:
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
+        if write := self.tx._scope.outside_write:
+            self.headers[OUTSIDE_HEADER] = format_header(write)
 
     async def roll_back(self, cause: BaseException) -> None:
         if self.tx is not None and (reason := self.tx._scope.failure or self.tx._scope.explanation):
@@ -105,7 +114,7 @@ class JoinedRequest:
                 raise Error("TXN_NOT_FOUND", "another transaction has the caller's xid")
 
     def _explain(self, message: str) -> None:
-        self.headers[REFUSAL_HEADER] = re.sub(r"[^ -~]", "?", message)[:REFUSAL_CHARACTERS_MAX].strip()
+        self.headers[REFUSAL_HEADER] = format_header(message)
 
     def _refuse(self, what: str, error: Exception, status: int) -> Refused:
         if isinstance(error, Refused):

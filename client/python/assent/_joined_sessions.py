@@ -7,6 +7,7 @@ Each engine has one connection for the request.  A session's transaction is a sa
 import asyncio
 import contextlib
 import functools
+import threading
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,17 +18,17 @@ from sqlalchemy.orm import Session, SessionTransaction
 from ._blocking import resolve, shield
 from ._foreign import read_error_code
 from ._joined import Stack
+from ._lock_waits import statement_scopes
 from ._scope import background, get_transaction, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import create_server, is_autocommit
 from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
 from ._transaction import BaseTransaction
 
-LOCK_TIMEOUTS = ("55P03", 1205)
-# The holder of the lock may be a request that needs the same event loop in order to respond.
+LOCK_TIMEOUTS = ("55P03", "57014", 1205)
 BLOCKED_LOOP = (
-    "a synchronous session that waits for a lock in an async handler stops the entire service, at worst until the "
-    "transaction's timeout: declare the handler with def, or use an AsyncSession"
+    "a synchronous session that waits for a lock in an async handler stops the entire service, and fails if another "
+    "request of the service holds the lock: declare the handler with def, or use an AsyncSession"
 )
 LEFT_OPEN = (
     "a session has uncommitted changes at the end of a joined request: commit or close it in the handler, or add "
@@ -121,9 +122,21 @@ def refuse_hooks(session: Session) -> None:
         raise binding.tx._fail(HOOKS)
 
 
+@event.listens_for(Engine, "before_cursor_execute")
+def record_statement(connection: Connection, *details: object) -> None:
+    if not connection.dialect.is_async and (binding := find_binding()) and is_in_event_loop():
+        statement_scopes[threading.get_ident()] = binding.tx._scope
+
+
+@event.listens_for(Engine, "after_cursor_execute")
+def forget_statement(*details: object) -> None:
+    statement_scopes.pop(threading.get_ident(), None)
+
+
 @event.listens_for(Engine, "handle_error")
 def explain_lock_timeout(context: ExceptionContext) -> None:
     """The application may handle the error.  It only explains an unsuccessful response."""
+    forget_statement()
     binding = find_binding()
     if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
         binding.tx._scope.explain(BLOCKED_LOOP)

@@ -6,14 +6,22 @@
 """
 
 import contextlib
+import functools
+import inspect
 import sys
 from collections.abc import Callable
 from typing import Any
 
-from ._database import Database, list_classes, wrap_connection
+from ._blocking import resolve, shield
+from ._database import Database, is_connection, list_classes, wrap_connection
+from ._handler import current_handler
 from ._scope import members
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
+
+
+def is_connector(handle: object) -> bool:
+    return inspect.isroutine(handle) or isinstance(handle, functools.partial)
 
 
 class Local:
@@ -60,6 +68,10 @@ class Local:
     async def hold(self) -> None:
         """After `flush()`, let the application go on while the transaction stays open.  It needs a `source`."""
 
+    def can_end_hold(self) -> bool:
+        """False while the application is in a transaction of its own within the held one."""
+        return True
+
     async def resume(self) -> bool:
         """Call it before the commit that follows `hold()`.  Return whether the application has run statements since."""
         return False
@@ -101,10 +113,47 @@ class Local:
         """After a commit, run the framework's hooks."""
 
 
-async def open_local(handle: object, wait_ms: int | None = None) -> Local:
+class OwnedLocal(Local):
+    """The library has opened the connection, and can therefore keep it after the block."""
+
+    SOURCE = "a connection of the guard"
+
+    def __init__(self, connect: object, connection: object, stack: contextlib.AsyncExitStack[bool | None]) -> None:
+        super().__init__(connect, wrap_connection(connection))
+        self.source = self.SOURCE
+        self._stack = stack
+
+    async def release(self) -> None:
+        try:
+            await super().release()
+        finally:
+            with shield(), contextlib.suppress(Exception):
+                await self._stack.aclose()
+
+
+async def open_owned(connect: Callable[[], Any]) -> Local:
+    """`connect` returns a driver's connection, or a context manager that lends one."""
+    if handler := current_handler.get():
+        await handler.commit_early(OwnedLocal.SOURCE)
+    async with contextlib.AsyncExitStack() as stack:
+        opened = connect()
+        if is_connection(opened) or not (hasattr(opened, "__aenter__") or hasattr(opened, "__enter__")):
+            connection = await resolve(opened)
+            stack.push_async_callback(wrap_connection(connection).discard)
+        elif hasattr(opened, "__aenter__"):
+            connection = await stack.enter_async_context(opened)
+        else:
+            connection = stack.enter_context(opened)
+        wrap_connection(connection)
+        return OwnedLocal(connect, connection, stack.pop_all())
+
+
+async def open_local(handle: Any, deadline: float | None = None) -> Local:
     """Take a connection, session or alias that has no transaction.  The caller must call `release()`."""
     packages = {package for package, _ in list_classes(handle)}
-    if "sqlalchemy" in packages:
+    if is_connector(handle):
+        local = await open_owned(handle)
+    elif "sqlalchemy" in packages:
         from ._sqlalchemy import open_sqlalchemy
 
         local = await open_sqlalchemy(handle)
@@ -114,7 +163,7 @@ async def open_local(handle: object, wait_ms: int | None = None) -> Local:
         local = await open_django_block(handle)
     else:
         local = Local(handle, wrap_connection(handle))
-    local.database.wait_ms = wait_ms
+    local.database.deadline = deadline
     try:
         await local.check_idle()
     except BaseException:

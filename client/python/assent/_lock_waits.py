@@ -3,6 +3,9 @@
 That request is prepared, and keeps its locks until the caller commits, which waits for this request.  Neither the
 database nor the cluster sees the complete cycle.  While a request is slow, it is therefore watched from a second
 connection, but only if the cluster knows a prepared relative.
+
+A synchronous session in an async handler closes a similar cycle: it stops the event loop, which the request that holds
+the lock needs in order to respond.
 """
 
 import asyncio
@@ -10,7 +13,7 @@ import base64
 import contextlib
 import functools
 import threading
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 from ._blocking import is_blocking, run
@@ -28,6 +31,15 @@ DEADLOCK = (
     "deadlock: the request waits for a lock at {} that an earlier request of the same transaction holds until the "
     "commit; change a row in one request only"
 )
+BLOCKED_LOOP = (
+    "deadlock: a synchronous session waits for a lock at {} in an async handler, and so stops the request that holds "
+    "the lock; declare the handler with def, or use an AsyncSession"
+)
+
+# The requests with synchronous engines whose responses an event loop has yet to send.
+unanswered: "dict[LockWatch, asyncio.AbstractEventLoop]" = {}
+# By thread of an event loop: the joined request whose synchronous statement it is running.
+statement_scopes: dict[int, Scope] = {}
 
 
 class PostgreSqlWaiter:
@@ -35,22 +47,23 @@ class PostgreSqlWaiter:
     # A session may also be queued behind another that waits for the prepared branch.
     HOLDERS = """
         with recursive waiting (pid) as (select {} union select unnest(pg_blocking_pids(pid)) from waiting)
-        select gid from waiting join pg_catalog.pg_locks l using (pid)
-        join pg_catalog.pg_prepared_xacts p on p.transaction = l.transactionid where not l.granted
+        select pid, coalesce(gid, '') from waiting left join (pg_catalog.pg_locks l
+        join pg_catalog.pg_prepared_xacts p on p.transaction = l.transactionid and not l.granted) using (pid)
     """
 
     def __init__(self, session: int) -> None:
-        self._session = session
+        self.session = session
 
-    def is_blocked(self, connection: Any, relatives: set[str]) -> bool:
+    def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
         names = {
             name for gtrid in relatives for name in (f"{gtrid}:", f"_{base64.b64encode(gtrid.encode()).decode()}_")
         }
-        return any(name in gid for (gid,) in query(connection, self.HOLDERS.format(self._session)) for name in names)
+        holders = query(connection, self.HOLDERS.format(self.session))
+        return any(pid in sessions or any(name in gid for name in names) for pid, gid in holders)
 
     def cancel(self, connection: Any) -> None:
         # Only the role that has logged in may do it.
-        for sql in "begin", "set local role none", f"select pg_cancel_backend({self._session})", "rollback":
+        for sql in "begin", "set local role none", f"select pg_cancel_backend({self.session})", "rollback":
             query(connection, sql)
 
 
@@ -59,33 +72,37 @@ class MySqlWaiter:
 
     SESSION = "select connection_id() + ?"
     HOLDERS = """
-        select holder.trx_id from information_schema.innodb_lock_waits
+        select holder.trx_id, holder.trx_mysql_thread_id from information_schema.innodb_lock_waits
         join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id
         join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id
-        where waiter.trx_mysql_thread_id = {} and holder.trx_mysql_thread_id = 0
+        where waiter.trx_mysql_thread_id = {}
     """
     # No privilege is needed for these, but they do not prove that this statement is the one that waits.
-    SLOW = "select 0 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
+    SLOW = "select 0, 0 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
     WAITS = "show global status like 'Innodb_row_lock_current_waits'"
     UNAVAILABLE = (1109, 1227)  # MySQL has no such table; the account lacks PROCESS
 
     def __init__(self, session: int) -> None:
-        self._session = session
+        self.session = session
         self._holders: set[object] = set()
         self._suspects: set[str] = set()
 
-    def _list_holders(self, connection: Any) -> set[object]:
+    def _list_holders(self, connection: Any) -> dict[object, int]:
+        """By transaction, the session.  A prepared one has the session 0 once that has ended."""
         try:
-            rows = query(connection, self.HOLDERS.format(self._session))
+            rows = query(connection, self.HOLDERS.format(self.session))
         except Exception as error:
             if read_error_code(error) not in self.UNAVAILABLE:
                 raise
             has_waits = int(query(connection, self.WAITS)[0][1]) > 0
-            rows = query(connection, self.SLOW.format(self._session, BLOCKED_SECONDS)) if has_waits else []
-        return {row[0] for row in rows}
+            rows = query(connection, self.SLOW.format(self.session, BLOCKED_SECONDS)) if has_waits else []
+        return {row[0]: row[1] for row in rows}
 
-    def is_blocked(self, connection: Any, relatives: set[str]) -> bool:
-        holders = self._list_holders(connection)
+    def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
+        found = self._list_holders(connection)
+        if sessions & set(found.values()) or (sessions and 0 in found):  # the second: the server does not say
+            return True
+        holders = {holder for holder, session in found.items() if session == 0}
         is_same_wait = bool(holders & self._holders)
         if is_same_wait and self._suspects and self._suspects <= relatives:
             return True
@@ -97,7 +114,7 @@ class MySqlWaiter:
         return False
 
     def cancel(self, connection: Any) -> None:
-        query(connection, f"kill query {self._session}")
+        query(connection, f"kill query {self.session}")
 
 
 class LockWatch:
@@ -109,6 +126,7 @@ class LockWatch:
         self._branches: list[tuple[str, Local, PostgreSqlWaiter | MySqlWaiter]] = []
         self._gtrids: dict[str, set[str]] = {}  # by xid
         self._has_ended = threading.Event()
+        self._loop_thread = 0
 
     async def add(self, resource: str, local: Local) -> None:
         kind = PostgreSqlWaiter if isinstance(local.database, PostgreSql) else MySqlWaiter
@@ -128,16 +146,44 @@ class LockWatch:
             self._gtrids[xid] = {one["preparedId"].rpartition(":")[0] for one in branches if "preparedId" in one}
         return set().union(*self._gtrids.values())
 
+    @contextlib.contextmanager
+    def share_loop(self) -> Iterator[None]:
+        """A context in the event loop, until the response has been sent."""
+        unanswered[self] = asyncio.get_running_loop()
+        self._loop_thread = threading.get_ident()
+        try:
+            yield
+        finally:
+            del unanswered[self]
+
+    def _list_stopped(self, resource: str) -> list[tuple[Local, int]]:
+        """The branches and sessions of the other requests, if this one is running a statement in their event loop."""
+        requests = unanswered.copy()
+        if self not in requests or statement_scopes.get(self._loop_thread) is not self._scope:
+            return []
+        others = (other for other, loop in requests.items() if other is not self and loop is requests[self])
+        return [(one, waiter.session) for other in others for name, one, waiter in other._branches if name == resource]
+
     async def _poll(self) -> None:
         relatives = await self._fetch_relatives()
-        for resource, local, waiter in self._branches if relatives else ():
-            await local.run_aside(functools.partial(self._end_wait, resource, waiter, relatives))
+        for resource, local, waiter in self._branches:
+            stopped = self._list_stopped(resource)
+            if relatives or stopped:
+                gtrids = {other.database.prepared_id.rpartition(":")[0] for other, _ in stopped}
+                cause = (BLOCKED_LOOP if stopped else DEADLOCK).format(resource)
+                sessions = {session for _, session in stopped}
+                await local.run_aside(functools.partial(self._end_wait, cause, waiter, relatives | gtrids, sessions))
 
     def _end_wait(
-        self, resource: str, waiter: PostgreSqlWaiter | MySqlWaiter, relatives: set[str], connection: Any
+        self,
+        cause: str,
+        waiter: PostgreSqlWaiter | MySqlWaiter,
+        relatives: set[str],
+        sessions: set[int],
+        connection: Any,
     ) -> None:
-        if waiter.is_blocked(connection, relatives) and not self._has_ended.is_set():
-            self._scope.fail(DEADLOCK.format(resource))
+        if waiter.is_blocked(connection, relatives, sessions) and not self._has_ended.is_set():
+            self._scope.fail(cause)
             waiter.cancel(connection)
 
     async def _watch(self) -> None:

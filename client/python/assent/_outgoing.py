@@ -9,6 +9,7 @@ import httpx
 from ._cluster import IDENTITY_HEADER
 from ._errors import OutcomeUnknown
 from ._propagation import (
+    OUTSIDE_HEADER,
     REFUSAL_HEADER,
     TRANSACTION_HEADER,
     VOTE_HEADER,
@@ -46,6 +47,8 @@ class ServiceCall:
         """Return the error to raise in place of the response."""
         vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
         if is_success and vote == f"{self.xid}=commit":
+            if write := headers.get(OUTSIDE_HEADER):
+                self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")

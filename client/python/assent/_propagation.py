@@ -14,6 +14,7 @@ from ._errors import Refused
 TRANSACTION_HEADER = "Assent-Transaction"
 VOTE_HEADER = "Assent-Vote"
 REFUSAL_HEADER = "Assent-Refusal"
+OUTSIDE_HEADER = "Assent-Outside-Write"
 KEY_BYTES_MIN = 32
 TIMEOUT_MS_MAX = 999_999_999
 FORMAT = re.compile(

@@ -3,7 +3,8 @@
     block                                  a write through a connection that is not part of it
     transaction(), a guarded call          commits; if the block is then undone, its outcome is flagged
     the same with strict=True,
-    a repeated call, a joined request      is refused
+    a joined request                       is refused
+    a thread that a block has started      is refused with strict=True; otherwise it commits, and is flagged
     outside(), an ordinary request         is not watched
 
 Tasks inherit the scope, and keep it after its block has ended.
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from ._transaction import BaseTransaction
 
 REMEDY = "or declare a deliberate write with assent.outside()"
+THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_context(), {REMEDY}"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
 
@@ -62,6 +64,17 @@ class Scope:
     def is_watching(self) -> bool:
         return False
 
+    def is_refusing(self, name: str) -> bool:
+        """Whether `check_write()` would fail."""
+        return False
+
+    def get_origin(self) -> "Block | None":
+        """The block for which a new thread may be working."""
+        return None
+
+    def record_route(self, name: str) -> None:
+        """Django has chosen the alias `name` for a write, so the application's code does not name it."""
+
     def fail(self, reason: str) -> Error:
         """Prevent the commit, even if the application catches the returned error."""
         self.failure = self.failure or reason
@@ -91,10 +104,16 @@ class Block(Scope):
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
         self.outside_write = ""  # what a rollback does not undo
+        self.is_write_tolerated = False  # it is that of a thread or of another service
+        self.has_routed_write = False
+        self.refuses_routed = False
+        self.refuses_threads: bool = is_strict or (is_joined and getattr(self._outer, "refuses_threads", False))
+        self._routed: set[str] = set()
         self._watches = watches or self.is_strict
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
 
     def __enter__(self) -> None:
+        install_hooks("._threads")
         if "django.db" in sys.modules:
             install_hooks("._django_hooks")
         if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
@@ -118,7 +137,17 @@ class Block(Scope):
             self.open_blocks.discard(self)
 
     def is_watching(self) -> bool:
-        return self.is_joined or (self._watches and self.is_open and (self.is_strict or not self.outside_write))
+        is_undecided = self.is_strict or not self.outside_write or (bool(self._routed) and not self.has_routed_write)
+        return self.is_joined or (self._watches and self.is_open and is_undecided)
+
+    def is_refusing(self, name: str) -> bool:
+        return self.is_strict or (self.refuses_routed and name in self._routed)
+
+    def get_origin(self) -> "Block | None":
+        return self if self._watches and self.is_open else None
+
+    def record_route(self, name: str) -> None:
+        self._routed.add(name)
 
     def check_write(self, name: str) -> None:
         if self.is_joined:
@@ -126,7 +155,7 @@ class Block(Scope):
                 f"a write to {name} would commit outside the caller's transaction: add the alias to ASSENT_DATABASES, "
                 f"or use a Session on one of the middleware's `engines`, {REMEDY}"
             )
-        if self.is_strict:
+        if self.is_refusing(name):
             raise self.fail(
                 f"a write to {name} would commit outside the block: join that database, write only if the call is "
                 f"the first, {REMEDY}"
@@ -136,20 +165,57 @@ class Block(Scope):
         warn_once(
             f"a write to {name} has committed outside its block, and a rollback does not undo it: join it, {REMEDY}"
         )
+        self.has_routed_write |= name in self._routed
         scope: Scope | None = self
         while isinstance(scope, Block):
-            if scope._watches and not scope.outside_write:
+            if scope._watches and (not scope.outside_write or scope.is_write_tolerated):
                 scope.outside_write = f"a write to {name} has committed outside the block"
+                scope.is_write_tolerated = False
                 if scope.is_strict:
                     scope.fail(scope.outside_write)
+            scope = scope._outer
+
+    def tolerate_write(self, description: str) -> None:
+        """The block may still commit, but a rollback is flagged."""
+        scope: Scope | None = self
+        while isinstance(scope, Block):
+            if not scope.outside_write:
+                scope.outside_write, scope.is_write_tolerated = description, True
             scope = scope._outer
 
     def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
         self._callbacks[key] = threading.get_ident(), callback
 
 
+class Spawned(Scope):
+    """Of a thread, or of work in a thread pool, that a block has started without passing its context."""
+
+    def __init__(self, origin: Block) -> None:
+        super().__init__()
+        self._origin = origin
+
+    def is_watching(self) -> bool:
+        return self._origin.is_open and (self._origin.refuses_threads or not self._origin.outside_write)
+
+    def is_refusing(self, name: str) -> bool:
+        return self._origin.is_open and self._origin.refuses_threads
+
+    def get_origin(self) -> Block | None:
+        return self._origin.get_origin()
+
+    def check_write(self, name: str) -> None:
+        if self.is_refusing(name):
+            raise self._origin.fail(f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}")
+
+    def record_write(self, name: str) -> None:
+        warn_once(f"a thread's write to {name} has committed outside the block that started it: {THREAD_REMEDY}")
+        self._origin.tolerate_write(f"a thread's write to {name} has committed outside the block")
+        if self.is_refusing(name):
+            self._origin.fail(self._origin.outside_write)
+
+
 class Background(Scope):
-    """Of threads without a request.  One may work for a joined request whose context it has not inherited."""
+    """Of other threads without a request.  One may work for a joined request, for example through a queue."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -175,9 +241,9 @@ class Background(Scope):
         self._reported.add(name)
         log.warning(
             "a thread without a request has written to %s during a joined request.  If it works for that request, its "
-            "write is not part of the transaction: start it with asyncio.to_thread() or contextvars.copy_context(), %s",
+            "write is not part of the transaction: %s",
             name,
-            REMEDY,
+            THREAD_REMEDY,
         )
 
 
@@ -187,6 +253,8 @@ background = Background()
 def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:
     """For a connection of the alias or pool `source` that is not part of a block."""
     scope = current.get() or background
+    if isinstance(scope, Spawned) and scope.get_origin() is None:
+        scope = background
     if not (background.is_watching_source(source, name) if scope is background else scope.is_watching()):
         return None
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))

@@ -19,7 +19,7 @@ from ._blocking import make_blocking, shield, sleep
 from ._call import Call, format_headers
 from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
-from ._local import Local, open_local
+from ._local import Local, is_connector, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._scope import Block, current, log
@@ -293,7 +293,11 @@ class BaseTransaction:
         state = state or await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=name)
         self.state = state or self.state
         if doubt and not self._escape and isinstance(cause, Exception):
-            if self._scope.is_strict and (isinstance(cause, Error) or not self.state.outcome):
+            if (
+                self._scope.is_strict
+                and not self._scope.is_write_tolerated
+                and (isinstance(cause, Error) or not self.state.outcome)
+            ):
                 raise self._record_escape(doubt) from cause
             # The write may be deliberate, so the application gets the exception that it expects.
             cause.add_note(f"transaction {self.xid} is rolled back, but {doubt}")
@@ -384,11 +388,13 @@ class AsyncTransaction(BaseTransaction):
         """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
         if self._mode == "TCC":
             raise ValueError("join() needs the mode XA or AT")
+        if is_connector(connection):
+            raise TypeError("join() takes a connection, not a function that opens one")
         if self._outer is not None and self._outer._has_member(connection):
             return
         is_xa = self._mode == "XA"
         try:
-            local = await open_local(connection, self._get_remaining_ms())
+            local = await open_local(connection, self._deadline)
         except BaseException as error:
             if not isinstance(error, TypeError | ValueError):  # after a refused argument, the caller may pass another
                 self._incomplete += 1

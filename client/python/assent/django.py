@@ -5,8 +5,10 @@ import inspect
 from collections.abc import Callable
 from typing import Any
 
+from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.core.handlers.base import BaseHandler
 from django.db import connections, transaction
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.csrf import csrf_exempt
@@ -14,6 +16,7 @@ from django.views.decorators.csrf import csrf_exempt
 from . import Client, Refused, Request, Transaction
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
+from ._django_hooks import replace_method
 from ._handler import Handler, wrap_view
 from ._joined import JoinedRequest, Stack
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
@@ -37,6 +40,23 @@ def _describe_response(response: Any) -> tuple[int, object]:
     is_rendered = getattr(response, "is_rendered", True)
     body = getattr(response, "content", None) if is_rendered else getattr(response, "data", None)
     return getattr(response, "status_code", 200), body
+
+
+def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any:
+    """A view without `participant` also decides its commit.  Django calls this method for each request."""
+    atomic_view = original(handler, view)
+
+    @functools.wraps(atomic_view)
+    def call(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
+        bound = functools.partial(atomic_view, request, *args, **kwargs)
+        return (
+            Handler(_describe_response, is_declared=False).call(bound) if "HTTP_ASSENT_OP" in request.META else bound()
+        )
+
+    return markcoroutinefunction(call) if iscoroutinefunction(atomic_view) else call
+
+
+replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
 
 
 def _refuse(message: str, status: int) -> HttpResponse:
@@ -71,7 +91,7 @@ class JoinMiddleware:
 
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
-    refuse a request without a transaction.
+    refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
@@ -80,6 +100,7 @@ class JoinMiddleware:
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
+        self._is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
         try:
             self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", ()))
         except ValueError as error:
@@ -100,7 +121,7 @@ class JoinMiddleware:
             return self._get_response(request)
 
     def _serve_joined(self, request: HttpRequest) -> Any:
-        joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""))
+        joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""), self._is_strict)
         try:
             run(joined.begin(self._join))
             try:

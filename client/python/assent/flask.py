@@ -31,6 +31,20 @@ def _describe_response(result: Any) -> tuple[int, object]:
     return status, body.encode() if isinstance(body, str) else body
 
 
+_dispatch_request = flask.Flask.dispatch_request
+
+
+@functools.wraps(_dispatch_request)
+def _dispatch_with_handler(app: flask.Flask, *args: Any) -> Any:
+    """A view without `participant` also decides its commit."""
+    dispatch = functools.partial(_dispatch_request, app, *args)
+    is_call = "HTTP_ASSENT_OP" in flask.request.environ
+    return Handler(_describe_response, is_declared=False).call(dispatch) if is_call else dispatch()
+
+
+flask.Flask.dispatch_request = _dispatch_with_handler  # type: ignore[method-assign,assignment]
+
+
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """Call the view with the request for the guard as its first argument.  `Refused` becomes the response.
 
