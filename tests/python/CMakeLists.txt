@@ -22,3 +22,9 @@ add_test(NAME outbox_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/
 set_tests_properties(outbox_tutorial PROPERTIES TIMEOUT 900 LABELS "python;docs;integration" FIXTURES_REQUIRED python
     SKIP_RETURN_CODE 77 ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0"
     ENVIRONMENT_MODIFICATION PATH=path_list_prepend:/usr/bin)
+
+add_test(NAME python_steps_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
+    ${CMAKE_BINARY_DIR} docs/tutorial/steps-python.md)
+set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 LABELS "python;docs" FIXTURES_REQUIRED python
+    ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0"
+    ENVIRONMENT_MODIFICATION PATH=path_list_prepend:/usr/bin)

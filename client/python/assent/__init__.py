@@ -7,6 +7,7 @@ from ._guard import AsyncGuard, Guard
 from ._outbox import AsyncOutbox, Outbox
 from ._scope import outside
 from ._state import State
+from ._steps import Steps, get_step_id
 from ._transaction import AsyncTransaction, Transaction
 
 __version__ = "0.4.0"
@@ -28,7 +29,9 @@ __all__ = [
     "Request",
     "State",
     "Step",
+    "Steps",
     "Transaction",
     "VectorStamp",
+    "get_step_id",
     "outside",
 ]

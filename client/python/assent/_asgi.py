@@ -1,12 +1,13 @@
 """The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
 
 import contextlib
+import functools
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
 from starlette.datastructures import Headers, MutableHeaders
-from starlette.responses import PlainTextResponse
+from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ._blocking import run
@@ -17,6 +18,14 @@ from ._joined import JoinedRequest, Stack
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
 from ._scope import current
+from ._steps import BODY_BYTES_MAX, PATH, Steps
+
+CALLBACK_THREADS = 40
+
+
+def read_request(scope: Scope, body: bytes) -> Request:
+    prefix = scope.get("app_root_path", scope.get("root_path", ""))
+    return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix)
 
 
 class JoinMiddleware:
@@ -29,13 +38,15 @@ class JoinMiddleware:
         self,
         app: ASGIApp,
         *,
-        engines: Mapping[str, Any],
+        engines: Mapping[str, Any] | None = None,
+        steps: Steps | None = None,
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
         required: Sequence[str] = (),
         strict: bool = False,
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
+        steps    the declared steps of this service, whose callbacks it then serves
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
@@ -44,8 +55,18 @@ class JoinMiddleware:
         self._is_strict = strict
         self._required = RequiredPaths(required)
         self._app = app
-        self._keys = read_keys(key)
-        self._engines = dict(engines)
+        if engines is None and steps is None:
+            raise TypeError("JoinMiddleware needs engines, steps or both")
+        self._steps = steps
+        self._failure: Exception | None = None
+        try:
+            self._keys = read_keys(key if steps is None else steps._start_serving(key))
+        except (TypeError, ValueError) as error:
+            if steps is None:
+                raise
+            self._failure = error  # a server would take an exception here for the lack of a lifespan, and start
+        self._engines = engines = dict(engines or {})
+        self._limiter: anyio.CapacityLimiter | None = None
         kinds = {engine.dialect.is_async for engine in engines.values()}
         self._client = client or (Client() if False in kinds else AsyncClient())
         self._is_async = isinstance(self._client, AsyncClient)
@@ -55,13 +76,20 @@ class JoinMiddleware:
             )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self._failure is not None:
+            if scope["type"] == "lifespan":
+                await receive()
+                await send({"type": "lifespan.startup.failed", "message": f"assent: {self._failure}"})
+            raise self._failure
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
         previous, headers = current.get(), Headers(scope=scope)
         current.set(request_scope := RequestScope())
         try:
-            if TRANSACTION_HEADER in headers:
+            if self._steps is not None and (found := PATH.search(scope["path"])):
+                await self._serve_callback(scope, receive, send, self._steps, found[1])
+            elif TRANSACTION_HEADER in headers:
                 with contextlib.ExitStack() as stack:
                     await self._serve_joined(scope, receive, send, stack)
             elif self._required.match(scope["path"], scope.get("root_path", "")):
@@ -71,6 +99,23 @@ class JoinMiddleware:
                 await self._serve_alone(scope, receive, send, request_scope)
         finally:
             current.set(previous)
+
+    async def _serve_callback(self, scope: Scope, receive: Receive, send: Send, steps: Steps, name: str) -> None:
+        body, has_more = bytearray(), True
+        while has_more and len(body) <= BODY_BYTES_MAX:  # the signature of a shortened body does not match
+            message = await receive()
+            body += message.get("body", b"")
+            has_more = message.get("more_body", False)
+        request = read_request(scope, bytes(body))
+        if steps._is_async(name):
+            status, content = await steps._respond(name, request)
+        else:  # all threads of the shared limiter may be waiting for this callback
+            self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)
+            respond = functools.partial(steps._respond, name, request)
+            status, content = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
+        await Response(content, status, media_type="application/json" if status == 200 else "text/plain")(
+            scope, receive, send
+        )
 
     async def _serve_alone(self, scope: Scope, receive: Receive, send: Send, request_scope: RequestScope) -> None:
         """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
@@ -88,9 +133,7 @@ class JoinMiddleware:
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""
-        prefix = scope.get("app_root_path", scope.get("root_path", ""))
-        request = Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), prefix=prefix)
-        joined = JoinedRequest(self._client, self._keys, request, self._is_strict)
+        joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._is_strict)
         messages: list[Message] = []
 
         async def keep(message: Message) -> None:
@@ -103,7 +146,7 @@ class JoinMiddleware:
             await send(message)
 
         try:
-            await self._run(joined.begin(self._join))
+            await self._run(joined.begin(self._join, self._steps is not None and not self._engines))
             current.set(joined.scope)  # another thread may have begun it
             if joined.watch is not None and not self._is_async:
                 stack.enter_context(joined.watch.share_loop())

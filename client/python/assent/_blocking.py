@@ -38,6 +38,23 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise TypeError("an asyncio object needs AsyncClient or AsyncGuard")
 
 
+def call_application(function: Callable[[], T]) -> T:
+    """Within `run()`, call code that may start an event loop of its own."""
+    previous = is_blocking.set(False)
+    try:
+        return function()
+    finally:
+        is_blocking.reset(previous)
+
+
+def is_in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
 async def resolve(result: Any) -> Any:
     """Return the result of a call to either kind of library."""
     return await result if inspect.isawaitable(result) else result

@@ -125,6 +125,9 @@ class Database:
     def _get_remaining_ms(self) -> int | None:
         return None if self.deadline is None else max(1, int(1000 * (self.deadline - time.monotonic())))
 
+    def watch_deadline(self) -> None:
+        """Call it after `begin()`, unless `mark()` follows."""
+
     async def end_work(self) -> None:
         """The deadline must not interrupt the statements that follow."""
 
@@ -308,6 +311,9 @@ class PostgreSql(Database):
     async def mark(self) -> None:
         wait_ms = self._get_remaining_ms()
         await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
+        self.watch_deadline()
+
+    def watch_deadline(self) -> None:
         if self.deadline is not None:  # the server's limit starts anew with each wait
             alarms.set(self._cancel_statement, self.deadline)
 

@@ -1,7 +1,7 @@
 """Joins Django's transaction: the block is the outermost `atomic()` of one database."""
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from django.conf import settings
@@ -12,7 +12,9 @@ from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connectio
 from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
-from ._scope import outside
+from ._scope import current, outside
+
+HELD = "_assent_held"
 
 
 class DjangoLocal(Local):
@@ -27,6 +29,9 @@ class DjangoLocal(Local):
         self.source = identify_database(wrapper)
         # As for atomic(durable=True), the transaction of a TestCase does not count.
         self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
+        if (scope := current.get()) is not None and scope.step is not None:  # it has got no connection of its own
+            self._is_in_test = is_in_test(wrapper)
+        self._outer_usage = blocks.get(wrapper)
 
     async def check_idle(self) -> None:
         if self._is_in_test:
@@ -65,6 +70,7 @@ class DjangoLocal(Local):
     async def hold(self) -> None:
         """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
+        setattr(self._atomic, HELD, True)
         self._usage.has_statements = False
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
@@ -109,6 +115,8 @@ class DjangoLocal(Local):
     async def release(self) -> None:
         if self._is_enlisted:
             blocks.pop(self.handle, None)
+            if self._outer_usage is not None:
+                blocks[self.handle] = self._outer_usage
         self._delist()
         if not await self.database.release():
             with contextlib.suppress(Exception):
@@ -124,6 +132,15 @@ class DjangoLocal(Local):
                 self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
 
 
+def is_in_test(wrapper: Any) -> bool:
+    """In the transaction of a TestCase, whose data another connection would not see."""
+    return (
+        bool(wrapper.atomic_blocks)
+        and wrapper.atomic_blocks[0]._from_testcase
+        and not hasattr(wrapper.atomic_blocks[0], HELD)
+    )
+
+
 def find_wrapper(handle: Any) -> Any:
     alias = handle if isinstance(handle, str) else getattr(handle, "alias", None)
     if not settings.configured or alias not in connections:
@@ -135,6 +152,19 @@ def find_wrapper(handle: Any) -> Any:
     if not isinstance(handle, str) and handle != wrapper:
         raise ValueError(f"the connection is not the one that Django uses for {alias!r} in this thread")
     return wrapper
+
+
+@contextlib.contextmanager
+def suspend_transactions(alias: str) -> Iterator[None]:
+    """Give `alias` a new connection if it has a transaction, and every alias that is part of a block."""
+    own = find_wrapper(alias)
+    is_busy = own.connection is not None and (own.in_atomic_block or not own.autocommit)
+    with contextlib.ExitStack() as stack:
+        for wrapper in connections.all(initialized_only=True):
+            if ((wrapper is own and is_busy) or wrapper in blocks) and not is_in_test(wrapper):
+                stack.callback(connections.__setitem__, wrapper.alias, wrapper)
+                connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
+        yield
 
 
 def open_django(handle: Any) -> Local:

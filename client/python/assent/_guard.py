@@ -99,7 +99,18 @@ class GuardedBlock:
     that connection.
     """
 
-    def __init__(self, local: Local, table: str, call: Call, *, flags_outside_writes: bool = True) -> None:
+    keeps_empty_work = False  # a cancel whose try has not committed may write
+
+    def __init__(
+        self,
+        local: Local,
+        table: str,
+        call: Call,
+        *,
+        flags_outside_writes: bool = True,
+        before_commit: Callable[[], Awaitable[object]] | None = None,
+    ) -> None:
+        self._before_commit = before_commit
         self._flags_outside_writes = flags_outside_writes
         self._local = local
         self._table = table
@@ -124,9 +135,13 @@ class GuardedBlock:
             await self._stack.enter_async_context(
                 run_transaction(local, functools.partial(self._note_commit, on_commit))
             )
+            local.database.watch_deadline()
             if self._call.op == "query":
                 await local.database.limit_lock_wait()
             verdict, earlier_writes = await self._rows.enter(), None
+            reported = verdict
+            if verdict == "EMPTY" and self.keeps_empty_work:
+                verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
             scope.refuses_routed, self._is_strict = verdict != "RUN", is_strict
             self._stack.enter_context(scope.delay_response())
@@ -142,7 +157,7 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    yield verdict
+                    yield reported
                     await local.flush()
             except BaseException:
                 self._may_have_escaped = local.is_autocommitting()
@@ -152,6 +167,8 @@ class GuardedBlock:
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             await self._finish(verdict)
+            if self._before_commit is not None and verdict == "RUN":
+                await self._before_commit()
             if handler is not None and verdict == "RUN":
                 await self._await_response(handler)
 

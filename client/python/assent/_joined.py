@@ -15,6 +15,7 @@ from ._call import Request
 from ._client import AsyncClient, Client
 from ._cluster import IDENTITY_HEADER
 from ._database import GUARD_TABLE
+from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse
 from ._lock_waits import LockWatch
@@ -47,14 +48,13 @@ class JoinedRequest:
         self._keys = keys
         self._request = request
 
-    async def begin(self, join: Callable[[Any, Stack, Stack], Awaitable[None]]) -> None:
+    async def begin(self, join: Callable[[Any, Stack, Stack], Awaitable[None]], is_deferred: bool = False) -> None:
         """`join` gets the transaction, a stack that ends before it, and one that ends after it.  Raises Refused."""
         try:
             invitation = verify_invitation(self._request, self._keys)
             await self._check_cluster()
-            await self._check_parent(invitation)
             transport = self._client._transport
-            kind = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
+            kind: type[BaseTransaction] = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
             fields = {
                 "mode": "XA",
                 "xid": invitation.xid,
@@ -62,6 +62,10 @@ class JoinedRequest:
                 "timeout_ms": invitation.timeout_ms,
                 "strict": self._is_strict,
             }
+            if is_deferred:
+                kind, fields["incarnation"] = DeferredTransaction, invitation.incarnation
+            else:
+                await self._check_parent(invitation)
             async with contextlib.AsyncExitStack() as stack:
                 after = await stack.enter_async_context(contextlib.AsyncExitStack())
                 block: Any = run_global(kind, transport, 0, GUARD_TABLE, fields, is_joined=True)
@@ -86,6 +90,7 @@ class JoinedRequest:
         try:
             await self._stack.aclose()
         except Exception as error:
+            self._check_repetition()
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
         if write := self.tx._scope.outside_write:
@@ -99,6 +104,12 @@ class JoinedRequest:
         except (Error, OutcomeUnknown) as error:
             self._refuse("rolled back", error, 500)
         self._report_doubt()
+        if isinstance(cause, Exception):
+            self._check_repetition()
+
+    def _check_repetition(self) -> None:
+        if isinstance(self.tx, DeferredTransaction) and self.tx.is_repeated:
+            raise self._refuse("cannot join the transaction", Refused("this request has been delivered before"), 409)
 
     async def _check_cluster(self) -> None:
         """Callers and clusters before 0.4 have no identity."""

@@ -4,7 +4,6 @@ Each engine has one connection for the request.  A session's transaction is a sa
 `commit()` and `rollback()` keep their meaning within the request.
 """
 
-import asyncio
 import contextlib
 import functools
 import threading
@@ -15,11 +14,11 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import resolve, shield
+from ._blocking import is_in_event_loop, resolve, shield
 from ._foreign import read_error_code
 from ._joined import Stack
 from ._lock_waits import statement_scopes
-from ._scope import background, get_transaction, warn_once
+from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import create_server, is_autocommit
 from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
@@ -36,14 +35,6 @@ LEFT_OPEN = (
 )
 OVERLAP = "two sessions of a joined request have open transactions: commit or close the first before using the second"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
-
-
-def is_in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 class Binding:
@@ -106,8 +97,8 @@ bindings: dict[BaseTransaction, Binding] = {}
 
 
 def find_binding() -> Binding | None:
-    tx = get_transaction()
-    return None if tx is None else bindings.get(tx)
+    scope = current.get()
+    return None if scope is None or scope.tx is None or scope.step is not None else bindings.get(scope.tx)
 
 
 @event.listens_for(Session, "after_transaction_create")

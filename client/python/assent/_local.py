@@ -13,7 +13,8 @@ from collections.abc import Callable
 from typing import Any
 
 from ._blocking import resolve, shield
-from ._database import Database, is_connection, list_classes, wrap_connection
+from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
+from ._errors import Error
 from ._handler import current_handler
 from ._scope import members
 
@@ -58,6 +59,13 @@ class Local:
 
     async def flush(self) -> None:
         """Write the framework's pending changes, or fail if it has given up the transaction."""
+
+    async def verify_open(self) -> None:
+        """Fail after an error that the application has caught, because PostgreSQL's commit would roll back."""
+        try:
+            await self.database.execute("select 1")
+        except Exception as error:
+            raise Error("CONFLICT", ENDED) from error
 
     def check_flushed(self) -> None:
         """Fail if the framework has changes that were made after `flush()`."""

@@ -83,7 +83,7 @@ class Services:
         if not self._urls:
             raise ValueError("no service is named")
 
-    def begin_call(self, method: str, address: str | httpx.URL, headers: Headers) -> ServiceCall | None:
+    async def begin_call(self, method: str, address: str | httpx.URL, headers: Headers) -> ServiceCall | None:
         """Add the headers of a request that joins."""
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
             headers.pop(IDENTITY_HEADER, None)
@@ -93,6 +93,8 @@ class Services:
         if not any(is_within(url, service) for service in self._urls):
             return None
         call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}")
+        with call:
+            await tx._ensure_begun()
         invitation = Invitation(call.xid, tx.xid, tx._incarnation, tx._get_remaining_ms() or TIMEOUT_MS)
         headers[TRANSACTION_HEADER] = format_invitation(invitation, self._key, method, url.raw_path.decode())
         if tx._cluster:

@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING
 from ._errors import Error
 
 if TYPE_CHECKING:
+    from ._call import Call
     from ._transaction import BaseTransaction
 
 REMEDY = "or declare a deliberate write with assent.outside()"
@@ -55,9 +56,12 @@ class Scope:
     is_joined = False  # it is part of the transaction of a calling service
     is_strict = False
     is_open = True
+    refuses_threads = False
 
     def __init__(self, outer: "Scope | None" = None) -> None:
         self.open_blocks: set[Scope] = outer.open_blocks if outer else set()  # of the same request
+        self.step: Call | None = outer.step if outer else None  # the declared step or callback that is running
+        self.occupies_worker: bool = outer is not None and outer.occupies_worker  # which callbacks may need
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
 
@@ -107,7 +111,7 @@ class Block(Scope):
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.has_routed_write = False
         self.refuses_routed = False
-        self.refuses_threads: bool = is_strict or (is_joined and getattr(self._outer, "refuses_threads", False))
+        self.refuses_threads = is_strict or (is_joined and self._outer is not None and self._outer.refuses_threads)
         self._routed: set[str] = set()
         self._watches = watches or self.is_strict
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -144,16 +148,18 @@ class Block(Scope):
         return self.is_strict or (self.refuses_routed and name in self._routed)
 
     def get_origin(self) -> "Block | None":
-        return self if self._watches and self.is_open else None
+        return self if self.is_open else None
 
     def record_route(self, name: str) -> None:
         self._routed.add(name)
 
     def check_write(self, name: str) -> None:
+        if self.step is not None and self.is_strict:
+            raise self.fail(f"a write to {name} would commit outside the step: use its session or alias, {REMEDY}")
         if self.is_joined:
             raise self.fail(
-                f"a write to {name} would commit outside the caller's transaction: add the alias to ASSENT_DATABASES, "
-                f"or use a Session on one of the middleware's `engines`, {REMEDY}"
+                f"a write to {name} would commit outside the caller's transaction: make it in a step, add the alias to "
+                f"ASSENT_DATABASES, or use a Session on one of the middleware's `engines`, {REMEDY}"
             )
         if self.is_refusing(name):
             raise self.fail(
@@ -187,6 +193,16 @@ class Block(Scope):
         self._callbacks[key] = threading.get_ident(), callback
 
 
+class StepScope(Scope):
+    """Surrounds the block of a step, whose sessions are not those of a joined request."""
+
+    def __init__(self, outer: Scope | None, call: "Call") -> None:
+        super().__init__(outer)
+        self.step = call
+        if outer is not None:
+            self.tx, self.is_joined = outer.tx, outer.is_joined
+
+
 class Spawned(Scope):
     """Of a thread, or of work in a thread pool, that a block has started without passing its context."""
 
@@ -195,7 +211,8 @@ class Spawned(Scope):
         self._origin = origin
 
     def is_watching(self) -> bool:
-        return self._origin.is_open and (self._origin.refuses_threads or not self._origin.outside_write)
+        origin = self._origin
+        return origin.is_open and origin._watches and (origin.refuses_threads or not origin.outside_write)
 
     def is_refusing(self, name: str) -> bool:
         return self._origin.is_open and self._origin.refuses_threads
@@ -267,15 +284,21 @@ def get_transaction() -> "BaseTransaction | None":
 
 
 @contextlib.contextmanager
+def enter_scope(scope: Scope) -> Iterator[None]:
+    previous = current.get()
+    current.set(scope)
+    try:
+        yield
+    finally:
+        current.set(previous)
+
+
+@contextlib.contextmanager
 def outside() -> Iterator[None]:
     """Declare that the work in this block is not part of the enclosing transaction or guarded call.
 
     Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
     A connection that is part of the enclosing block remains so.
     """
-    previous = current.get()
-    current.set(Scope(previous))
-    try:
+    with enter_scope(Scope(current.get())):
         yield
-    finally:
-        current.set(previous)

@@ -10,12 +10,13 @@ A branch is registered before its work begins, so the cluster knows every branch
 """
 
 import contextlib
+import secrets
 import time
 from collections.abc import AsyncIterator, Mapping
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeVar
 
 from . import _json
-from ._blocking import make_blocking, shield, sleep
+from ._blocking import is_blocking, is_in_event_loop, make_blocking, shield, sleep
 from ._call import Call, format_headers
 from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
@@ -25,6 +26,9 @@ from ._rows import Rows
 from ._scope import Block, current, log
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
+
+if TYPE_CHECKING:
+    from ._steps import Execution
 
 Mode = Literal["XA", "AT", "TCC"]
 
@@ -138,14 +142,81 @@ class BaseTransaction:
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
+        self._steps: list[Execution] = []  # those of this process, in the order of their registration
+        self._has_nested = True  # until the cluster says otherwise
 
-    def _expect_child(self, child: object, absence: str) -> None:
+    @classmethod
+    async def _begin(cls, transport: Transport, fields: Mapping[str, Any], guard_table: str, role: Role) -> Self:
+        begun = await begin_new(transport, "transaction/begin", **fields)
+        return cls(transport, begun, await transport.fetch_identity(), guard_table, role)  # known from that response
+
+    async def _ensure_begun(self) -> None:
+        """Call it before the xid is used as a parent."""
+
+    def _expect_vote(self, child: object, absence: str) -> None:
         """The transaction cannot commit until `_accept_vote(child)`."""
         self._unvoted[child] = absence  # before the check, since another thread may be ending the block
         if (failure := self._scope.failure) or not self._is_open:
             del self._unvoted[child]
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
+
+    def _expect_child(self, child: object, absence: str) -> None:
+        self._expect_vote(child, absence)
         self._has_children = True
+
+    @staticmethod
+    def _draw_step_branch() -> str:
+        return f"step-{secrets.token_hex(8)}"
+
+    async def _post_registration(self, **fields: Any) -> dict[str, Any]:
+        try:
+            return await post_undecided(self._transport.adapt(), "transaction/step", **fields)
+        except Error as error:
+            if error.code == "TXN_NOT_FOUND":
+                raise Error(error.code, f"{error.message}; all services must use one cluster and namespace") from error
+            if error.code in ("NOT_FOUND", "METHOD", "UPGRADE_PENDING"):
+                raise Error("UPGRADE_PENDING", f"steps need feature level 16 on all nodes: {error.message}") from error
+            raise
+
+    async def _post_step(self, execution: "Execution", branch: str, parent: Mapping[str, Any]) -> Call:
+        owner = await self._post_registration(**parent, branch=branch, **execution.describe(branch))
+        namespace, incarnation = self._transport.namespace, owner.get("incarnation", "")
+        execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
+        self._steps.append(execution)
+        return execution.call
+
+    async def _register_step(self, execution: "Execution") -> Call:
+        parent = {"xid": self.xid, "incarnation": self._incarnation or None}
+        return await self._post_step(execution, self._draw_step_branch(), parent)
+
+    async def _finish_step(self, execution: "Execution") -> None:
+        """Call it before the step's local commit."""
+        if execution.kept is not None and (call := execution.call) is not None:
+            fields = {"xid": call.xid, "branch": call.branch, "result": execution.kept}
+            await post_undecided(self._transport.adapt(), "transaction/branch/change", **fields)
+
+    def _may_block_callbacks(self) -> bool:
+        """Whether the thread that would wait for the steps' callbacks may be the one that has to serve them."""
+        return bool(self._steps) and is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
+
+    async def _finish_steps_here(self) -> None:
+        """After the decision.  Another service's step may have to be compensated first."""
+        if self.state.outcome or self._unvoted:
+            return
+        if self.state.status == "COMMITTING":
+            op, steps = "confirm", self._steps
+        elif self.state.status == "ROLLING_BACK" and not self._has_children:
+            op, steps = "cancel", self._steps[::-1]
+        else:
+            return
+        for execution in steps:
+            if execution.declaration.function.is_async or execution.call is None or execution.call.xid != self.xid:
+                return
+            try:
+                await execution.finish(op)
+            except Exception as error:
+                log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
+                return
 
     def _accept_vote(self, child: object) -> None:
         del self._unvoted[child]
@@ -242,15 +313,14 @@ class BaseTransaction:
         """Raise Error only if no attempt has committed."""
         finishes = self._mode == "XA" and bool(self._members) and not is_nested
         try:
-            self.state = parse_state(
-                await self._transport.post(
-                    "transaction/commit",
-                    xid=self.xid,
-                    prepared=True,
-                    finish_ms=FINISH_MS if finishes else None,
-                    wait_ms=None if finishes else limit_wait_ms(wait),
-                )
+            decided = await self._transport.post(
+                "transaction/commit",
+                xid=self.xid,
+                prepared=True,
+                finish_ms=FINISH_MS if finishes else None,
+                wait_ms=None if finishes else limit_wait_ms(wait),
             )
+            self.state, self._has_nested = parse_state(decided), decided.get("nestedCount") != 0
         except Error as refusal:
             if refusal.code in ("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT"):
                 await self._resolve_refusal(refusal)
@@ -286,12 +356,15 @@ class BaseTransaction:
                 await member.local.rollback()
         finally:
             await self._release()
-        # Only the type: the text of an exception may contain business data.  AT and TCC undo after the request.
-        wait = wait if self._mode != "XA" and isinstance(cause, Exception) else 0
+        # Only the type: the text of an exception may contain business data.  Only XA has undone its work by now.
+        undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)
+        wait = wait if undoes_later and isinstance(cause, Exception) and not self._may_block_callbacks() else 0
         doubt, name = self._get_doubt(), type(cause).__name__
         state = await report_heuristic(self._transport, self.xid, doubt, wait) if doubt else None
         state = state or await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=name)
         self.state = state or self.state
+        if self._may_block_callbacks() and isinstance(cause, Exception):
+            await self._finish_steps_here()
         if doubt and not self._escape and isinstance(cause, Exception):
             if (
                 self._scope.is_strict
@@ -339,10 +412,10 @@ async def run_global(
     outer = scope.tx if scope is not None and scope.is_joined and not fields.get("parent") else None
     if outer is not None:  # or its work would stay when the calling service rolls back
         outer._expect_child(child, "a transaction() within the request has failed or is still open")
+        await outer._ensure_begun()
         fields["parent"] = outer.xid
     role = Role(is_strict, is_joined or outer is not None, outer)
-    begun = await begin_new(transport, "transaction/begin", **fields)
-    tx = kind(transport, begun, await transport.fetch_identity(), guard_table, role)  # known from that response
+    tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
     if is_nested:  # it ends only with its parent
         wait = 0
@@ -365,11 +438,14 @@ async def run_global(
                         raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                     raise
                 deadline = time.monotonic() + wait
-                await tx._commit(wait, is_nested)
+                await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
             finally:
                 await tx._release()
-        tx.state = await await_end(transport, tx.state, deadline)
-        if tx._has_children:
+        if tx._may_block_callbacks():
+            await tx._finish_steps_here()
+        else:
+            tx.state = await await_end(transport, tx.state, deadline)
+        if tx._has_children and tx._has_nested:
             tx.state = await await_descendants(transport, tx.state, deadline)
         if outer is not None:
             outer._accept_vote(child)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import copy
 import functools
 import itertools
 import os
@@ -16,7 +17,7 @@ from typing import Any
 import httpx
 
 from . import _json
-from ._blocking import resolve, run_concurrently, sleep
+from ._blocking import is_blocking, resolve, run_concurrently, sleep
 from ._cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
 from ._errors import Error, OutcomeUnknown
 
@@ -138,9 +139,22 @@ class Transport:
         if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
             tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=64)
+        self._twin: Transport | None = None
         self._is_async = http is httpx.AsyncClient
         self._create_pool = functools.partial(http, headers=headers, verify=tls, limits=limits, trust_env=False)
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], httpx.Client | httpx.AsyncClient] = {}
+
+    def adapt(self) -> "Transport":
+        """Return a transport for the caller, which may be synchronous although the client is not, or the reverse."""
+        if self._is_async != is_blocking.get():
+            return self
+        if self._twin is None:
+            twin = copy.copy(self)
+            twin._is_async, twin._pools, twin._twin = not self._is_async, {}, self
+            http = httpx.AsyncClient if twin._is_async else httpx.Client
+            twin._create_pool = functools.partial(http, **self._create_pool.keywords)
+            self._twin = twin
+        return self._twin
 
     def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
         return os.getpid(), asyncio.get_running_loop() if self._is_async else None
@@ -162,6 +176,8 @@ class Transport:
             pool.close()
         else:
             await pool.aclose()
+            if self._twin is not None:
+                await self._twin.close()
 
     async def post(self, path: str, **fields: Any) -> dict[str, Any]:
         return await self.request("POST", path, _json.name_fields(**fields))

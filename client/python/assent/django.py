@@ -1,9 +1,10 @@
 """Django views as participants, and as part of a calling service's transaction."""
 
 import functools
+import importlib
 import inspect
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, TypeVar, cast
 
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.conf import settings
@@ -11,6 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.handlers.base import BaseHandler
 from django.db import connections, transaction
 from django.http import HttpRequest, HttpResponse
+from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
 
 from . import Client, Refused, Request, Transaction
@@ -20,9 +22,13 @@ from ._django_hooks import replace_method
 from ._handler import Handler, wrap_view
 from ._joined import JoinedRequest, Stack
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import background, outside
+from ._scope import Scope, background, current, enter_scope
+from ._step_databases import DjangoAlias
+from ._steps import PATH, Steps
 
-__all__ = ["JoinMiddleware", "participant", "read_request"]
+__all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 
 def _convert_request(request: HttpRequest, body: bytes) -> Request:
@@ -86,17 +92,83 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     return exempt
 
 
+@functools.cache
+def _get_steps() -> Steps:
+    return Steps(
+        None,
+        url=getattr(settings, "ASSENT_SERVICE_URL", None),
+        key=getattr(settings, "ASSENT_PROPAGATION_KEY", None),
+        context=[import_string(path) for path in getattr(settings, "ASSENT_STEP_CONTEXT", ())],
+    )
+
+
+def _list_step_modules() -> Sequence[str]:
+    modules = getattr(settings, "ASSENT_STEPS", [])
+    if not isinstance(modules, list | tuple) or not all(isinstance(module, str) for module in modules):
+        raise ImproperlyConfigured('ASSENT_STEPS must list the modules that declare steps, as in ["shop.steps"]')
+    return modules
+
+
+def _declare(function: F, callbacks: Mapping[str, Callable[..., Any]], using: object, *options: Any) -> F:
+    module = getattr(function, "__module__", None)
+    if module not in _list_step_modules():
+        raise ImproperlyConfigured(f"add {module!r} to ASSENT_STEPS, so that every instance can compensate its steps")
+    if not callable(using) and using not in connections:
+        raise ImproperlyConfigured(f"the step's database {using!r} is not in DATABASES")
+    return cast(F, _get_steps()._declare(function, callbacks, *options, DjangoAlias(using)))  # type: ignore[call-arg]
+
+
+def saga_step(
+    *,
+    compensate: Callable[..., Any],
+    using: str | Callable[[], str] = "default",
+    name: str | None = None,
+    former_names: Sequence[str] = (),
+    always_compensate: bool = False,
+    require_transaction: bool = True,
+    timeout_ms: int | None = None,
+) -> Callable[[F], F]:
+    """Make a function commit its work in the database `using`, and call `compensate` if the transaction rolls back.
+
+    `compensate` takes any of the step's arguments by their names, and its result as `result`.
+    """
+    options = name, former_names, always_compensate, require_transaction, timeout_ms
+    return lambda function: _declare(function, {"cancel": compensate}, using, *options)
+
+
+def tcc_step(
+    *,
+    confirm: Callable[..., Any],
+    cancel: Callable[..., Any],
+    using: str | Callable[[], str] = "default",
+    name: str | None = None,
+    former_names: Sequence[str] = (),
+    always_compensate: bool = False,
+    require_transaction: bool = True,
+    timeout_ms: int | None = None,
+) -> Callable[[F], F]:
+    """As `saga_step()`, but `confirm` is called if the transaction commits."""
+    options = name, former_names, always_compensate, require_transaction, timeout_ms
+    return lambda function: _declare(function, {"confirm": confirm, "cancel": cancel}, using, *options)
+
+
 class JoinMiddleware:
     """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged.
 
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
+    ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
         self._get_response = get_response
-        aliases = getattr(settings, "ASSENT_DATABASES", None)
+        for module in _list_step_modules():
+            importlib.import_module(module)
+        self._steps = _get_steps() if _list_step_modules() else None
+        if self._steps is not None:
+            self._steps._start_serving(None)
+        aliases = getattr(settings, "ASSENT_DATABASES", None if self._steps is None else {})
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
@@ -111,19 +183,27 @@ class JoinMiddleware:
             raise ImproperlyConfigured("ASSENT_CLIENT must be an assent.Client: Django's transactions are synchronous")
 
     def __call__(self, request: HttpRequest) -> Any:
+        if self._steps is not None and (found := PATH.search(request.path_info)):
+            status, body = run(self._steps._respond(found[1], read_request(request)))
+            return HttpResponse(body, status=status, content_type="application/json" if status == 200 else "text/plain")
+        scope = Scope(current.get())
+        scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own
+        with enter_scope(scope):
+            return self._serve(request)
+
+    def _serve(self, request: HttpRequest) -> Any:
         if TRANSACTION_HEADER in request.headers:
             return self._serve_joined(request)
         if self._required.match(request.path_info, request.META.get("SCRIPT_NAME", "")):
             response = _refuse(RequiredPaths.REFUSAL, 400)
             response[REFUSAL_HEADER] = RequiredPaths.REFUSAL
             return response
-        with outside():
-            return self._get_response(request)
+        return self._get_response(request)
 
     def _serve_joined(self, request: HttpRequest) -> Any:
         joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""), self._is_strict)
         try:
-            run(joined.begin(self._join))
+            run(joined.begin(self._join, self._steps is not None and not self._aliases))
             try:
                 response = self._get_response(request)
                 if response.streaming:  # its generator may use the database

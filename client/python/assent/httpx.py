@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from ._blocking import run
 from ._outgoing import Services
 from ._propagation import Key
 
@@ -24,7 +25,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
 
     # A redirect would take the header to another host.
     def send(request: httpx.Request, **options: Any) -> Any:
-        if (call := listed.begin_call(request.method, request.url, request.headers)) is None:
+        if (call := run(listed.begin_call(request.method, request.url, request.headers))) is None:
             return forward(request, **options)
         with call:
             response = forward(request, **options | {"follow_redirects": False})
@@ -34,7 +35,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
         return response
 
     async def send_async(request: httpx.Request, **options: Any) -> Any:
-        if (call := listed.begin_call(request.method, request.url, request.headers)) is None:
+        if (call := await listed.begin_call(request.method, request.url, request.headers)) is None:
             return await forward(request, **options)
         with call:
             response = await forward(request, **options | {"follow_redirects": False})

@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 import requests
 
+from ._blocking import run
 from ._outgoing import Services
 from ._propagation import Key
 
@@ -22,7 +23,7 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
     listed, forward = Services(session, services, key), session.send
 
     def send(request: Any, **options: Any) -> requests.Response:
-        if (call := listed.begin_call(request.method, request.url, request.headers)) is None:
+        if (call := run(listed.begin_call(request.method, request.url, request.headers))) is None:
             return forward(request, **options)
         with call:  # a redirect would take the header to another host
             response = forward(request, **options | {"allow_redirects": False})

@@ -1,4 +1,7 @@
-"""A pytest plugin with a local node.  It runs `assentd` from the PATH, or the program that ASSENTD names."""
+"""Checks of declared steps, and a pytest plugin with a local node.
+
+The plugin runs `assentd` from the PATH, or the program that ASSENTD names.
+"""
 
 import contextlib
 import dataclasses
@@ -15,8 +18,9 @@ import httpx
 import pytest
 
 from . import Client
+from ._step_checks import check_steps, check_steps_async
 
-__all__ = ["Node", "assent_client", "assent_node"]
+__all__ = ["Node", "assent_client", "assent_node", "check_steps", "check_steps_async"]
 
 _START_SECONDS = 60
 _STARTS = 3  # another program may take a port before the node binds it

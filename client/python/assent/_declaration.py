@@ -1,0 +1,176 @@
+"""The functions of a declared step, and the rules that their signatures must follow."""
+
+import functools
+import inspect
+import re
+import types
+import typing
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from . import _values
+from ._errors import Error
+
+NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
+MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
+RESULT, COMMITTED = "result", "committed"  # the parameters of a callback that are no arguments of the step
+EMPTY = inspect.Parameter.empty
+
+
+class Function:
+    """A step's own function, or one of its callbacks."""
+
+    def __init__(self, function: Callable[..., Any], takes_handle: bool) -> None:
+        if isinstance(function, staticmethod | classmethod | property) or not callable(function):
+            raise TypeError(f"a step and its callbacks must be functions, not {type(function).__name__}")
+        self.call = function
+        self.name = getattr(function, "__qualname__", None) or repr(function)
+        if hasattr(function, MARK):
+            raise TypeError(f"{self.name} is a step already, and can be neither another step nor a callback")
+        self._inner = inspect.unwrap(function)
+        if inspect.isgeneratorfunction(self._inner) or inspect.isasyncgenfunction(self._inner):
+            raise TypeError(f"{self.name} is a generator, whose code would run after the step's commit")
+        self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(self._inner)
+        signature = inspect.signature(function)
+        parameters = list(signature.parameters.values())
+        if parameters and parameters[0].name in ("self", "cls"):
+            raise TypeError(
+                f"{self.name} is a method, and another process could not find its object: "
+                "declare a function, or the bound method of an object that every instance of the service creates"
+            )
+        if takes_handle:
+            self._check_handle(parameters.pop(0) if parameters else None)
+        for parameter in parameters:
+            if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
+                raise TypeError(f"the parameter {parameter.name} of {self.name} must be one that is passed by name")
+        self.signature = signature.replace(parameters=parameters)
+        self.parameters = self.signature.parameters
+
+    def _check_handle(self, first: inspect.Parameter | None) -> None:
+        is_positional = first is not None and first.kind in (first.POSITIONAL_ONLY, first.POSITIONAL_OR_KEYWORD)
+        if first is None or not is_positional or first.annotation in (*_values.PLAIN, "str", "int"):
+            raise TypeError(f"the first parameter of {self.name} must take the session or connection of the step")
+        if first.default is not EMPTY or "Depends(" in str(first.annotation):
+            raise TypeError(
+                f"the step supplies the first parameter of {self.name}, which can have neither a default nor "
+                "Depends(): put a route's decorator above that of the step"
+            )
+
+    @functools.cached_property
+    def types(self) -> dict[str, Any]:
+        """The declared types of the parameters.  They may name classes that follow the function."""
+        return {name: self._resolve(one.annotation) for name, one in self.parameters.items()}
+
+    @functools.cached_property
+    def result_type(self) -> Any:
+        return self._resolve(self.signature.return_annotation)
+
+    def _resolve(self, annotation: object) -> Any:
+        holder = types.SimpleNamespace(__annotations__={"it": Any if annotation is EMPTY else annotation})
+        try:
+            return typing.get_type_hints(holder, getattr(self._inner, "__globals__", {}))["it"]
+        except NameError as error:
+            raise TypeError(f"a type in the signature of {self.name} is not known at run time: {error}") from error
+
+
+class Declaration:
+    def __init__(
+        self,
+        name: str,
+        function: Function,
+        callbacks: Mapping[str, Function],
+        database: object,
+        *,
+        always_compensates: bool,
+        requires_transaction: bool,
+        timeout_ms: int | None,
+    ) -> None:
+        """`callbacks` has the operation `cancel`, and for TCC also `confirm`."""
+        self.name, self.function, self.callbacks, self.database = name, function, callbacks, database
+        self.always_compensates = always_compensates
+        self.requires_transaction = requires_transaction
+        self.timeout_ms = timeout_ms
+        self.keeps_result = any(RESULT in callback.parameters for callback in callbacks.values())
+        if reserved := {RESULT, COMMITTED} & function.parameters.keys():
+            raise TypeError(f"rename the parameter {min(reserved)} of {function.name}: its callbacks use that name")
+        for callback in callbacks.values():
+            if callback.is_async != function.is_async:
+                raise TypeError(f"{function.name} and {callback.name} must both be async, or neither")
+            if unknown := callback.parameters.keys() - function.parameters.keys() - {RESULT, COMMITTED}:
+                raise TypeError(
+                    f"{callback.name} has the parameter {min(unknown)}, but {function.name} has not: "
+                    "a callback takes the step's arguments by their names, and its result as `result`"
+                )
+        if always_compensates and COMMITTED not in callbacks["cancel"].parameters:
+            raise TypeError(
+                f"with always_compensate, {callbacks['cancel'].name} needs the parameter `committed`: "
+                "if that is false, the step's work in the database is rolled back already, and must not be undone"
+            )
+
+    def _find_type(self, callback: Function, name: str) -> Any:
+        if (kind := callback.types[name]) is not Any:
+            return kind
+        return self.function.result_type if name == RESULT else self.function.types[name]
+
+    def _list_types(self, name: str) -> list[Any]:
+        return [self._find_type(one, name) for one in self.callbacks.values() if name in one.parameters]
+
+    def check_types(self) -> None:
+        for name in *self.function.types, RESULT:
+            self._list_types(name)
+
+    def store_value(self, what: str, value: object, kinds: list[Any]) -> Any:
+        try:
+            return _values.store(value, kinds)
+        except _values.Mismatch as mismatch:
+            raise Error("INVALID", f"the step {self.name} cannot store {what}: {mismatch}") from mismatch
+
+    def store_arguments(self, arguments: Mapping[str, object]) -> dict[str, Any]:
+        return {
+            name: self.store_value(f"the argument {name}", value, self._list_types(name))
+            for name, value in arguments.items()
+        }
+
+    def store_result(self, result: object) -> Any:
+        return self.store_value("its result", result, self._list_types(RESULT))
+
+    def load_arguments(self, op: str, stored: Mapping[str, Any], is_committed: bool) -> dict[str, Any]:
+        """`stored` has the arguments, and the result if it is known.  An earlier deployment may have written it."""
+        callback, loaded = self.callbacks[op], dict[str, Any]()
+        removed = stored.keys() - self.function.parameters.keys() - {RESULT}
+        for name, parameter in callback.parameters.items():
+            if name == COMMITTED:
+                loaded[name] = is_committed
+            elif name == RESULT and not is_committed:
+                loaded[name] = None
+            elif name in stored:
+                try:
+                    loaded[name] = _values.load(stored[name], self._find_type(callback, name))
+                except _values.Mismatch as mismatch:
+                    raise Error("INVALID", f"{callback.name} cannot take the stored {name}: {mismatch}") from mismatch
+            elif parameter.default is EMPTY:
+                raise Error("INVALID", f"{callback.name} needs {name}, which the step did not store: give it a default")
+            elif removed and name != RESULT:  # the default would replace the value of a renamed parameter
+                raise Error("INVALID", f"the step stored {min(removed)} and not {name}: keep both parameters for now")
+        return loaded
+
+    def check_outcome(self, function: Function, result: object) -> None:
+        """Fail if the function has reported a failure without an exception, or has not run yet."""
+        status = getattr(result, "status_code", None)
+        if inspect.iscoroutine(result):
+            result.close()
+        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+            problem = f"a {type(result).__name__}, whose code would run after the commit"
+        elif result is False or (isinstance(status, int) and status >= 300):
+            problem = f"{'False' if result is False else f'the status {status}'}: to fail, raise an exception"
+        else:
+            return
+        raise Error("INVALID", f"{function.name} has returned {problem}")
+
+
+def check_name(name: object) -> str:
+    if not isinstance(name, str) or not NAME.fullmatch(name) or name in (".", ".."):
+        raise ValueError(
+            f"{name!r} is not the name of a step: pass name= with 1 to 100 of A-Z, a-z, 0-9, '.', '_', '-'"
+        )
+    return name

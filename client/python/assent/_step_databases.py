@@ -1,0 +1,79 @@
+"""Gives each call of a step a connection of its own, which is never that of an enclosing block."""
+
+import contextlib
+from collections.abc import AsyncIterator
+from typing import Any
+
+from ._blocking import is_blocking, resolve, shield
+from ._database import list_classes
+from ._foreign import read_error_code
+
+MISSING_TABLE = ("42P01", 1146)
+
+
+class DjangoAlias:
+    """`alias` is a name, or a function that returns one."""
+
+    def __init__(self, alias: Any) -> None:
+        self.alias = alias
+
+
+def list_class_names(value: object) -> set[str]:
+    return {name for package, name in list_classes(value) if package == "sqlalchemy"}
+
+
+def check_database(database: object, name: str, is_async: bool) -> None:
+    names = list_class_names(database)
+    if isinstance(database, DjangoAlias):
+        if is_async:
+            raise TypeError(f"{name} must be synchronous, as Django's transactions are: call it with sync_to_async()")
+    elif names & {"Engine", "sessionmaker", "AsyncEngine", "async_sessionmaker"}:
+        if is_async != bool(names & {"AsyncEngine", "async_sessionmaker"}):
+            raise TypeError(f"{name} must be {'synchronous' if is_async else 'async'}, as its database's engine is")
+    elif names or not callable(database):
+        raise TypeError(
+            f"each call of a step needs a session of its own, which a {type(database).__name__} does not give: pass an "
+            "engine, a sessionmaker, or a function that opens a session or connection.  For Django, see assent.django"
+        )
+
+
+def is_missing_table(error: Exception) -> bool:
+    return read_error_code(error) in MISSING_TABLE or str(error).startswith("no such table")
+
+
+def open_session(database: Any) -> Any:
+    """The application may read the objects that a step has returned, although their session is closed."""
+    names = list_class_names(database)
+    if "AsyncEngine" in names:
+        from sqlalchemy.ext.asyncio import AsyncSession
+
+        return AsyncSession(database, expire_on_commit=False)
+    if "Engine" in names:
+        from sqlalchemy.orm import Session
+
+        return Session(database, expire_on_commit=False)
+    return database(expire_on_commit=False) if names else database()
+
+
+@contextlib.asynccontextmanager
+async def open_handle(database: Any) -> AsyncIterator[Any]:
+    """Yield something that `open_local()` takes."""
+    if isinstance(database, DjangoAlias):
+        from ._django import suspend_transactions
+
+        alias = database.alias() if callable(database.alias) else database.alias
+        with suspend_transactions(alias):
+            yield alias
+        return
+    opened = open_session(database)
+    if not (names := list_class_names(opened)):
+        unused = [opened]
+        yield lambda: unused.pop() if unused else database()
+        return
+    if ("AsyncSession" in names) == is_blocking.get() or not names & {"Session", "AsyncSession"}:
+        raise TypeError("a step's database must open a Session for a def, and an AsyncSession for an async def")
+    try:
+        yield opened
+    finally:
+        with shield(), contextlib.suppress(Exception):
+            await resolve(opened.close())

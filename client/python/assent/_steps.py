@@ -1,0 +1,430 @@
+"""Saga and TCC steps that are declared with a decorator (docs/reference/steps.md).
+
+call:      store the arguments --- register --- begin, guard --- function --- flush --- send the result --- commit
+callback:  verify the signature --- begin, guard --- load the arguments --- function --- commit --- respond
+"""
+
+import contextlib
+import contextvars
+import dataclasses
+import functools
+import hashlib
+import hmac
+import json
+import os
+import re
+import urllib.parse
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+
+from ._blocking import BlockingContext, call_application
+from ._call import Call, Request, parse_call, read_headers, verify_signature
+from ._database import GUARD_TABLE, check_table_name
+from ._declaration import MARK, RESULT, Declaration, Function, check_name
+from ._errors import Error, Refused
+from ._guard import REFUSALS, GuardedBlock, run_transaction
+from ._local import Local, is_connector, open_local
+from ._propagation import Key, read_keys
+from ._scope import Block, Spawned, StepScope, current, enter_scope, log
+from ._step_databases import DjangoAlias, check_database, is_missing_table, open_handle
+from ._transaction import BaseTransaction
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+PATH = re.compile(r"/assent/steps/([^/]*)$")
+DONE = b'{"step":"done"}'
+BODY_BYTES_MAX = 8 << 20
+
+
+class Decorator(Protocol):
+    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Callable[P, T]: ...
+
+
+def derive_key(key: bytes, name: str, branch: str) -> str:
+    return hmac.new(key, f"assent-step\n{name}\n{branch}".encode(errors="replace"), hashlib.sha256).hexdigest()
+
+
+def describe_failure(error: BaseException) -> str:
+    """The text of another exception may contain business data."""
+    return str(error) if isinstance(error, Error) else type(error).__name__
+
+
+def get_step_id() -> str:
+    """Return a text that is the same in a call of a step and in its callbacks, and differs between calls.
+
+    Use it as the idempotency key of an effect outside the database.
+    """
+    if (scope := current.get()) is None or scope.step is None:
+        raise ValueError("get_step_id() needs a running step or callback")
+    return scope.step.branch
+
+
+@dataclasses.dataclass
+class Work:
+    """One run of a function in a local transaction."""
+
+    verdict: str
+    handles: tuple[object, ...]  # the arguments that precede the step's own
+    result: object = None
+
+
+class Execution:
+    """One call of a step."""
+
+    def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
+        self.declaration = declaration
+        self.call: Call | None = None  # once it is registered
+        self._steps = steps
+        self._payload = {
+            "arguments": declaration.store_arguments(arguments),
+            "context": steps._store_context(declaration),
+        }
+        self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
+
+    def describe(self, branch: str) -> dict[str, Any]:
+        """The fields of its registration."""
+        declaration, (base, keys) = self.declaration, self._steps._read_settings()
+        url = f"{base}/assent/steps/{declaration.name}"
+        return {
+            "step": declaration.name,
+            "cancel_url": url,
+            "confirm_url": url if "confirm" in declaration.callbacks else None,
+            "payload": self._payload,
+            "keep_result": declaration.keeps_result or None,
+            "signing_key": derive_key(keys[0], declaration.name, branch),
+            "timeout_ms": declaration.timeout_ms,
+        }
+
+    async def finish(self, op: str) -> None:
+        """Run a callback without waiting for the cluster's call, which is then a repetition."""
+        assert self.call is not None
+        if op in self.declaration.callbacks:
+            body = json.dumps({"payload": self._payload, "resultKind": "JSON", "result": self.kept}).encode()
+            await self._steps._run_callback(self.declaration, dataclasses.replace(self.call, op=op, body=body))
+
+
+class Steps:
+    """The steps of one service.  Pass the object to `JoinMiddleware`, which serves their callbacks."""
+
+    def __init__(
+        self,
+        database: object,
+        *,
+        url: str | None = None,
+        key: Key | None = None,
+        context: Sequence[contextvars.ContextVar[Any]] = (),
+        table: str = GUARD_TABLE,
+    ) -> None:
+        """database  a SQLAlchemy engine or sessionmaker, or a function that opens a session or a driver's connection
+        url       at which the nodes reach any instance of this service; by default ASSENT_SERVICE_URL
+        key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
+        context   variables, such as the tenant, that have the same values in a step's callbacks
+        """
+        self._database, self._url, self._key = database, url, key
+        self._context = {variable.name: variable for variable in context}
+        if len(self._context) < len(context):
+            raise ValueError("two variables of the context have the same name")
+        self._table = check_table_name(table)
+        self._declarations: dict[str, Declaration] = {}  # by their present and former names
+        self._settings: tuple[str, list[bytes]] | None = None
+        self._is_serving = False
+
+    def saga_step(
+        self,
+        *,
+        compensate: Callable[..., Any],
+        name: str | None = None,
+        former_names: Sequence[str] = (),
+        always_compensate: bool = False,
+        require_transaction: bool = True,
+        timeout_ms: int | None = None,
+        database: object = None,
+    ) -> Decorator:
+        """Make a function commit its work at once, and call `compensate` if the transaction rolls back.
+
+        The first parameter of both functions gets a session or connection, which the caller does not pass.
+        `compensate` takes any of the step's arguments by their names, and its result as `result`.
+        """
+        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
+        return lambda function: self._declare(function, {"cancel": compensate}, *options)
+
+    def tcc_step(
+        self,
+        *,
+        confirm: Callable[..., Any],
+        cancel: Callable[..., Any],
+        name: str | None = None,
+        former_names: Sequence[str] = (),
+        always_compensate: bool = False,
+        require_transaction: bool = True,
+        timeout_ms: int | None = None,
+        database: object = None,
+    ) -> Decorator:
+        """As `saga_step()`, but `confirm` is called if the transaction commits."""
+        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
+        return lambda function: self._declare(function, {"confirm": confirm, "cancel": cancel}, *options)
+
+    def _declare(
+        self,
+        original: Callable[..., Any],
+        callbacks: Mapping[str, Callable[..., Any]],
+        name: str | None,
+        former_names: Sequence[str],
+        always_compensate: bool,
+        require_transaction: bool,
+        timeout_ms: int | None,
+        database: object,
+    ) -> Callable[..., Any]:
+        database = self._database if database is None else database
+        takes_handle = not isinstance(database, DjangoAlias)
+        function = Function(original, takes_handle)
+        check_database(database, function.name, function.is_async)
+        if isinstance(former_names, str):
+            raise TypeError("former_names must be a list")
+        names = [
+            check_name(one) for one in (getattr(original, "__name__", None) if name is None else name, *former_names)
+        ]
+        if self._is_serving:
+            raise RuntimeError(
+                f"the step {names[0]} is declared after the service has started, so a new instance could not "
+                "compensate it: import its module at the start"
+            )
+        for taken in self._declarations.keys() & names:
+            other = self._declarations[taken].function.name
+            raise ValueError(f"the steps {other} and {function.name} both have the name {taken}: pass name=")
+        declaration = Declaration(
+            names[0],
+            function,
+            {op: Function(callback, takes_handle) for op, callback in callbacks.items()},
+            database,
+            always_compensates=always_compensate,
+            requires_transaction=require_transaction,
+            timeout_ms=timeout_ms,
+        )
+        self._declarations |= dict.fromkeys(names, declaration)
+
+        def call(*args: Any, **options: Any) -> Any:
+            with BlockingContext(self._run_step(declaration, args, options)) as work:
+                work.result = original(*work.handles, *args, **options)
+            return work.result
+
+        async def call_async(*args: Any, **options: Any) -> Any:
+            async with self._run_step(declaration, args, options) as work:
+                work.result = await original(*work.handles, *args, **options)
+            return work.result
+
+        step = functools.wraps(original)(call_async if function.is_async else call)
+        vars(step).update({MARK: declaration, "__signature__": function.signature})
+        return step
+
+    def _read_settings(self) -> tuple[str, list[bytes]]:
+        """Not in the constructor, so that tests can import the steps without the settings."""
+        if self._settings is None:
+            url = self._url or os.environ.get("ASSENT_SERVICE_URL", "")
+            parts = urllib.parse.urlsplit(url)
+            is_plain = re.fullmatch(r"[!-~]+", url) and not re.search(r"[?#@]", url)
+            if not is_plain or parts.scheme not in ("http", "https") or parts.hostname in (None, "0.0.0.0", "::"):
+                raise ValueError(
+                    "set ASSENT_SERVICE_URL to the URL at which the nodes reach any instance of this service, "
+                    "such as https://stock:8443"
+                )
+            self._settings = url.rstrip("/"), read_keys(self._key)
+        return self._settings
+
+    def _start_serving(self, key: Key | None) -> Key | None:
+        """Check what can be checked before a call.  Return the key that the middleware must use."""
+        if self._key is None:
+            self._key = key
+        self._read_settings()
+        for declaration in self._declarations.values():
+            declaration.check_types()
+        self._is_serving = True
+        return self._key if key is None else key
+
+    def _store_context(self, declaration: Declaration) -> dict[str, Any]:
+        stored = {}
+        for name, variable in self._context.items():
+            with contextlib.suppress(LookupError):
+                stored[name] = declaration.store_value(f"the context variable {name}", variable.get(), [Any])
+        return stored
+
+    @contextlib.contextmanager
+    def _restore_context(self, stored: Mapping[str, Any]) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for name, value in stored.items():
+                if name not in self._context:
+                    raise Error("INVALID", f"the step stored the context variable {name}, which is no longer listed")
+                stack.callback(self._context[name].reset, self._context[name].set(value))
+            yield
+
+    @contextlib.asynccontextmanager
+    async def _open(self, declaration: Declaration, deadline: float | None = None) -> AsyncIterator[tuple[Local, Work]]:
+        async with open_handle(declaration.database) as handle:
+            local = await open_local(handle, deadline)
+            given = local.database.connection if is_connector(handle) else handle
+            yield local, Work("RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
+
+    @contextlib.asynccontextmanager
+    async def _guard(
+        self,
+        declaration: Declaration,
+        call: Call,
+        deadline: float | None = None,
+        before_commit: Callable[[], Awaitable[object]] | None = None,
+    ) -> AsyncIterator[Work]:
+        """The table of guard rows is created when it is first missed."""
+        async with contextlib.AsyncExitStack() as stack:
+            for may_create in True, False:
+                try:
+                    async with contextlib.AsyncExitStack() as attempt:
+                        local, work = await attempt.enter_async_context(self._open(declaration, deadline))
+                        block = GuardedBlock(local, self._table, call, before_commit=before_commit)
+                        block.keeps_empty_work = declaration.always_compensates
+                        work.verdict = await attempt.enter_async_context(block.run(None, True, None))
+                        stack.push_async_exit(attempt.pop_all())
+                    break
+                except Exception as error:
+                    if not may_create or not is_missing_table(error):
+                        raise
+                async with self._open(declaration) as (local, _), run_transaction(local):
+                    await local.database.create_guard_table(self._table)
+            yield work
+
+    @contextlib.asynccontextmanager
+    async def _run_step(
+        self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    ) -> AsyncIterator[Work]:
+        """A context for the step's function."""
+        scope = current.get()
+        if scope is None or (tx := scope.tx) is None:
+            async with self._run_alone(declaration, args, options) as work:
+                yield work
+            return
+
+        async def keep_result() -> None:
+            if declaration.keeps_result:
+                execution.kept = {"value": declaration.store_result(work.result)}
+            await tx._finish_step(execution)
+
+        token = object()
+        tx._expect_vote(token, f"the step {declaration.name} is still running")
+        try:
+            execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+            call = await tx._register_step(execution)
+            with enter_scope(StepScope(scope, call)):
+                async with self._guard(declaration, call, tx._deadline, keep_result) as work:
+                    if work.verdict == "RUN":
+                        yield work
+                        declaration.check_outcome(declaration.function, work.result)
+            if work.verdict != "RUN":
+                raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
+        except BaseException as error:
+            tx._fail(f"the step {declaration.name} has failed with {describe_failure(error)}")
+            raise
+        finally:
+            tx._accept_vote(token)
+
+    @contextlib.asynccontextmanager
+    async def _run_alone(
+        self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    ) -> AsyncIterator[Work]:
+        scope = current.get()
+        origin = scope.get_origin() if isinstance(scope, Spawned) else None
+        if origin is not None and origin.tx is not None:
+            raise origin.tx._fail(
+                f"the step {declaration.name} runs in a thread that has lost its transaction: "
+                "start the thread with asyncio.to_thread() or contextvars.copy_context()"
+            )
+        if declaration.requires_transaction:
+            raise Error(
+                "INVALID",
+                f"the step {declaration.name} needs a transaction: call it in client.transaction(), or in a request "
+                "that an intercepted client has sent in one",
+            )
+        execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+        call = Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try")
+        with enter_scope(StepScope(scope, call)):
+            async with self._open(declaration) as (local, work), run_transaction(local):
+                with (block := Block(None, is_strict=True, is_joined=False)):
+                    yield work
+                    declaration.check_outcome(declaration.function, work.result)
+                    if "confirm" in declaration.callbacks:  # nothing else would call it
+                        result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
+                        await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)
+                    await local.flush()
+                if block.failure:
+                    raise Error("CONFLICT", block.failure)
+                await local.verify_open()
+
+    async def _run_callback(self, declaration: Declaration, call: Call) -> None:
+        if call.op not in declaration.callbacks:
+            raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
+        try:
+            body = json.loads(call.body)
+            payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
+            stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
+            stored |= {RESULT: kept["value"]} if kept is not None else {}
+        except (ValueError, LookupError, TypeError) as error:
+            raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
+        with self._restore_context(context), enter_scope(StepScope(None, call)):
+            async with self._guard(declaration, call) as work:
+                if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
+                    raise Error("BUSY", "the step has committed, but this call does not have its result yet")
+                if work.verdict == "RUN" or (work.verdict == "EMPTY" and declaration.always_compensates):
+                    await invoke(declaration, call.op, work, stored)
+        if work.verdict in REFUSALS:
+            raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
+
+    def _is_async(self, name: str) -> bool:
+        return name not in self._declarations or self._declarations[name].function.is_async
+
+    def _verify(self, name: str, request: Request) -> Call:
+        url, keys = self._read_settings()
+        derived = [derive_key(key, name, read_headers(request).get("branch", "")).encode() for key in keys]
+        prefix = urllib.parse.unquote(urllib.parse.urlsplit(url).path)
+        # Whatever a proxy has done to the path, the node has signed the registered one.
+        for candidate in request, dataclasses.replace(request, target=f"/assent/steps/{name}", prefix=prefix):
+            with contextlib.suppress(Refused):
+                verify_signature(candidate, derived)
+                break
+        else:
+            raise Refused(
+                "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", 401
+            )
+        return parse_call(request)
+
+    async def _respond(self, name: str, request: Request) -> tuple[int, bytes]:
+        """Serve a callback.  Call it without an event loop unless `_is_async(name)`."""
+        try:
+            call = self._verify(name, request)
+        except Refused as refusal:
+            return refusal.status, str(refusal).encode()
+        try:
+            if name not in self._declarations:
+                raise Error(
+                    "NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names"
+                )
+            await self._run_callback(self._declarations[name], call)
+        except Exception as error:
+            message = f"the {call.op} of the step {name} has failed with {describe_failure(error)}"
+            log.error("%r, for %r", message, call.xid, exc_info=None if isinstance(error, Error) else error)
+            return 500, message.encode()
+        return 200, DONE
+
+
+def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    try:
+        bound = declaration.function.signature.bind(*args, **options)
+    except TypeError as error:
+        raise TypeError(f"{declaration.function.name}{declaration.function.signature}: {error}") from None
+    bound.apply_defaults()
+    return bound.arguments
+
+
+async def invoke(declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any]) -> None:
+    callback = declaration.callbacks[op]
+    call = functools.partial(
+        callback.call, *work.handles, **declaration.load_arguments(op, stored, work.verdict == "RUN")
+    )
+    declaration.check_outcome(callback, await call() if callback.is_async else call_application(call))

@@ -1,0 +1,150 @@
+"""Converts the arguments and results of steps to JSON, and back to their declared types."""
+
+import collections.abc
+import dataclasses
+import datetime
+import enum
+import json
+import types
+import typing
+import uuid
+from decimal import Decimal
+from typing import Any
+
+PLAIN = (type(None), bool, int, float, str)
+TIMES = (datetime.datetime, datetime.date, datetime.time)
+LISTS: dict[object, type] = {
+    list: list,
+    set: set,
+    frozenset: frozenset,
+    collections.abc.Sequence: list,
+    collections.abc.Iterable: list,
+}
+MAPPINGS = (dict, collections.abc.Mapping)
+
+
+class Mismatch(ValueError):
+    """Its message names types, and never a value."""
+
+
+def describe_type(kind: object) -> str:
+    return kind.__name__ if isinstance(kind, type) else str(kind)
+
+
+def list_fields(value: Any) -> dict[str, Any]:
+    return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+
+
+def dump(value: Any) -> Any:
+    """Return a copy that consists of JSON's types."""
+    if isinstance(value, enum.Enum):
+        return dump(value.value)
+    if isinstance(value, PLAIN):
+        return value
+    if isinstance(value, Decimal | uuid.UUID):
+        return str(value)
+    if isinstance(value, TIMES):
+        return value.isoformat()
+    if isinstance(value, collections.abc.Mapping):
+        return {str(dump(key)): dump(member) for key, member in value.items()}
+    if isinstance(value, list | tuple | set | frozenset):
+        return [dump(member) for member in value]
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return dump(list_fields(value))
+    if hasattr(value, "model_dump_json") and not isinstance(value, type):  # pydantic
+        return json.loads(value.model_dump_json(by_alias=True, round_trip=True))
+    raise Mismatch(f"{describe_type(type(value))} has no form in JSON: use its id, a dataclass or a pydantic model")
+
+
+def load(data: Any, kind: Any) -> Any:
+    """The inverse of `dump()`."""
+    try:
+        return _load(data, kind)
+    except Mismatch:
+        raise
+    except (ValueError, TypeError, ArithmeticError, NameError) as error:
+        raise Mismatch(f"it is not a valid {describe_type(kind)} ({type(error).__name__})") from error
+
+
+def _load(data: Any, kind: Any) -> Any:
+    origin, members = typing.get_origin(kind) or kind, typing.get_args(kind)
+    if kind in (Any, object):
+        return data
+    if hasattr(kind, "__supertype__") or hasattr(kind, "__value__"):  # NewType, and the statement `type`
+        return load(data, getattr(kind, "__supertype__", None) or kind.__value__)
+    if origin in (typing.Union, types.UnionType):
+        for member in members:
+            try:
+                return load(data, member)
+            except Mismatch:
+                continue
+    elif origin is typing.Literal:
+        for member in members:
+            if is_same(dump(member), data):
+                return member
+    elif kind in PLAIN:
+        if type(data) is kind or (kind is float and type(data) is int):
+            return data
+    elif kind in (Decimal, uuid.UUID, *TIMES):
+        if isinstance(data, str) or (kind is Decimal and type(data) is int):
+            return getattr(kind, "fromisoformat", kind)(data)
+    elif isinstance(kind, enum.EnumType):
+        return next((one for one in list[Any](kind) if dump(one) == data), None) or kind(data)
+    elif hasattr(kind, "model_validate_json"):
+        return kind.model_validate_json(json.dumps(data))
+    elif isinstance(data, list):
+        if origin in LISTS or (origin is tuple and members[1:] in ((), (...,)) and len(members) != 1):
+            return LISTS.get(origin, tuple)(load(one, members[0] if members else Any) for one in data)
+        if origin is tuple:
+            return tuple(load(one, member) for one, member in zip(data, members, strict=True))
+        if hasattr(kind, "_fields"):  # NamedTuple
+            return kind(**load_fields(dict(zip(kind._fields, data, strict=True)), kind))
+    elif isinstance(data, dict):
+        if origin in MAPPINGS:
+            keys, values = members or (Any, Any)
+            return {load(int(key) if keys is int else key, keys): load(one, values) for key, one in data.items()}
+        if dataclasses.is_dataclass(origin) or typing.is_typeddict(origin):
+            return typing.cast(Any, origin)(**load_fields(data, origin))
+    raise Mismatch(f"its JSON has the type {type(data).__name__}, but the declared type is {describe_type(kind)}")
+
+
+def load_fields(data: dict[str, Any], kind: Any) -> dict[str, Any]:
+    hints = typing.get_type_hints(kind)
+    return {name: load(value, hints.get(name, Any)) for name, value in data.items()}
+
+
+def is_same(given: Any, loaded: Any) -> bool:
+    """Equality that includes the types."""
+    if type(given) is int and type(loaded) is Decimal:
+        return given == loaded
+    if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
+        return given == loaded
+    if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
+        return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
+    if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
+        is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")
+        return is_same_kind and len(given) == len(loaded) and all(map(is_same, given, loaded))
+    if type(given) is not type(loaded):
+        return False
+    if dataclasses.is_dataclass(given):
+        names = [field.name for field in dataclasses.fields(given)]
+        return all(is_same(getattr(given, name), getattr(loaded, name)) for name in names)
+    if hasattr(given, "model_dump_json"):
+        return is_same(dict(given), dict(loaded))
+    return bool(given == loaded)
+
+
+def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
+    """Return the JSON form of `value`, after proving that it comes back unchanged as each of the types."""
+    try:
+        data = json.loads(json.dumps(dump(value), allow_nan=False, ensure_ascii=False).encode())
+    except Mismatch:
+        raise
+    except (ValueError, RecursionError) as error:
+        raise Mismatch(f"JSON cannot represent it ({type(error).__name__})") from error
+    for kind in kinds:
+        if not is_same(value, loaded := load(data, kind)):
+            given, found = describe_type(type(value)), describe_type(type(loaded))
+            change = f"as {found}" if given != found else "with other members or types"
+            raise Mismatch(f"this {given} would come back {change}: declare its exact type")
+    return data

@@ -1,0 +1,211 @@
+"""What a step refuses at its declaration, at the service's start and before it runs, and what a deployment may change."""
+import asyncio
+import contextlib
+import dataclasses
+import datetime
+import enum
+import functools
+import secrets
+import sqlite3
+import typing
+import uuid
+from decimal import Decimal
+
+import django.conf
+import django.core.exceptions
+import fastapi
+import pydantic
+import pytest
+import sqlalchemy
+import stacks
+from sqlalchemy import orm
+from test_frameworks import serve_asgi
+from test_propagation import KEY, create_http
+
+import assent
+import assent.django
+import assent.fastapi
+import assent.testing
+from assent import _values
+
+ENGINE = sqlalchemy.create_engine("sqlite://")
+
+
+def undo(session):
+    pass
+
+
+def generate(session):
+    yield
+
+
+async def work_async(session):
+    pass
+
+
+def take_session(session=fastapi.Depends(orm.Session)):
+    pass
+
+
+def take_no_session(item: str):
+    pass
+
+
+class Service:
+    def work(self, session):
+        pass
+
+
+@pytest.mark.parametrize("function, options, message", [
+    (generate, {}, "generator"), (contextlib.contextmanager(generate), {}, "generator"), (work_async, {}, "must be synchronous"),
+    (undo, {"compensate": work_async}, "both be async"), (Service.work, {}, "is a method"),
+    (staticmethod(undo), {}, "must be functions"), (take_session, {}, "route's decorator above"),
+    (take_no_session, {}, "first parameter"), (lambda: None, {}, "first parameter"),
+    (lambda session, *items: None, {}, "passed by name"), (lambda session, result: None, {}, "rename the parameter result"),
+    (lambda session, count: None, {"compensate": lambda session, cuont=1: None}, "has the parameter cuont"),
+    (undo, {"compensate": "undo"}, "must be functions"), (undo, {"always_compensate": True}, "parameter `committed`"),
+    (undo, {"name": "a/b"}, "not the name"), (lambda session: None, {"name": None}, "not the name"),
+    (undo, {"name": "taken"}, "both have the name"), (undo, {"former_names": ["taken"]}, "both have the name"),
+    (undo, {"former_names": "old"}, "must be a list"), (undo, {"database": orm.Session(ENGINE)}, "session of its own"),
+    (undo, {"database": orm.scoped_session(orm.sessionmaker(ENGINE))}, "session of its own"),
+    (undo, {"database": "default"}, "assent.django")])
+def test_a_declaration_is_refused_with_its_cause(function, options, message):
+    steps = assent.Steps(ENGINE)
+    taken = steps.saga_step(compensate=undo, name="taken")(Service().work)
+    with pytest.raises((TypeError, ValueError), match=message):
+        steps.saga_step(**{"compensate": undo, "name": "step"} | options)(function)
+    with pytest.raises(TypeError, match="is a step already"):
+        steps.saga_step(compensate=taken)(undo)
+
+
+@pytest.mark.parametrize("url", [None, "stock:80", "http://0.0.0.0:80", "http://stock/?a", "http://a:b@stock", "http://a b"])
+def test_a_service_does_not_start_without_its_url(url, monkeypatch):
+    async def send(message):
+        sent.append(message)
+
+    monkeypatch.delenv("ASSENT_SERVICE_URL", raising=False)
+    middleware, sent = assent.fastapi.JoinMiddleware(None, steps=assent.Steps(ENGINE, url=url), key=KEY,
+                                                     client=assent.AsyncClient("127.0.0.1:1")), []
+    with pytest.raises(ValueError, match="ASSENT_SERVICE_URL"):
+        asyncio.run(middleware({"type": "lifespan"}, lambda: asyncio.sleep(0), send))
+    assert sent[0]["type"] == "lifespan.startup.failed"
+
+
+def test_a_step_must_be_known_when_the_service_starts(monkeypatch):
+    steps = assent.Steps(ENGINE, url="http://stock")
+    assent.fastapi.JoinMiddleware(None, steps=steps, key=KEY, client=assent.AsyncClient("127.0.0.1:1"))
+    with pytest.raises(RuntimeError, match="import its module at the start"):
+        steps.saga_step(compensate=undo)(undo)
+    monkeypatch.setattr(django.conf.settings, "ASSENT_STEPS", ["other"], raising=False)
+    with pytest.raises(django.core.exceptions.ImproperlyConfigured, match=f"add '{__name__}' to ASSENT_STEPS"):
+        assent.django.saga_step(compensate=undo)(undo)
+
+
+class Colour(enum.StrEnum):
+    RED = "red"
+
+
+@dataclasses.dataclass
+class Line:
+    price: Decimal
+    next: "Line | None" = None
+
+
+class Order(pydantic.BaseModel):
+    price: Decimal = pydantic.Field(alias="Price")
+    extra: typing.Any = None
+
+
+class SecretOrder(pydantic.BaseModel):
+    card: pydantic.SecretStr
+
+
+class Point(typing.NamedTuple):
+    x: Decimal
+
+
+class Row(typing.TypedDict):
+    id: uuid.UUID
+
+
+ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
+FAITHFUL = [(None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
+            (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
+            (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
+            (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
+            ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
+            ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID))]
+CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int), ({1: 2}, dict),
+            (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes), (object(), typing.Any),
+            (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
+            (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]
+
+
+@pytest.mark.parametrize("value, kind", CHANGING, ids=range(len(CHANGING)))
+def test_a_value_that_would_change_is_refused(value, kind):
+    with pytest.raises(_values.Mismatch):
+        _values.store(value, [kind])
+
+
+def test_values_come_back_from_the_cluster_unchanged(assent_node, assent_client, tmp_path):
+    """The database has no table of guard rows yet, and the service is published below a prefix."""
+    app, outer, seen = fastapi.FastAPI(), fastapi.FastAPI(), []
+    outer.mount("/shop", app)
+    with serve_asgi(outer) as url, create_http(url) as http:
+        steps, calls = assent.Steps(functools.partial(sqlite3.connect, tmp_path / "db"), url=f"{url}/shop/", key=KEY), []
+        for number, (value, kind) in enumerate(FAITHFUL):
+            def keep(connection, value: kind) -> kind:
+                return value
+
+            step = steps.saga_step(compensate=lambda _, value, result: seen.append((value, result)), name=f"s{number}")(keep)
+            calls.append(functools.partial(step, value))
+
+        @app.post("/route")
+        @steps.saga_step(compensate=lambda _, order: seen.append((order, order)))
+        def route(connection, order: Order):
+            return order.price
+
+        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
+        with pytest.raises(KeyError), assent_client.transaction() as tx:
+            assert http.post("/shop/route", json={"Price": "2.50"}).status_code == 200
+            for call in calls:
+                call()
+            raise KeyError
+        assert assent_client.state(tx.xid, wait=90).status == "ROLLED_BACK"
+    assert repr(seen[::-1]) == repr([(value, value) for value in (Order(Price="2.50"), *(value for value, _ in FAITHFUL))])
+
+
+def undo_two(session, item: str, count: int = 1):
+    pass
+
+
+def undo_renamed(session, item: str, quantity: int = 1):
+    pass
+
+
+@pytest.mark.parametrize("function, stored, expected", [
+    (undo_two, {"item": "a"}, {"item": "a"}), (undo_two, {"item": "a", "count": 2, "gone": 1}, {"item": "a", "count": 2}),
+    (undo_two, {"count": 2}, "needs item"), (undo_two, {"item": 1}, "cannot take the stored item"),
+    (undo_renamed, {"item": "a", "count": 2}, "stored count and not quantity")])
+def test_a_later_deployment_gets_no_wrong_value(function, stored, expected):
+    declaration = assent.Steps(ENGINE).saga_step(compensate=function)(function)._assent_step
+    with pytest.raises(assent.Error, match=expected) if isinstance(expected, str) else contextlib.nullcontext():
+        assert declaration.load_arguments("cancel", stored, True) == expected
+
+
+def test_the_helper_finds_an_effect_that_a_failed_step_leaves(sqlite):
+    def charge(connection):
+        charges.add(assent.get_step_id())
+
+    def refund(connection, committed: bool):
+        charges.discard(assent.get_step_id())
+
+    steps, charges = assent.Steps(sqlite.connect), set()
+    for action, observe, message in [
+            (steps.saga_step(compensate=refund)(charge), charges.copy, "after a failed commit of the step charge"),
+            (lambda: None, charges.copy, "no step"), (steps.saga_step(compensate=undo)(undo), int, "sees no change")]:
+        with pytest.raises(AssertionError, match=message):
+            assent.testing.check_steps(action, observe)
+    charges.clear()
+    step = steps.saga_step(compensate=refund, always_compensate=True, name=secrets.token_hex(4))(charge)
+    assert len(assent.testing.check_steps(step, lambda: charges)) == 1
