@@ -277,7 +277,8 @@ def test_a_step_needs_its_transaction(shop, client):
 
     async def write_alone():
         if shop.is_django:
-            return await shop.add(None, 1)
+            with transaction.atomic("steps"):
+                return await shop.add(None, 1)
         async with enter((AsyncSession if shop.is_async else orm.Session)(shop.engine)) as session:
             await shop.add(session, 1)
             await resolve(session.commit())
