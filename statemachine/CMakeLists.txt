@@ -70,6 +70,7 @@ add_library(assent_statemachine STATIC
     transactions/branch.c
     transactions/branch_plan.c
     transactions/message/broker.c
+    transactions/message/content.c
     transactions/business/business.c
     transactions/business/business_query.c
     transactions/database.c

@@ -112,6 +112,7 @@ struct sm_resource {
     uint64_t revision;       /* another one after every change */
     /* Of Kafka with a user: the SASL mechanism.  Of RabbitMQ: the virtual host.  Otherwise empty. */
     struct assent_bytes sasl, virtual_host;
+    struct assent_bytes fencing; /* of Kafka: "require", "disable", or empty for "prefer" */
 };
 bool sm_resource_is_broker(const struct sm_resource *resource);
 /* Neither a broker nor an application resource. */
@@ -256,6 +257,14 @@ struct sm_result {
     struct assent_bytes value; /* JSON text, perhaps a sealed text as a string; empty: there is none */
 };
 
+/* What the step of a message says about its key and payload. */
+struct sm_content {
+    struct assent_bytes key_base64; /* perhaps sealed */
+    bool has_key;                   /* `key_base64` is delivered in place of the ordering key */
+    bool base64;                    /* the payload is the base64 of the value */
+    bool tombstone;                 /* there is no value, not even an empty one */
+};
+
 /* One call of one branch operation.  All borrowed until sm_work_end(). */
 struct sm_work {
     int64_t due_us;
@@ -269,6 +278,7 @@ struct sm_work {
     struct incarnation incarnation;
     struct assent_bytes url, payload, traceparent, tracestate, business_type, mode;
     struct assent_bytes ordering_key; /* of a message; empty: none */
+    struct sm_content content;        /* likewise */
     struct assent_bytes headers;      /* of the branch; walk with sm_work_header(); empty: none */
     struct assent_bytes txn_headers;  /* of all calls of the transaction; the branch's go first */
     struct assent_bytes signing_key;  /* of a declared step, perhaps encrypted; empty: it is none */

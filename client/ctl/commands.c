@@ -224,7 +224,8 @@ static const struct row rows[] = {
      "show a resource's connection settings", .query = QUERY_RESOURCES},
     {"resource", "add", "POST", BASE "/resource/{resource}", "resource",
      "register a database or broker, or replace its registration",
-     .fields = "kind address database user passwordFile passwordVariable tls pool force sasl virtualHost",
+     .fields = "kind address database user passwordFile passwordVariable tls pool force sasl virtualHost "
+               "fencing",
      .example = "bank-a kind=postgresql address=127.0.0.1:5432 \\\n"
                 "      database=bank user=assent passwordFile=/etc/assent/bank-a.pw",
      .more =
@@ -235,6 +236,8 @@ static const struct row rows[] = {
          "kind=kafka and kind=rabbitmq register a broker for messages; its tls is verify (default), require "
          "or "
          "disable. sasl is Kafka's mechanism: plain (default with a user), scram-sha-256 or scram-sha-512. "
+         "fencing is prefer (default), require or disable: whether Kafka's transactions keep out a former "
+         "leader. "
          "virtualHost is RabbitMQ's (default /). "
          "kind=application, without other fields, registers a resource that only applications connect to. "
          "force=true moves a resource although its open branches may be in another database.",

@@ -1,6 +1,8 @@
 /* URLs of Kafka topics and RabbitMQ exchanges. */
 #include "common/codec/broker_url.h"
 
+#include <stdlib.h>
+
 #include "common/codec/text.h"
 #include "common/codec/values.h"
 
@@ -60,15 +62,57 @@ bool broker_url_parse(struct assent_bytes url, struct broker_url *out)
     out->kind = bytes_of(kafka ? BROKER_KIND_KAFKA : BROKER_KIND_RABBITMQ);
     out->resource = bytes_take_to(&url, '/');
     out->routing_key[0] = 0;
+    out->query = (struct assent_bytes){NULL, 0};
     if (!values_check_characters(out->resource, PUNCTUATION_RESOURCE))
         return false;
     if (kafka)
         return url.size <= TOPIC_BYTES_MAX && values_check_characters(url, PUNCTUATION_TOPIC) &&
                decode_name(url, out->destination);
+    const uint8_t *mark = url.size > 0 ? memchr(url.base, '?', url.size - 1) : NULL;
+    if (mark != NULL) {
+        out->query = (struct assent_bytes){mark + 1, url.size - (size_t)(mark + 1 - url.base)};
+        url.size -= out->query.size + 1;
+    }
     const struct assent_bytes exchange = bytes_take_to(&url, '/');
     if (exchange.size == 0 || !decode_name(exchange, out->destination) || !decode_name(url, out->routing_key))
         return false;
     if (strcmp(out->destination, "amq.default") == 0)
         out->destination[0] = 0;
     return true;
+}
+
+static bool is_absent_or_at_most(const char *text, uint64_t max)
+{
+    return text[strspn(text, "0123456789")] == 0 && strtoull(text, NULL, 10) <= max;
+}
+
+const char *broker_url_parse_properties(struct assent_bytes query, struct broker_properties *out)
+{
+    static const char *const names[BROKER_PROPERTY_NR] = {"type", "correlation_id", "reply_to", "priority",
+                                                          "expiration"};
+    for (size_t i = 0; i < BROKER_PROPERTY_NR; i++)
+        out->values[i][0] = 0;
+    while (query.size > 0) {
+        struct assent_bytes value = bytes_take_to(&query, '&');
+        const struct assent_bytes name = bytes_take_to(&value, '=');
+        size_t i = 0;
+        while (i < BROKER_PROPERTY_NR && !bytes_equal(name, bytes_of(names[i])))
+            i++;
+        if (i == BROKER_PROPERTY_NR || out->values[i][0] != 0)
+            return "the query takes type, correlation_id, reply_to, priority and expiration, each once";
+        if (value.size == 0 || !decode_name(value, out->values[i]))
+            return "a property has 1 to 255 bytes of percent-encoded text";
+    }
+    if (!is_absent_or_at_most(out->values[BROKER_PROPERTY_PRIORITY], UINT8_MAX))
+        return "priority is a number from 0 to 255";
+    if (!is_absent_or_at_most(out->values[BROKER_PROPERTY_EXPIRATION], UINT32_MAX))
+        return "expiration is a number of milliseconds below 2^32";
+    if (strcmp(out->values[BROKER_PROPERTY_REPLY_TO], "amq.rabbitmq.reply-to") == 0)
+        return "reply_to must name a queue, because assent receives no direct replies";
+    return NULL;
+}
+
+bool broker_is_routing_header(struct assent_bytes name)
+{
+    return bytes_equal(name, bytes_of("CC")) || bytes_equal(name, bytes_of("BCC"));
 }

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/codec/broker_url.h"
+#include "common/codec/bytes.h"
 #include "common/codec/commands/admin.h"
 #include "common/codec/commands/transactions.h"
 #include "common/codec/text.h"
@@ -113,6 +114,23 @@ static void require_level(const struct check *c, uint32_t level)
         *c->level = level;
 }
 
+static bool is_base64(struct assent_bytes v)
+{
+    if (v.size % 4 != 0)
+        return false;
+    for (int i = 0; i < 2 && v.size > 0 && v.base[v.size - 1] == '='; i++)
+        v.size--;
+    /* the unused bits of the last digit are zero */
+    if (v.size % 4 != 0 && strchr(v.size % 4 == 2 ? "AQgw" : "AEIMQUYcgkosw048", v.base[v.size - 1]) == NULL)
+        return false;
+    for (size_t i = 0; i < v.size; i++) {
+        const uint8_t b = v.base[i], lower = b | 0x20;
+        if ((lower < 'a' || lower > 'z') && (b < '0' || b > '9') && b != '+' && b != '/')
+            return false;
+    }
+    return true;
+}
+
 static int check_text(const struct check *c, const struct field *f, const struct codec_node *n, uint64_t max,
                       bool name)
 {
@@ -131,6 +149,8 @@ static int check_text(const struct check *c, const struct field *f, const struct
         return fail(c, ASSENT_INVALID, f, "is not valid UTF-8 or holds a NUL");
     if (name && text_has_control(v))
         return fail(c, ASSENT_INVALID, f, "holds control characters");
+    if ((f->flags & FIELD_BASE64) != 0 && !is_base64(v) && !bytes_have_prefix(v, bytes_of(SEALED_MARK)))
+        return fail(c, ASSENT_INVALID, f, "must be base64 with padding and without line breaks");
     return ASSENT_OK;
 }
 

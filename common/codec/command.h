@@ -49,16 +49,17 @@ enum field_kind {
 
 enum {
     FIELD_REQUIRED = 1,
-    FIELD_NAME = 2,        /* TEXT: a name: 1.. bytes, no control characters.  LIST: of such names */
-    FIELD_INTERNAL = 4,    /* never from a door */
-    FIELD_VOLATILE = 8,    /* may differ when the same request is repeated: no part of its fingerprint */
-    FIELD_SCOPED = 16,     /* TEXT: names something of the command's namespace; decoding puts it in front */
-    FIELD_BODY = 32,       /* JSON: a text or bytes are taken too, and sent as they are */
-    FIELD_SEVERAL = 64,    /* TEXT with `words`: takes several of them, with commas between */
-    FIELD_WANTED = 128,    /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
-    FIELD_SECRET = 256,    /* doors may seal it (node/seal/): nothing here looks into it */
-    FIELD_LONG = 512,      /* TEXT: more than FIELD_SHORT_BYTES_MAX needs LEVEL_LONG_ERRORS */
-    FIELD_DEFAULTED = 1024 /* required below LEVEL_EVENT_VECTORS, which gives it a default */
+    FIELD_NAME = 2,     /* TEXT: a name: 1.. bytes, no control characters.  LIST: of such names */
+    FIELD_INTERNAL = 4, /* never from a door */
+    FIELD_VOLATILE = 8, /* may differ when the same request is repeated: no part of its fingerprint */
+    FIELD_SCOPED = 16,  /* TEXT: names something of the command's namespace; decoding puts it in front */
+    FIELD_BODY = 32,    /* JSON: a text or bytes are taken too, and sent as they are */
+    FIELD_SEVERAL = 64, /* TEXT with `words`: takes several of them, with commas between */
+    FIELD_WANTED = 128, /* not REQUIRED, since old entries lack it; refused without: descriptions say so */
+    FIELD_SECRET = 256, /* doors may seal it (node/seal/): nothing here looks into it */
+    FIELD_LONG = 512,   /* TEXT: more than FIELD_SHORT_BYTES_MAX needs LEVEL_LONG_ERRORS */
+    FIELD_DEFAULTED = 1024, /* required below LEVEL_EVENT_VECTORS, which gives it a default */
+    FIELD_BASE64 = 2048     /* TEXT: bytes in base64 with padding (RFC 4648), unless it is sealed */
 };
 #define FIELD_SHORT_BYTES_MAX 1024
 /* What a sealed text begins with. */

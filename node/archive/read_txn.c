@@ -59,7 +59,8 @@ static int write_branches(struct archive_read *read, struct codec_writer *out)
 {
     static const struct record_shape shape = {
         "branch status outcome actionUrl compensateUrl confirmUrl cancelUrl resource preparedId statements "
-        "action acknowledgeUs payload timeoutMs retryBaseMs retryCapMs retryFactor retryJitter retryLimit "
+        "action acknowledgeUs payload payloadBase64 keyBase64 tombstone "
+        "timeoutMs retryBaseMs retryCapMs retryFactor retryJitter retryLimit "
         "attempts lastError nextDueUs registeredUs finishedUs headers resultKind result useResults",
         "", 0};
     int n = 0;

@@ -4,31 +4,27 @@
 #include <stdio.h>
 
 #include "assent/error.h"
+#include "common/call/url.h"
 #include "common/codec/bytes.h"
 #include "node/executor/brokers/brokers.h"
 #include "node/executor/executor_private.h"
 
 #define UUID_BYTES 16
-#define ID_SIZE    (2 * UUID_BYTES + 4 + 1)
 
-/* A UUID of version 8 (RFC 9562) that is the same on every node and in every attempt.  Consumers store it to
- * recognise duplicates, so the derivation must never change. */
-static void derive_id(const struct sm_work *work, char out[ID_SIZE])
+static void hash_sized(struct sha256_ctx *hash, struct assent_bytes part)
 {
-    char incarnation[INCARNATION_DIGITS + 1];
-    struct assent_bytes parts[4];
-    struct sha256_ctx hash;
-    uint8_t uuid[SHA256_DIGEST_SIZE];
-    parts[1] = sm_work_xid(work, &parts[0]);
-    parts[2] = bytes_of(incarnation_write(incarnation, work->incarnation));
-    parts[3] = work->branch;
-    sha256_init(&hash);
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
-        if (parts[i].size > 0)
-            sha256_update(&hash, parts[i].size, parts[i].base);
-        sha256_update(&hash, 1, (const uint8_t *)"");
-    }
-    sha256_digest(&hash, sizeof(uuid), uuid);
+    const uint8_t size[] = {(uint8_t)(part.size >> 24), (uint8_t)(part.size >> 16), (uint8_t)(part.size >> 8),
+                            (uint8_t)part.size};
+    sha256_update(hash, sizeof(size), size);
+    if (part.size > 0)
+        sha256_update(hash, part.size, part.base);
+}
+
+/* Version 8 (RFC 9562).  Consumers store these ids to recognise duplicates, so no derivation may ever change. */
+static void write_uuid(struct sha256_ctx *hash, char out[BROKER_ID_SIZE])
+{
+    uint8_t uuid[UUID_BYTES];
+    sha256_digest(hash, sizeof(uuid), uuid);
     uuid[6] = (uuid[6] & 0x0f) | 0x80;
     uuid[8] = (uuid[8] & 0x3f) | 0x80;
     for (size_t i = 0; i < UUID_BYTES; i++) {
@@ -38,6 +34,62 @@ static void derive_id(const struct sm_work *work, char out[ID_SIZE])
         *out++ = "0123456789abcdef"[uuid[i] & 15];
     }
     *out = 0;
+}
+
+/* The same on every node and in every attempt. */
+static void derive_step_id(const struct sm_work *work, char out[BROKER_ID_SIZE])
+{
+    char incarnation[INCARNATION_DIGITS + 1];
+    struct assent_bytes parts[4];
+    struct sha256_ctx hash;
+    parts[1] = sm_work_xid(work, &parts[0]);
+    parts[2] = bytes_of(incarnation_write(incarnation, work->incarnation));
+    parts[3] = work->branch;
+    sha256_init(&hash);
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+        if (parts[i].size > 0)
+            sha256_update(&hash, parts[i].size, parts[i].base);
+        sha256_update(&hash, 1, (const uint8_t *)"");
+    }
+    write_uuid(&hash, out);
+}
+
+/* Add the hash of a header to `sum`, so that the order of the headers does not matter. */
+static void add_header_hash(uint8_t sum[SHA256_DIGEST_SIZE], const struct caller_header *header)
+{
+    struct sha256_ctx hash;
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    sha256_init(&hash);
+    hash_sized(&hash, header->name);
+    hash_sized(&hash, header->value);
+    sha256_digest(&hash, sizeof(digest), digest);
+    for (size_t i = 0; i < sizeof(digest); i++)
+        sum[i] ^= digest[i];
+}
+
+/* For a message whose sender has set the header `id`.  That may name the event, or merely its subject, so two
+ * messages count as one event only if all that their senders gave is equal. */
+static void derive_event_id(const struct sm_work *work, const struct call_form *form,
+                            char out[BROKER_ID_SIZE])
+{
+    uint8_t headers[SHA256_DIGEST_SIZE] = {0};
+    struct assent_bytes ns;
+    struct sha256_ctx hash;
+    for (uint32_t i = 0; i < form->request.n_headers; i++) {
+        const struct assent_bytes name = form->headers[i].name;
+        if (!bytes_have_prefix(name, bytes_of("Assent-")) && !header_is(name, "traceparent") &&
+            !header_is(name, "tracestate"))
+            add_header_hash(headers, &form->headers[i]);
+    }
+    (void)sm_work_xid(work, &ns);
+    sha256_init(&hash);
+    hash_sized(&hash, ns);
+    hash_sized(&hash, work->url);
+    hash_sized(&hash, form->key);
+    hash_sized(&hash, form->request.body);
+    hash_sized(&hash, bytes_of(work->content.tombstone ? "tombstone" : ""));
+    sha256_update(&hash, sizeof(headers), headers);
+    write_uuid(&hash, out);
 }
 
 /* Add a header unless the sender has given one of exactly that name.  Returns the value that is sent. */
@@ -69,7 +121,7 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
                         size_t why_size)
 {
     const struct executor_config *config = &c->ex->config;
-    struct broker_message message = {.key = work->ordering_key, .body = work->payload};
+    struct broker_message message = {.tombstone = work->content.tombstone};
     struct sm_resource resource;
     if (config->publish == NULL || !broker_url_parse(work->url, &message.url))
         return "this process cannot publish there";
@@ -82,16 +134,24 @@ const char *broker_call(struct call *c, const struct sm_work *work, uint32_t tim
     }
     struct sm_work native = *work;
     struct call_form form;
-    char id[ID_SIZE];
+    char event_id[BROKER_ID_SIZE];
     const char *cause = "";
     native.style = SM_STYLE_NATIVE;
     native.protocol = SM_PROTOCOL_HTTP;
     c->keeps_result = work->keep_result;
     if (call_form_open(&form, &(struct call_form_options){.seal = config->seal}, &native, &cause) ==
         ASSENT_OK) {
-        derive_id(work, id);
-        message.id = offer_header(&form, "id", bytes_of(id));
-        if (message.key.size > 0 && bytes_equal(resource.kind, bytes_of(BROKER_KIND_RABBITMQ)))
+        const struct assent_bytes step_id = {(const uint8_t *)message.step_id, BROKER_ID_SIZE - 1};
+        derive_step_id(work, message.step_id);
+        message.id = offer_header(&form, "id", step_id);
+        if (message.id.base != step_id.base)
+            derive_event_id(work, &form, event_id);
+        (void)offer_header(&form, "Assent-Message-Id",
+                           message.id.base != step_id.base ? bytes_of(event_id) : step_id);
+        message.key = form.key;
+        message.has_key = form.key.base != NULL;
+        message.body = form.request.body;
+        if (message.has_key && bytes_equal(resource.kind, bytes_of(BROKER_KIND_RABBITMQ)))
             (void)offer_header(&form, "key", message.key);
         message.headers = form.headers;
         message.n_headers = form.request.n_headers;

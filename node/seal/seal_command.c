@@ -167,9 +167,10 @@ static int seal_fields(struct sealing *s, const struct field *fields, const stru
             rv = seal_headers(s, n, branch);
         } else if ((f->flags & FIELD_SECRET) != 0) {
             const bool body = (f->flags & FIELD_BODY) != 0;
+            const bool as_text = (body && s->form.strings) || (f->flags & FIELD_BASE64) != 0;
             place_make(s, f->name, branch, none, place);
-            rv = reopen(s, n, body && s->form.strings, place) ? seal_one(s, n, place, !body, f->name, f->max)
-                                                              : ASSENT_INVALID;
+            rv =
+                reopen(s, n, as_text, place) ? seal_one(s, n, place, !body, f->name, f->max) : ASSENT_INVALID;
         }
     }
     return rv;
@@ -350,6 +351,8 @@ void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct code
             seal_open_tree(seal, ns, arena, value);
         else if ((kind == CODEC_TEXT || kind == CODEC_JSON) && is_secret_key(key))
             (void)open_one(seal, ns, arena, value, false);
+        else if (bytes_equal(key, bytes_of("payloadBase64")) || bytes_equal(key, bytes_of("keyBase64")))
+            (void)open_one(seal, ns, arena, value, true);
     }
 }
 

@@ -41,9 +41,10 @@ static const size_t texts[] = {
     offsetof(struct sm_resource, tls),
     offsetof(struct sm_resource, sasl),
     offsetof(struct sm_resource, virtual_host),
+    offsetof(struct sm_resource, fencing), /* only if it is set */
 };
 #define TEXTS        (sizeof(texts) / sizeof(texts[0]))
-#define BROKER_TEXTS 2 /* the last ones, which only the row of a broker has */
+#define BROKER_TEXTS 3 /* the last ones, which only the row of a broker has */
 
 static struct assent_bytes text_of(const struct sm_resource *r, size_t i)
 {
@@ -87,7 +88,7 @@ static struct sm_resource resource_decode(struct assent_bytes row, int64_t *chan
 
 static void resource_save(struct apply *a, const struct sm_resource *r)
 {
-    const size_t count = sm_resource_is_broker(r) ? TEXTS : TEXTS - BROKER_TEXTS;
+    const size_t count = sm_resource_is_broker(r) ? TEXTS - (r->fencing.size == 0) : TEXTS - BROKER_TEXTS;
     size_t room = 1 + 8 + 8 + 4;
     for (size_t i = 0; i < count; i++)
         room += row_bytes_size(text_of(r, i));
@@ -258,6 +259,20 @@ static int read_kafka_login(struct apply *a, struct sm_resource *r)
     return ASSENT_OK;
 }
 
+static int read_fencing(struct apply *a, struct sm_resource *r)
+{
+    const struct assent_bytes fencing = arg_bytes(a->command, RESOURCE_PUT_FENCING);
+    uint32_t position;
+    if (!arg_present(a->command, RESOURCE_PUT_FENCING))
+        return ASSENT_OK;
+    if (!bytes_equal(r->kind, bytes_of(BROKER_KIND_KAFKA)) ||
+        !values_find_word(WORDS_FENCING, fencing, &position))
+        return refuse(a, ASSENT_INVALID, "fencing: prefer, require or disable, and only for kind kafka");
+    if (!bytes_equal(fencing, bytes_of("prefer")))
+        r->fencing = fencing;
+    return ASSENT_OK;
+}
+
 /* A broker's port speaks TLS or does not, so there is nothing to prefer. */
 static int read_broker(struct apply *a, struct sm_resource *r, char room[ADDRESS_ROOM])
 {
@@ -343,6 +358,8 @@ int resource_register(struct apply *a, const char *user)
     if (!values_check_characters(r.name, PUNCTUATION_RESOURCE))
         return refuse(a, ASSENT_INVALID, "resource: letters, digits, dots, _ and -");
     int rv = read_resource(a, &r, address);
+    if (rv == ASSENT_OK)
+        rv = read_fencing(a, &r);
     if (rv != ASSENT_OK)
         return rv;
     if (!bytes_equal(r.kind, bytes_of("postgresql")) && archive_uses_resource(a->txn, r.name))
@@ -372,7 +389,7 @@ static void write_resource(const struct apply *a, struct codec_writer *out, stru
 {
     int64_t changed_us;
     const struct sm_resource r = resource_decode(row, &changed_us);
-    codec_map(out, 11u + (r.sasl.size > 0) + (r.virtual_host.size > 0));
+    codec_map(out, 11u + (r.sasl.size > 0) + (r.virtual_host.size > 0) + (r.fencing.size > 0));
     codec_pair_text(out, "resource", r.name);
     codec_pair_text(out, "kind", r.kind);
     codec_pair_text(out, "address", r.address);
@@ -385,6 +402,8 @@ static void write_resource(const struct apply *a, struct codec_writer *out, stru
         codec_pair_text(out, "sasl", r.sasl);
     if (r.virtual_host.size > 0)
         codec_pair_text(out, "virtualHost", r.virtual_host);
+    if (r.fencing.size > 0)
+        codec_pair_text(out, "fencing", r.fencing);
     codec_pair_uint(out, "pool", r.pool);
     codec_pair_uint(out, "revision", r.revision);
     wall_pair(a->wall, out, "changedUs", changed_us);

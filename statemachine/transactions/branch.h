@@ -54,6 +54,7 @@ struct branch_plan {
     size_t row_size; /* of a loaded one, uncompressed */
     int64_t registered_us;
     struct assent_bytes name, payload;
+    struct sm_content content;
     struct assent_bytes headers;         /* as stored: walk with sm_work_header() */
     const struct codec_node *header_map; /* as in the command */
     enum sm_op forward;                  /* SM_OP_CONFIRM or SM_OP_ACTION; the way back is the next number */

@@ -10,6 +10,7 @@
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -184,8 +185,12 @@ int branch_plan_check(struct apply *a, const struct codec_node *args, uint32_t o
 /* ---- the plan in the store ---- */
 
 enum { PLAN_FORMAT = 2, PLAN_FORMAT_STEP = 3 /* the same, with name and key before the headers */ };
-#define PLAN_BUSINESS_DATA 0x40 /* these two: in the protocol's byte */
+#define PLAN_BUSINESS_DATA 0x40 /* these: in the protocol's byte */
 #define PLAN_KEEP_RESULT   0x20
+#define PLAN_BASE64        0x10
+#define PLAN_TOMBSTONE     0x08
+#define PLAN_HAS_KEY       0x04 /* it follows the options */
+#define PLAN_PROTOCOL      0x03
 /* Bytes of the options that follow the payload. */
 #define PLAN_OPTIONS (1 + RETRY_ALL_BYTES + 4)
 
@@ -268,7 +273,8 @@ static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[
     size_t sources = result_sources_size(p), statements = plan_statements_size(p, sources);
     size_t room = 1 + 8 + 4 + row_bytes_size(p->name) + 1 + 4 + headers + row_bytes_size(p->payload) +
                   PLAN_OPTIONS + statements + sources +
-                  (p->is_step ? row_bytes_size(p->step) + row_bytes_size(p->signing_key) : 0);
+                  (p->is_step ? row_bytes_size(p->step) + row_bytes_size(p->signing_key) : 0) +
+                  (p->content.has_key ? row_bytes_size(p->content.key_base64) : 0);
     for (int op = SM_OP_CONFIRM; op < SM_OP_NR; op++) {
         room += branch_has(p, op) ? 1 + row_bytes_size(p->url[op]) : 0;
         n_ops += branch_has(p, op);
@@ -298,9 +304,13 @@ static struct row_writer encode_plan(const struct branch_plan *p, uint8_t small[
     }
     row_put_bytes(&w, p->payload);
     row_put_u8(&w, (uint8_t)((p->protocol_given ? 0x80 : 0) | (p->business_data ? PLAN_BUSINESS_DATA : 0) |
-                             (p->keep_result ? PLAN_KEEP_RESULT : 0) | (int)p->protocol));
+                             (p->keep_result ? PLAN_KEEP_RESULT : 0) | (p->content.base64 ? PLAN_BASE64 : 0) |
+                             (p->content.tombstone ? PLAN_TOMBSTONE : 0) |
+                             (p->content.has_key ? PLAN_HAS_KEY : 0) | (int)p->protocol));
     retry_put(&w, &p->retry, RETRY_ALL);
     row_put_u32(&w, p->acknowledge_ms);
+    if (p->content.has_key)
+        row_put_bytes(&w, p->content.key_base64);
     if (statements > 0)
         plan_statements_put(&w, p);
     result_put_sources(&w, p);
@@ -385,9 +395,14 @@ static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
     p->protocol_given = (protocol & 0x80) != 0;
     p->business_data = (protocol & PLAN_BUSINESS_DATA) != 0;
     p->keep_result = (protocol & PLAN_KEEP_RESULT) != 0;
-    p->protocol = (enum sm_protocol)(protocol & 0x1f);
+    p->protocol = (enum sm_protocol)(protocol & PLAN_PROTOCOL);
+    p->content.base64 = (protocol & PLAN_BASE64) != 0;
+    p->content.tombstone = (protocol & PLAN_TOMBSTONE) != 0;
+    p->content.has_key = (protocol & PLAN_HAS_KEY) != 0;
     retry_take(&r, &p->retry, RETRY_ALL);
     p->acknowledge_ms = row_take_u32(&r);
+    if (p->content.has_key)
+        p->content.key_base64 = row_take_bytes(&r);
     if (r.size > 0)
         p->statements = row_take_bytes(&r);
     p->try_options = sm_try_options_decode(p->statements);
@@ -511,6 +526,7 @@ bool branch_same(struct apply *a, struct assent_bytes xid, const struct txn *t, 
            bytes_equal(there.url[SM_OP_TRY], p->url[SM_OP_TRY]) && there.protocol == p->protocol &&
            there.protocol_given == p->protocol_given && there.acknowledge_ms == p->acknowledge_ms &&
            policy_same(a, t, &there, p) && bytes_equal(there.payload, p->payload) &&
+           content_equal(&there.content, &p->content) &&
            statements_same(there.statements, p->statement_list) &&
            there.try_options.isolation == p->try_options.isolation && there.keep_result == p->keep_result &&
            result_sources_same(there.sources, p->source_list) &&

@@ -49,7 +49,10 @@ void txn_digest_callback(struct digest_maker *d, struct assent_bytes url, struct
 
 void txn_digest_branch(struct digest_maker *d, const struct branch_plan *plan)
 {
-    const uint64_t payload = store_hash(plan->payload, 0);
+    const struct sm_content *content = &plan->content;
+    const uint64_t form = (content->base64 ? 1u : 0u) + (content->tombstone ? 2u : 0u);
+    const uint64_t payload =
+        store_hash(plan->payload, content->has_key ? store_hash(content->key_base64, form) : form);
     if (payload != d->payload) /* a topic's subscribers each have a copy */
         d->head = hash_number(payload, d->head);
     d->payload = payload;

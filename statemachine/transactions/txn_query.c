@@ -3,6 +3,7 @@
 #include "statemachine/shared/archive_lookup.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/txn_incarnation.h"
@@ -44,7 +45,7 @@ void txn_write_head(const struct apply *a, struct codec_writer *out, struct asse
 static size_t plan_size(const struct branch_plan *p)
 {
     return p->payload.size + p->headers.size + p->url[p->forward].size + p->url[p->forward + 1].size +
-           p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 640 +
+           p->content.key_base64.size + p->sources.size + p->step.size + ASSENT_NAME_BYTES_MAX + 640 +
            (database_has(p) ? p->statements.size + DATABASE_VIEW_BYTES : 0);
 }
 
@@ -94,7 +95,7 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
     bool saga = t->mode == TXN_MODE_SAGA;
     codec_map(a->out, (saga ? 16u : 14u) + RETRY_PAIRS + database_pairs(&plan) + result_branch_pairs(&plan) +
-                          plan.is_step);
+                          plan.is_step + content_count_pairs(&plan));
     codec_pair_text(a->out, "branch", plan.name);
     if (plan.is_step)
         codec_pair_text(a->out, "step", plan.step);
@@ -109,7 +110,7 @@ void txn_write_branch(struct apply *a, struct assent_bytes xid, const struct txn
                                                          : "UNKNOWN");
     if (saga)
         wall_pair(a->wall, a->out, "acknowledgeUs", p.acknowledge_us);
-    txn_pair_body(a->out, "payload", plan.payload);
+    content_show(a->out, &plan);
     codec_pair_uint(a->out, "timeoutMs", plan.timeout_ms);
     retry_show(a->out, branch_retry(t, &plan));
     codec_pair_uint(a->out, "retryLimit", plan.retry.limit);

@@ -232,6 +232,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->tracestate = t->tracestate;
     out->business_type = t->business_type;
     out->ordering_key = t->ordering_key;
+    out->content = (struct sm_content){0};
     out->mode = bytes_of(txn_mode_name(t->mode));
     out->style = t->style;
     out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
@@ -255,6 +256,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     if (plan.row_size > bytes_max)
         return false;
     out->payload = plan.payload;
+    out->content = plan.content;
     load_results(w, &plan, out);
     out->statements = plan.statements;
     out->business_data = plan.business_data;

@@ -104,6 +104,7 @@ static const struct field resource_put_fields[] = {
     [RESOURCE_PUT_FORCE] = BOOL("force", SINCE(11)),
     [RESOURCE_PUT_SASL] = WORD("sasl", SINCE(13), WORDS_SASL),
     [RESOURCE_PUT_VIRTUAL_HOST] = NAME("virtualHost", SINCE(13)),
+    [RESOURCE_PUT_FENCING] = WORD("fencing", SINCE(16), WORDS_FENCING),
     END,
 };
 static const struct field resource_bind_fields[] = {

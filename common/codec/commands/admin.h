@@ -125,7 +125,8 @@ enum {
     RESOURCE_PUT_REASON,
     RESOURCE_PUT_FORCE, /* although open branches may be in another database */
     RESOURCE_PUT_SASL,
-    RESOURCE_PUT_VIRTUAL_HOST
+    RESOURCE_PUT_VIRTUAL_HOST,
+    RESOURCE_PUT_FENCING
 };
 #define BINDING_TEXT_BYTES_MAX 255
 enum {

@@ -143,6 +143,8 @@ static const struct field txn_begin_fields[] = {
     [TXN_BEGIN_SEATA] = BOOL("seata", FIELD_INTERNAL | SINCE(5)),
     END,
 };
+#define BASE64(n, m)   TEXT(n, FIELD_BASE64 | FIELD_BODY | FIELD_SECRET | SINCE(LEVEL_MESSAGE_BYTES), m)
+#define PAYLOAD_BASE64 BASE64("payloadBase64", (ASSENT_PAYLOAD_BYTES_MAX + UINT64_C(2)) / 3 * 4)
 /* A step without a name is called by its number, "01" for the first. */
 static const struct field saga_step_fields[] = {
     [SAGA_STEP_BRANCH] = NAME("branch", 0),
@@ -155,6 +157,9 @@ static const struct field saga_step_fields[] = {
     BRANCH_OPTION_FIELDS(SAGA_STEP_OPTIONS),
     [SAGA_STEP_ACKNOWLEDGE_MS] = UINT("acknowledgeMs", 0, TIME_MS_MAX),
     RESULT_OPTION_FIELDS(SAGA_STEP_KEEP_RESULT),
+    [SAGA_STEP_PAYLOAD_BASE64] = PAYLOAD_BASE64,
+    [SAGA_STEP_KEY_BASE64] = BASE64("keyBase64", MESSAGE_KEY_BASE64_BYTES_MAX),
+    [SAGA_STEP_TOMBSTONE] = BOOL("tombstone", SINCE(LEVEL_MESSAGE_BYTES)),
     END,
 };
 static const struct field saga_submit_fields[] = {
@@ -265,6 +270,7 @@ static const struct field txn_correct_fields[] = {
     [TXN_CORRECT_BRANCH] = NAME("branch", REQ),
     [TXN_CORRECT_URL] = TEXT("url", 0, ASSENT_URL_BYTES_MAX),
     [TXN_CORRECT_PAYLOAD] = BODY("payload", 0),
+    [TXN_CORRECT_PAYLOAD_BASE64] = PAYLOAD_BASE64,
     END,
 };
 static const struct field previewed_fields[] = {

@@ -126,7 +126,7 @@ enum { STATEMENT_SQL, STATEMENT_ANY /* it may change no row */ };
 /* Options of a branch or a step.  They follow its own fields, from position TXN_BRANCH_OPTIONS or
  * SAGA_STEP_OPTIONS on, and the list is closed: the next position is taken in both.  A new field of
  * a branch gets the position after TXN_BRANCH_ISOLATION, one of a step the position after
- * SAGA_STEP_USE_RESULTS. */
+ * SAGA_STEP_TOMBSTONE. */
 enum branch_option {
     BRANCH_OPTION_PROTOCOL,      /* "http" (absent) or "json-rpc" */
     BRANCH_OPTION_RETRY_BASE_MS, /* these four: in place of the transaction's */
@@ -230,7 +230,8 @@ enum {
     TXN_CORRECT_REASON,
     TXN_CORRECT_BRANCH,
     TXN_CORRECT_URL,
-    TXN_CORRECT_PAYLOAD
+    TXN_CORRECT_PAYLOAD,
+    TXN_CORRECT_PAYLOAD_BASE64
 };
 /* From number TXN_ACT_MANY_FILTER on as QUERY_TXN_LIST. */
 enum { TXN_ACT_MANY_ACT, TXN_ACT_MANY_BY, TXN_ACT_MANY_REASON, TXN_ACT_MANY_FILTER };
@@ -360,6 +361,11 @@ enum {
 #define SAGA_STEP_ACKNOWLEDGE_MS 13 /* asynchronous: how long a 202 waits for the acknowledgement */
 #define SAGA_STEP_KEEP_RESULT    14
 #define SAGA_STEP_USE_RESULTS    15
+/* Of a message's step only (statemachine/transactions/message/content.h). */
+enum { SAGA_STEP_PAYLOAD_BASE64 = 16, SAGA_STEP_KEY_BASE64, SAGA_STEP_TOMBSTONE };
+#define LEVEL_MESSAGE_BYTES          16
+#define MESSAGE_KEY_BASE64_BYTES_MAX 2048
+#define MESSAGE_KEY_BYTES_MAX        1024 /* a key of this size fits that field even if it is encrypted */
 /* The numbers are written out, since old entries hold them: an option too many must not move them. */
 static_assert(TXN_BRANCH_OPTIONS + BRANCH_OPTION_NR == TXN_BRANCH_TRY_URL &&
                   SAGA_STEP_OPTIONS + BRANCH_OPTION_NR == SAGA_STEP_ACKNOWLEDGE_MS &&

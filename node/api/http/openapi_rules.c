@@ -39,9 +39,10 @@
 /* As broker_url_parse() accepts them. */
 #define BROKER_NAME    "[A-Za-z0-9" PUNCTUATION_RESOURCE "]+"
 #define AMQP_CHARACTER "[!\\\"$&-.0->@-~]|%(2[0-9A-Fa-f]|[3-6][0-9A-Fa-f]|7[0-9A-Ea-e]|[89A-Fa-f][0-9A-Fa-f])"
+#define AMQP_PROPERTY  "((type|correlation_id|reply_to)=[!\\\"$%'->@-~]+|(priority|expiration)=[0-9]+)"
 #define BROKER_URL                                                                                           \
     "kafka://" BROKER_NAME "/[A-Za-z0-9._-]{1,249}|rabbitmq://" BROKER_NAME "/(" AMQP_CHARACTER              \
-    ")+(/(/|" AMQP_CHARACTER ")*)?"
+    ")+(/(/|" AMQP_CHARACTER ")*)?([?]" AMQP_PROPERTY "(&" AMQP_PROPERTY ")*)?"
 #define TARGET_URL "^(" PARTICIPANT "|" BROKER_URL ")$"
 
 /* As seata_url_read() takes them: %XX stands for what would end the part or is in no URL. */
@@ -110,6 +111,7 @@ static const struct {
     {"branches", "!resource !cancelUrl"},
     {"branches", "resource confirmUrl"},
     {"branches", "resource cancelUrl"},
+    {"steps", "payload payloadBase64"},
     {"/transaction/saga", "order"},
     {"/transaction/message", "order"},
     {"/transaction/message", "parent"},
@@ -123,7 +125,8 @@ static const struct {
     {"/transaction/message", "orderingKey !steps"},
     {"/transaction/workflow/prepare", "order"},
     {"/transaction/workflow/prepare", "parent"},
-    {"/transaction/{xid}/correct", "!url !payload"},
+    {"/transaction/{xid}/correct", "!url !payload !payloadBase64"},
+    {"/transaction/{xid}/correct", "payload payloadBase64"},
     {"/transaction/finished", "outcome !branch"},
     {"/transaction/finished", "error !outcome"},
     {"/transaction/rollback", "outcome !reason"},
@@ -150,6 +153,7 @@ static const struct {
     {"/resource/{resource}", "!kind=application !address"},
     {"/resource/{resource}", "!kind=application !kind=kafka !user"},
     {"/resource/{resource}", "!kind=kafka sasl"},
+    {"/resource/{resource}", "!kind=kafka fencing"},
     {"/resource/{resource}", "!kind=rabbitmq virtualHost"},
     {"/resource/{resource}", "kind=kafka database"},
     {"/resource/{resource}", "kind=kafka pool"},

@@ -120,6 +120,9 @@ static void put_pattern(struct text *out, const struct field *f, const char *pla
                 text_char(out, *c == ' ' ? '|' : *c);
         }
         text_cstr(out, "))*)?$");
+    } else if ((f->flags & FIELD_BASE64) != 0) {
+        text_cstr(out, "^([A-Za-z0-9+/]{4})*"
+                       "([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$");
     } else if (f->max == ASSENT_URL_BYTES_MAX) {
         text_cstr(out, "^[a-z]+://[!-~]+$");
     } else if (f->max == RESOURCE_NAME_BYTES_MAX && strcmp(f->name, "resource") == 0) {

@@ -130,8 +130,9 @@ SHAPE(branch, "BranchShown", TEXT("branch"), WORD("status", BRANCHES), WORD_IF("
       MAYBE(TEXT, "compensateUrl"), MAYBE(TEXT, "resource"), MAYBE(TEXT, "preparedId"),
       {"statements", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &statement},
       {"action", ANSWER_TEXT, ANSWER_MAYBE, "SUCCEEDED FAILED UNKNOWN"}, MAYBE(TIME, "acknowledgeUs"),
-      JSON("payload"), UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"),
-      TIME("nextDueUs"), TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
+      JSON("payload"), MAYBE(TEXT, "payloadBase64"), MAYBE(TEXT, "keyBase64"), MAYBE(BOOL, "tombstone"),
+      UINT("timeoutMs"), RETRIES, UINT("retryLimit"), UINT("attempts"), TEXT("lastError"), TIME("nextDueUs"),
+      TIME("registeredUs"), TIME("finishedUs"), {"headers", ANSWER_TEXTS},
       {"resultKind", ANSWER_TEXT, ANSWER_MAYBE, "UNKNOWN JSON TEXT BINARY EMPTY TOO_LARGE"},
       MAYBE(JSON, "result"), MAYBE(NAMES, "useResults"), MAYBE(TEXT, "step"));
 SHAPE(happened, "TimelineEvent", TIME("timeUs"), TEXT("event"), TEXT("by"), TEXT("branch"), TEXT("subject"),
@@ -222,8 +223,8 @@ SHAPE(resource_changed, "ResourceChanged", TEXT("resource"), UINT("revision"), B
 SHAPE(resource_removed, "ResourceRemoved", TEXT("resource"));
 SHAPE(resource, "Resource", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), TEXT("address"),
       TEXT("database"), TEXT("user"), TEXT("passwordFile"), TEXT("passwordVariable"),
-      WORD("tls", WORDS_DATABASE_TLS), MAYBE(TEXT, "sasl"), MAYBE(TEXT, "virtualHost"), UINT("pool"),
-      UINT("revision"), TIME("changedUs"));
+      WORD("tls", WORDS_DATABASE_TLS), MAYBE(TEXT, "sasl"), MAYBE(TEXT, "virtualHost"),
+      MAYBE(TEXT, "fencing"), UINT("pool"), UINT("revision"), TIME("changedUs"));
 SHAPE(resource_kind, "ResourceKind", TEXT("resource"), WORD("kind", WORDS_DATABASE_KIND), MAYBE(TEXT, "user"),
       MAYBE(TEXT, "database"), MAYBE(TEXT, "location"), TEXT("identity"), TEXT("tag"));
 SHAPE(resources, "ResourcePage", LIST("resources", resource), NEXT, OR_NULL(TEXT, "tag"));

@@ -308,7 +308,7 @@ static struct assent_bytes copy_bytes(uint8_t **at, struct assent_bytes bytes)
 
 static struct broker_request *copy_message(const struct broker_message *message)
 {
-    size_t size = message->key.size + message->id.size + message->body.size;
+    size_t size = message->url.query.size + message->key.size + message->id.size + message->body.size;
     for (uint32_t i = 0; i < message->n_headers; i++)
         size += sizeof(struct caller_header) + message->headers[i].name.size + message->headers[i].value.size;
     struct broker_request *request = malloc(sizeof(*request) + size);
@@ -318,6 +318,7 @@ static struct broker_request *copy_message(const struct broker_message *message)
     *request = (struct broker_request){.message = *message};
     request->message.url.kind = request->message.url.resource = bytes_of("");
     request->message.headers = headers;
+    request->message.url.query = copy_bytes(&at, message->url.query);
     request->message.key = copy_bytes(&at, message->key);
     request->message.id = copy_bytes(&at, message->id);
     request->message.body = copy_bytes(&at, message->body);

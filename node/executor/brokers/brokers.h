@@ -16,6 +16,7 @@
 #include "statemachine/statemachine.h"
 
 #define BROKERS_ERROR_BYTES_MAX 512
+#define BROKER_ID_SIZE          37 /* a UUID as a C string */
 
 struct brokers;
 struct broker_request;
@@ -37,8 +38,10 @@ typedef void (*brokers_cb)(void *data, const struct broker_response *response);
 
 struct broker_message {
     struct broker_url url;
-    struct assent_bytes key; /* empty: none */
-    struct assent_bytes id;  /* the value of its header `id` */
+    char step_id[BROKER_ID_SIZE]; /* equal in the attempts of one step, and only there */
+    bool has_key, tombstone;
+    struct assent_bytes key;
+    struct assent_bytes id; /* the value of its header `id` */
     struct assent_bytes body;
     const struct caller_header *headers;
     uint32_t n_headers;

@@ -228,8 +228,9 @@ static void produce(struct producer *p, struct broker_request *request)
                                   (ssize_t)m->headers[i].value.size);
     const rd_kafka_vu_t parts[] = {
         {RD_KAFKA_VTYPE_TOPIC, {.cstr = m->url.destination}},
-        {RD_KAFKA_VTYPE_KEY, {.mem = {m->key.size > 0 ? (void *)(uintptr_t)m->key.base : NULL, m->key.size}}},
-        {RD_KAFKA_VTYPE_VALUE, {.mem = {(void *)(uintptr_t)m->body.base, m->body.size}}},
+        {RD_KAFKA_VTYPE_KEY, {.mem = {m->has_key ? (void *)(uintptr_t)m->key.base : NULL, m->key.size}}},
+        {RD_KAFKA_VTYPE_VALUE,
+         {.mem = {m->tombstone ? NULL : (void *)(uintptr_t)m->body.base, m->body.size}}},
         {RD_KAFKA_VTYPE_HEADERS, {.headers = headers}},
         {RD_KAFKA_VTYPE_OPAQUE, {.ptr = request}},
     };

@@ -21,6 +21,7 @@
 
 #include "common/call/url.h"
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "node/executor/brokers/link.h"
 #include "node/executor/transport/networks.h"
 
@@ -30,7 +31,7 @@
 #define CONNECT_S   3 /* for each address, so that a call has time for the next one */
 #define RESPONSE_S  10
 /* Of a header frame: an upper bound for the properties, and the encoding of one header. */
-#define PROPERTIES_BYTES 1024
+#define PROPERTIES_BYTES 1600
 #define HEADER_BYTES     6
 
 struct channel {
@@ -391,6 +392,32 @@ static bool open_channel(struct connection *c, amqp_channel_t number)
     return channel->open;
 }
 
+/* Those that the URL sets.  The state machine has checked them. */
+static void add_url_properties(const struct broker_properties *given, amqp_basic_properties_t *properties)
+{
+    const struct {
+        enum broker_property property;
+        amqp_flags_t flag;
+        amqp_bytes_t *text; /* NULL: the priority */
+    } rows[] = {
+        {BROKER_PROPERTY_TYPE, AMQP_BASIC_TYPE_FLAG, &properties->type},
+        {BROKER_PROPERTY_CORRELATION_ID, AMQP_BASIC_CORRELATION_ID_FLAG, &properties->correlation_id},
+        {BROKER_PROPERTY_REPLY_TO, AMQP_BASIC_REPLY_TO_FLAG, &properties->reply_to},
+        {BROKER_PROPERTY_EXPIRATION, AMQP_BASIC_EXPIRATION_FLAG, &properties->expiration},
+        {BROKER_PROPERTY_PRIORITY, AMQP_BASIC_PRIORITY_FLAG, NULL},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        const char *value = given->values[rows[i].property];
+        if (value[0] == 0)
+            continue;
+        properties->_flags |= rows[i].flag;
+        if (rows[i].text != NULL)
+            *rows[i].text = amqp_cstring_bytes(value);
+        else
+            properties->priority = (uint8_t)strtoul(value, NULL, 10);
+    }
+}
+
 /* Returns an upper bound of the size of the header frame. */
 static size_t fill_properties(const struct broker_message *m, amqp_table_entry_t *entries,
                               amqp_basic_properties_t *properties)
@@ -405,8 +432,8 @@ static size_t fill_properties(const struct broker_message *m, amqp_table_entry_t
     };
     for (uint32_t i = 0; i < m->n_headers; i++) {
         const struct caller_header *header = &m->headers[i];
-        entries[i] = (amqp_table_entry_t){to_amqp(header->name),
-                                          {AMQP_FIELD_KIND_UTF8, {.bytes = to_amqp(header->value)}}};
+        const uint8_t kind = text_is_utf8(header->value) ? AMQP_FIELD_KIND_UTF8 : AMQP_FIELD_KIND_BYTES;
+        entries[i] = (amqp_table_entry_t){to_amqp(header->name), {kind, {.bytes = to_amqp(header->value)}}};
         size += HEADER_BYTES + header->name.size + header->value.size;
         if (header_is(header->name, "Content-Type") && header->value.size <= BROKER_NAME_BYTES_MAX) {
             properties->_flags |= AMQP_BASIC_CONTENT_TYPE_FLAG;
@@ -421,10 +448,18 @@ static bool publish(struct connection *c, struct broker_request *request)
     const struct broker_message *m = &request->message;
     amqp_table_entry_t entries[CALLER_HEADERS_MAX];
     amqp_basic_properties_t properties;
-    if (fill_properties(m, entries, &properties) > (size_t)amqp_get_frame_max(c->amqp)) {
-        link_finish(request, BROKER_REFUSED, "the headers are too large for RabbitMQ's frame_max");
+    struct broker_properties given;
+    const char *problem = broker_url_parse_properties(m->url.query, &given);
+    for (uint32_t i = 0; i < m->n_headers; i++) /* of a message from an earlier version, or a corrected URL */
+        if (broker_is_routing_header(m->headers[i].name))
+            problem = BROKER_ROUTING_HEADER_ERROR;
+    if (fill_properties(m, entries, &properties) > (size_t)amqp_get_frame_max(c->amqp))
+        problem = "the headers are too large for RabbitMQ's frame_max";
+    if (problem != NULL) {
+        link_finish(request, BROKER_REFUSED, problem);
         return true;
     }
+    add_url_properties(&given, &properties);
     const amqp_channel_t number = choose_channel(c, m->url.destination);
     struct channel *channel = &c->channels[number - 1];
     const bool open = channel->open || open_channel(c, number);

@@ -5,6 +5,7 @@
  * parameters, GET without a payload.  DTM's participants get the Assent-* headers too: they pass them
  * by, and a guard may use the token.  A JSON-RPC branch gets one object in either style. */
 #include <assert.h>
+#include <nettle/base64.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 
 #include "assent/error.h"
 #include "common/call/url.h"
+#include "common/codec/broker_url.h"
 #include "common/codec/bytes.h"
 #include "common/codec/trace.h"
 #include "node/base/grpc_wire.h"
@@ -145,6 +147,53 @@ static bool put_lists(struct call_form *f, const struct call_form_options *optio
     return put_list(f, options, ns, work->headers) && put_list(f, options, ns, work->txn_headers);
 }
 
+/* ---- the key and value of a message ---- */
+
+/* `text` then points into `out`, which has as many bytes. */
+static bool decode_base64(struct call_form *f, struct assent_bytes *text, uint8_t *out)
+{
+    struct base64_decode_ctx context;
+    size_t size = text->size;
+    base64_decode_init(&context);
+    const bool valid = base64_decode_update(&context, &size, out, text->size, (const char *)text->base) &&
+                       base64_decode_final(&context);
+    *text = (struct assent_bytes){out, valid ? size : 0};
+    if (!valid)
+        snprintf(f->why, sizeof(f->why), "the key or the payload is not valid base64");
+    return valid;
+}
+
+static bool decode_content(struct call_form *f, const struct call_form_options *options, struct sm_work *work)
+{
+    const struct sm_content *content = &work->content;
+    const size_t key_size = content->key_base64.size;
+    struct assent_bytes ns;
+    f->decoded = malloc(2 * key_size + (content->base64 ? work->payload.size : 0) + 1);
+    assert(f->decoded != NULL);
+    if (content->base64 && !decode_base64(f, &work->payload, f->decoded + 2 * key_size))
+        return false;
+    if (!content->has_key)
+        return true;
+    (void)sm_work_xid(work, &ns);
+    f->key = content->key_base64;
+    return call_unseal(options->seal, ns, &f->key, f->decoded, f->why, sizeof(f->why)) &&
+           decode_base64(f, &f->key, f->decoded + key_size);
+}
+
+/* Brokers have their own place for the key. */
+static void put_content(struct call_form *f, const struct sm_work *work)
+{
+    size_t size = 0;
+    if (work->content.tombstone)
+        call_form_header(f, bytes_of("Assent-Tombstone"), bytes_of("true"));
+    if (f->key.base == NULL || broker_url_is(work->url))
+        return;
+    assert(3 * f->key.size <= sizeof(f->escaped_key));
+    for (size_t i = 0; i < f->key.size; i++)
+        size += url_escape_byte(f->key.base[i], f->escaped_key + size);
+    call_form_header(f, bytes_of("Assent-Key"), (struct assent_bytes){(const uint8_t *)f->escaped_key, size});
+}
+
 /* ---- URL ---- */
 
 static bool url_text(struct call_form *f, const char *text, size_t size)
@@ -267,11 +316,14 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
                    const char **why)
 {
     bool dtm = work->style == SM_STYLE_DTM;
-    struct sm_work wrapped;
+    struct sm_work decoded, wrapped;
     f->url_size = f->secrets_size = 0;
     f->body = f->secrets = NULL;
     f->envelope = (struct text){0};
     f->jsonrpc = false;
+    f->decoded = NULL;
+    f->key = work->op == SM_OP_ACTION && work->ordering_key.size > 0 ? work->ordering_key
+                                                                     : (struct assent_bytes){NULL, 0};
     f->request = (struct caller_request){
         .url = work->url,
         .body = work->payload,
@@ -281,6 +333,14 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
         .keep_max = dtm ? 0 : CALLER_BODY_MAX,
         .grpc = grpc_url(work->url),
     };
+    if (work->content.base64 || work->content.has_key) {
+        decoded = *work;
+        work = &decoded;
+        *why = f->why;
+        if (!decode_content(f, options, &decoded))
+            return ASSENT_INVALID;
+        f->request.body = work->payload;
+    }
     if (work->result != NULL || work->n_sources > 0) {
         wrapped = *work;
         work = &wrapped;
@@ -295,10 +355,13 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
     if (work->keep_result && f->request.keep_max == 0)
         f->request.keep_max = RESULT_BYTES_MAX + (f->request.grpc ? GRPC_FRAME_BYTES : 0);
     put_own(f, work);
+    put_content(f, work);
     *why = f->why;
     if (!put_signature(f, options, work) || !put_lists(f, options, work))
         return ASSENT_INVALID;
-    call_form_header(f, bytes_of("Content-Type"), bytes_of("application/json"));
+    const bool binary = (work->content.base64 || work->content.tombstone) && !f->jsonrpc;
+    call_form_header(f, bytes_of("Content-Type"),
+                     bytes_of(binary ? "application/octet-stream" : "application/json"));
     if (dtm && !f->request.grpc)
         call_form_header(f, bytes_of("Accept"), bytes_of("application/json"));
     return ASSENT_OK;
@@ -308,6 +371,8 @@ void call_form_close(struct call_form *f)
 {
     free(f->body);
     free(f->secrets);
+    free(f->decoded);
+    f->decoded = NULL;
     text_close(&f->envelope);
     f->body = f->secrets = NULL;
 }

@@ -3,7 +3,7 @@
 #define NODE_EXECUTOR_FORM_H
 
 #include "common/call/call_headers.h"
-#include "common/codec/command.h"
+#include "common/codec/commands/transactions.h"
 #include "node/base/json.h"
 #include "node/executor/transport/caller.h"
 #include "statemachine/statemachine.h"
@@ -31,9 +31,12 @@ struct call_form {
     char *secrets; /* values of headers that were sealed; NULL: none */
     size_t secrets_size;
     char why[80];
-    struct text envelope; /* the payload with step results; empty: the call has none */
-    char *body;           /* NULL: the payload is the body */
-    bool jsonrpc;         /* the answer must be a JSON-RPC one */
+    struct text envelope;    /* the payload with step results; empty: the call has none */
+    char *body;              /* NULL: the payload is the body */
+    uint8_t *decoded;        /* the memory of a message's value and key, if they were in base64 */
+    struct assent_bytes key; /* of a message; base NULL: it has none */
+    char escaped_key[3 * MESSAGE_KEY_BASE64_BYTES_MAX];
+    bool jsonrpc; /* the answer must be a JSON-RPC one */
 };
 /* ASSENT_INVALID with a sentence in `why` (static, or the form's): the call cannot be made.  Close it
  * after any outcome. */

@@ -18,10 +18,13 @@ bool broker_is_target(const struct apply *a, struct assent_bytes url)
 
 static int parse_url(struct apply *a, const char *field, struct assent_bytes url, struct broker_url *out)
 {
-    if (broker_url_parse(url, out) && url.size <= ASSENT_URL_BYTES_MAX)
-        return ASSENT_OK;
-    return refuse(a, ASSENT_INVALID, "%s: kafka://RESOURCE/TOPIC or rabbitmq://RESOURCE/EXCHANGE/ROUTING_KEY",
-                  field);
+    struct broker_properties properties;
+    if (!broker_url_parse(url, out) || url.size > ASSENT_URL_BYTES_MAX ||
+        (out->query.size > 0 && a->level < LEVEL_AMQP_PROPERTIES))
+        return refuse(a, ASSENT_INVALID,
+                      "%s: kafka://RESOURCE/TOPIC or rabbitmq://RESOURCE/EXCHANGE/ROUTING_KEY", field);
+    const char *problem = broker_url_parse_properties(out->query, &properties);
+    return problem == NULL ? ASSENT_OK : refuse(a, ASSENT_INVALID, "%s: %s", field, problem);
 }
 
 int broker_check_url(struct apply *a, const char *field, struct assent_bytes url)
@@ -46,6 +49,23 @@ int broker_check_target(struct apply *a, const char *field, struct assent_bytes 
     return refuse(a, ASSENT_INVALID, "%s: the resource %.*s is of kind %.*s", field, (int)resource.name.size,
                   (const char *)resource.name.base, (int)resource.kind.size,
                   (const char *)resource.kind.base);
+}
+
+static bool has_routing_header(const struct codec_node *headers)
+{
+    for (uint32_t i = 0; i < codec_size(headers); i++)
+        if (broker_is_routing_header(codec_as_bytes(codec_key_at(headers, i))))
+            return true;
+    return false;
+}
+
+int broker_check_step(struct apply *a, struct assent_bytes url, const struct codec_node *headers)
+{
+    if (a->level >= LEVEL_AMQP_PROPERTIES && bytes_have_prefix(url, bytes_of(BROKER_KIND_RABBITMQ "://")) &&
+        (has_routing_header(headers) ||
+         has_routing_header(codec_at(a->command->args, MESSAGE_OPTIONS + OPTION_HEADERS))))
+        return refuse(a, ASSENT_INVALID, "headers: " BROKER_ROUTING_HEADER_ERROR);
+    return broker_check_target(a, "actionUrl", url);
 }
 
 struct search {

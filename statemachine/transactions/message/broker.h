@@ -11,6 +11,8 @@ bool broker_is_target(const struct apply *a, struct assent_bytes url);
 int broker_check_url(struct apply *a, const char *field, struct assent_bytes url);
 /* Its syntax, and that it names a registered broker of its kind.  Any other URL passes. */
 int broker_check_target(struct apply *a, const char *field, struct assent_bytes url);
+/* The same for a step of the message command, and that the broker accepts its headers and the message's. */
+int broker_check_step(struct apply *a, struct assent_bytes url, const struct codec_node *headers);
 /* Refuses if the resource is a broker that a topic, a business type or an unfinished message names. */
 int broker_check_unused(struct apply *a, struct assent_bytes resource);
 

@@ -26,6 +26,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/message/outbox.h"
 #include "statemachine/transactions/message/topic.h"
@@ -66,7 +67,7 @@ static void plan_close(struct message_plan *p)
 
 static size_t copy_size(const struct branch_plan *s)
 {
-    size_t size = s->payload.size;
+    size_t size = s->payload.size + s->content.key_base64.size;
     for (uint32_t i = 0; i < codec_size(s->header_map); i++)
         size += codec_as_bytes(codec_key_at(s->header_map, i)).size +
                 codec_as_bytes(codec_value_at(s->header_map, i)).size;
@@ -79,7 +80,7 @@ static int plan_add(struct apply *a, struct message_plan *p, const struct branch
 {
     if (p->n == ASSENT_BRANCHES_MAX)
         return refuse(a, ASSENT_LIMIT, "more than %d deliveries", ASSENT_BRANCHES_MAX);
-    const int rv = broker_check_target(a, "actionUrl", url);
+    const int rv = broker_check_step(a, url, step->header_map);
     if (rv != ASSENT_OK)
         return rv;
     p->bytes += copy_size(step);
@@ -115,7 +116,6 @@ static int parse_step(struct apply *a, uint32_t i, char name[12], struct branch_
         .forward = SM_OP_ACTION,
         .of_message = true,
         .name = codec_as_bytes(codec_at(args, SAGA_STEP_BRANCH)),
-        .payload = codec_as_bytes(codec_at(args, SAGA_STEP_PAYLOAD)),
         .header_map = codec_at(args, SAGA_STEP_HEADERS),
         .timeout_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_TIMEOUT_MS)),
     };
@@ -134,7 +134,8 @@ static int parse_step(struct apply *a, uint32_t i, char name[12], struct branch_
     s->url[SM_OP_ACTION] = codec_as_bytes(codec_at(args, SAGA_STEP_ACTION_URL));
     if (topic_url(s->url[SM_OP_ACTION], topic))
         s->url[SM_OP_ACTION] = (struct assent_bytes){NULL, 0};
-    return branch_plan_check(a, args, SAGA_STEP_OPTIONS, s);
+    const int rv = content_parse_step(a, args, s);
+    return rv == ASSENT_OK ? branch_plan_check(a, args, SAGA_STEP_OPTIONS, s) : rv;
 }
 
 static int plan_topic(struct apply *a, struct message_plan *p, const struct branch_plan *step,
@@ -345,7 +346,7 @@ int message_submit_check(struct apply *a)
         char name[12];
         rv = parse_step(a, i, name, &s, &topic);
         if (rv == ASSENT_OK)
-            rv = broker_check_target(a, "actionUrl", s.url[SM_OP_ACTION]);
+            rv = broker_check_step(a, s.url[SM_OP_ACTION], s.header_map);
     }
     return rv;
 }

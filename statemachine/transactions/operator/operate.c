@@ -21,6 +21,7 @@
 #include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
@@ -334,10 +335,10 @@ static int branch_correct(struct apply *a, struct assent_bytes xid, const struct
     if (op == 0 || plan.url[op].size == 0)
         return refuse(a, ASSENT_CONFLICT, "no call of the branch waits to be made again");
     int rv = arg_present(a->command, TXN_CORRECT_URL) ? url_correct(a, xid, t, &plan, op) : ASSENT_OK;
+    if (rv == ASSENT_OK)
+        rv = content_correct(a, t, &plan);
     if (rv != ASSENT_OK)
         return rv;
-    if (arg_present(a->command, TXN_CORRECT_PAYLOAD))
-        plan.payload = arg_bytes(a->command, TXN_CORRECT_PAYLOAD);
     txn_change_submitted(a, xid, t, ordinal, &plan);
     if (a->level < LEVEL_CORRECTIONS || p.next_due_us == 0 || !work_called(a, p.next_due_us, xid, name))
         return ASSENT_OK;
@@ -374,7 +375,8 @@ static void describe_correction(struct apply *a, struct assent_bytes xid, const 
                                 char out[AUDIT_SUBJECT_BYTES_MAX])
 {
     const struct assent_bytes url = arg_bytes(a->command, TXN_CORRECT_URL);
-    const bool payload = arg_present(a->command, TXN_CORRECT_PAYLOAD);
+    const bool payload =
+        arg_present(a->command, TXN_CORRECT_PAYLOAD) || arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64);
     char before[AUDITED_URL_BYTES + 1] = "", after[AUDITED_URL_BYTES + 1];
     struct branch_plan plan;
     struct branch_progress p;
@@ -398,7 +400,8 @@ static int correct_check(struct apply *a, const struct txn *t)
     const struct command *c = a->command;
     if (arg_bytes(c, TXN_CORRECT_REASON).size == 0)
         return refuse(a, ASSENT_INVALID, "reason: say why");
-    if (!arg_present(c, TXN_CORRECT_URL) && !arg_present(c, TXN_CORRECT_PAYLOAD))
+    if (!arg_present(c, TXN_CORRECT_URL) && !arg_present(c, TXN_CORRECT_PAYLOAD) &&
+        !arg_present(c, TXN_CORRECT_PAYLOAD_BASE64))
         return refuse(a, ASSENT_INVALID, "url, payload: what to call the branch with from now on");
     struct assent_bytes url = arg_bytes(c, TXN_CORRECT_URL);
     if (arg_present(c, TXN_CORRECT_URL) && (a->level < 3 || !database_url_ok(url))) {

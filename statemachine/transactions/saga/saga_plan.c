@@ -36,6 +36,11 @@ static int parse_step(struct apply *a, struct saga_plan *p, uint32_t i)
         .header_map = codec_at(args, SAGA_STEP_HEADERS),
         .timeout_ms = (uint32_t)codec_as_uint(codec_at(args, SAGA_STEP_TIMEOUT_MS)),
     };
+    if (codec_kind(codec_at(args, SAGA_STEP_PAYLOAD_BASE64)) != CODEC_NIL ||
+        codec_kind(codec_at(args, SAGA_STEP_KEY_BASE64)) != CODEC_NIL ||
+        codec_as_bool(codec_at(args, SAGA_STEP_TOMBSTONE)))
+        return refuse(a, ASSENT_INVALID,
+                      "payloadBase64, keyBase64, tombstone: only in the steps of a message");
     if (s->name.size == 0) {
         if (i < 99)
             memcpy(p->names[i], (char[]){(char)('0' + (i + 1) / 10), (char)('0' + (i + 1) % 10), 0}, 3);

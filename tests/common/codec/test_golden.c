@@ -203,6 +203,9 @@ static const struct {
     {COMMAND_RESOURCE_PUT, "{'resource':'r','kind':'mariadb','address':'h:1','user':'u','force':true}"},
     {COMMAND_RESOURCE_PUT,
      "{'resource':'r','kind':'kafka','address':'h:1','user':'u','sasl':'plain','virtualHost':'v'}"},
+    {COMMAND_RESOURCE_PUT, "{'resource':'r','kind':'kafka','address':'h:1','fencing':'require'}"},
+    {COMMAND_MESSAGE_SUBMIT, "{'steps':[{'payloadBase64':'AA==','keyBase64':'AQ==','tombstone':true}]}"},
+    {COMMAND_TXN_CORRECT, "{'xid':'x','by':'ann','reason':'r','branch':'b','payloadBase64':'AA=='}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','by':'ann','reason':'r'}"},
     {COMMAND_RESOURCE_REMOVE, "{'resource':'r','force':true}"},
     {COMMAND_RESOURCE_BIND, "{'resource':'r','revision':1,'identity':'i','location':'l','role':'o','database'"

@@ -152,6 +152,78 @@ static void a_broker_in_use_stays(void **state)
     ok(h, COMMAND_MESSAGE_SUBMIT, MESSAGE("kafka://k/t")); /* a repeated request still gets its response */
 }
 
+static void rabbitmq_takes_properties_and_no_routing_headers(void **state)
+{
+    static const char *const rows[][2] = {
+        {MESSAGE("rabbitmq://r/e/k?user_id=a"), "the query takes"},
+        {MESSAGE("rabbitmq://r/e/k?type=a&type=b"), "each once"},
+        {MESSAGE("rabbitmq://r/e/k?type="), "1 to 255 bytes"},
+        {MESSAGE("rabbitmq://r/e/k?priority=256"), "0 to 255"},
+        {MESSAGE("rabbitmq://r/e/k?expiration=-1"), "milliseconds"},
+        {MESSAGE("rabbitmq://r/e/k?expiration=99999999999999999999999"), "milliseconds"},
+        {MESSAGE("rabbitmq://r/e/k?reply_to=amq.rabbitmq.reply-to"), "direct replies"},
+        {MESSAGE("rabbitmq://r/e/k?"), "ROUTING_KEY"},
+        {MESSAGE("kafka://k/t?type=a"), "ROUTING_KEY"},
+        {"{'headers':{'CC':'a'},'steps':[{'actionUrl':'rabbitmq://r/e'}]}", "CC and BCC"},
+        {"{'steps':[{'actionUrl':'topic://x','headers':{'BCC':'a'}}]}", "CC and BCC"},
+    };
+    struct sm_harness *h = *state;
+    register_both(h);
+    ok(h, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'x','url':'rabbitmq://r/e'}");
+    expect_refusal(h, COMMAND_MESSAGE_SUBMIT, MESSAGE("rabbitmq://r/e?type=a"), ASSENT_INVALID,
+                   "ROUTING_KEY");
+    ok(h, COMMAND_MESSAGE_SUBMIT, "{'headers':{'CC':'a'},'steps':[{'actionUrl':'rabbitmq://r/e'}]}");
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':16}");
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+        expect_refusal(h, COMMAND_MESSAGE_SUBMIT, rows[i][0], ASSENT_INVALID, rows[i][1]);
+    ok(h, COMMAND_MESSAGE_SUBMIT, MESSAGE("rabbitmq://r/e?type=a%26b&priority=255&expiration=0"));
+    ok(h, COMMAND_MESSAGE_SUBMIT, "{'headers':{'CC':'a'},'steps':[{'actionUrl':'kafka://k/t'}]}");
+}
+
+#define KEYED(step) "{'xid':'t','orderingKey':'o','steps':[{'actionUrl':'kafka://k/t'," step "}]}"
+
+static void a_step_keeps_its_bytes(void **state)
+{
+    static const char *const rows[][2] = {
+        {KEYED("'payload':1,'payloadBase64':'AA=='"), "only one of them"},
+        {KEYED("'payload':1,'tombstone':true"), "only one of them"},
+        {KEYED("'payloadBase64':'','tombstone':true"), "only one of them"},
+        {"{'steps':[{'actionUrl':'kafka://k/t','keyBase64':''}]}", "needs one"},
+        {"{'steps':[{'actionUrl':'kafka://k/t','tombstone':true}]}", "needs one"},
+    };
+    struct sm_harness *h = *state;
+    register_both(h);
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':16}");
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+        expect_refusal(h, COMMAND_MESSAGE_SUBMIT, rows[i][0], ASSENT_INVALID, rows[i][1]);
+    expect_refusal(h, COMMAND_SAGA_SUBMIT, "{'steps':[{'actionUrl':'http://a','payloadBase64':''}]}",
+                   ASSENT_INVALID, "only in the steps of a message");
+    for (int repetition = 0; repetition < 2; repetition++)
+        ok(h, COMMAND_MESSAGE_SUBMIT, KEYED("'keyBase64':'AQ==','tombstone':true"));
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, KEYED("'keyBase64':'Ag==','tombstone':true")),
+                     ASSENT_EXISTS);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, KEYED("'keyBase64':'AQ=='")), ASSENT_EXISTS);
+    expect_refusal(h, COMMAND_TXN_CORRECT,
+                   "{'xid':'t','branch':'01','by':'me','reason':'r','payload':1,'payloadBase64':''}",
+                   ASSENT_INVALID, "in place of payload");
+    ok(h, COMMAND_TXN_CORRECT, "{'xid':'t','branch':'01','by':'me','reason':'r','payloadBase64':'/w=='}");
+    assert_int_equal(sm_ask(h, QUERY_TXN, "{'xid':'t'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "branches.0.payloadBase64"), "/w==");
+    assert_string_equal(sm_text(h, "branches.0.keyBase64"), "AQ==");
+}
+
+static void fencing_is_a_setting_of_kafka(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':16}");
+    expect_refusal(h, COMMAND_RESOURCE_PUT, RABBIT(",'fencing':'require'"), ASSENT_INVALID,
+                   "only for kind kafka");
+    expect_refusal(h, COMMAND_RESOURCE_PUT, KAFKA(",'fencing':'yes'"), ASSENT_INVALID, "prefer, require");
+    ok(h, COMMAND_RESOURCE_PUT, KAFKA(",'fencing':'require'"));
+    assert_int_equal(sm_ask(h, QUERY_RESOURCES, "{'resource':'k'}"), ASSENT_OK);
+    assert_string_equal(sm_text(h, "fencing"), "require");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, sm_harness_setup, sm_harness_teardown)
@@ -161,6 +233,9 @@ int main(void)
         CASE(a_registration_is_completed_and_checked),
         CASE(only_messages_go_to_a_registered_broker),
         CASE(a_broker_in_use_stays),
+        CASE(rabbitmq_takes_properties_and_no_routing_headers),
+        CASE(a_step_keeps_its_bytes),
+        CASE(fencing_is_a_setting_of_kafka),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
