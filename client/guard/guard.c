@@ -174,6 +174,10 @@ int assent_guard_call_headers(struct assent_guard_call *call,
         rc = parse_token(token, &call->token);
     if (rc != ASSENT_OK)
         return rc;
+    const char *attempt = get(data, "Assent-Attempt");
+    uint64_t number;
+    if (attempt != NULL && parse_token(attempt, &number) == ASSENT_OK && number <= UINT32_MAX)
+        scope_set_attempt(call, (uint32_t)number);
     /* Without a token it is an application's own call, which may not know all that the coordinator sends. */
     if (call->token != 0)
         scope_set(call, (struct incarnation){0, 0}, ids[ID_NAMESPACE] != NULL ? ids[ID_NAMESPACE] : "");
@@ -336,13 +340,15 @@ static const uint8_t guard_verdicts[][ASSENT_GUARD_CLASS_NR] = {
 enum assent_guard_verdict assent_guard_verdict_of(enum assent_guard_state state,
                                                   enum assent_guard_class class)
 {
+    state = state == ASSENT_GUARD_RETRIABLE ? ASSENT_GUARD_TOMBSTONE : state;
     assert(state >= ASSENT_GUARD_TRIED && state <= ASSENT_GUARD_TOMBSTONE && class < ASSENT_GUARD_CLASS_NR);
     return (enum assent_guard_verdict)guard_verdicts[state][class];
 }
 
 static bool row_ok(const struct assent_guard_row *row, struct assent_guard_result *result)
 {
-    if (row->state >= ASSENT_GUARD_TRIED && row->state <= ASSENT_GUARD_TOMBSTONE)
+    if ((row->state >= ASSENT_GUARD_TRIED && row->state <= ASSENT_GUARD_TOMBSTONE) ||
+        row->state == ASSENT_GUARD_RETRIABLE)
         return true;
     static const char *const works[] = {"try or action", "confirm", "cancel or compensation"};
     const int state = (int)row->state;
@@ -370,8 +376,15 @@ static int branch_move(const struct scope_rows *rows, enum assent_guard_class cl
     }
     enum assent_guard_verdict verdict = assent_guard_verdict_of(row->state, class);
     enum assent_guard_state state = row->state;
-    if (verdict == ASSENT_GUARD_RUN)
+    if (verdict == ASSENT_GUARD_RUN) {
         state = class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_CONFIRMED : ASSENT_GUARD_CANCELLED;
+    } else if (state == ASSENT_GUARD_RETRIABLE && class == ASSENT_GUARD_CLASS_CANCEL) {
+        state = ASSENT_GUARD_TOMBSTONE;
+    } else if (state == ASSENT_GUARD_RETRIABLE && class == ASSENT_GUARD_CLASS_TRY &&
+               call->token > row->token) {
+        verdict = ASSENT_GUARD_RUN;
+        state = ASSENT_GUARD_TRIED;
+    }
     uint64_t token = call->token > row->token ? call->token : row->token;
     int rc = assent_guard_rows_set(rows, state, token, result);
     if (rc == ASSENT_OK)
@@ -466,6 +479,8 @@ int assent_guard_outcome(const struct assent_guard_store *store, void *db,
     const struct assent_guard_row row = rows.row;
     if (rc == ASSENT_OK && row.found && !row_ok(&row, result))
         rc = ASSENT_CORRUPT;
+    if (rc == ASSENT_OK && row.found && row.state == ASSENT_GUARD_RETRIABLE)
+        rc = assent_guard_rows_set(&rows, ASSENT_GUARD_TOMBSTONE, row.token, result);
     if (rc == ASSENT_OK) {
         bool stands = row.found && (row.state == ASSENT_GUARD_TRIED || row.state == ASSENT_GUARD_CONFIRMED);
         result->outcome = stands ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;

@@ -48,7 +48,11 @@ static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
 /* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
  * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
  * none), the token of the begin, the caller's argument, then the verdicts for a row in state 1, 2, 3
- * and 4.  Tokens are compared as decimal texts, because Lua's numbers are exact up to 2^53 only. */
+ * and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are exact up to 2^53
+ * only.
+ *
+ * A refused try leaves no state, only its token and attempt, which earlier releases ignore.  A later attempt
+ * runs even with the same token, because that is how clusters below feature level 16 retry a refusal. */
 #define ROW_SCRIPT                                                                                           \
     "local function older(a, b) return #a < #b or (#a == #b and a < b) end\n"                                \
     "local function newest(a, b) return older(a, b) and b or a end\n"                                        \
@@ -74,13 +78,20 @@ static const char branch_head[] =
     ROW_SCRIPT "if not state and ARGV[1] == '1' then return 'NO_TRY' end\n"
                "if not state and ARGV[1] == '2' then put('4') return 'EMPTY' end\n"
                "if state and ARGV[2] ~= '0' and older(ARGV[2], seen) then return 'STALE' end\n"
+               "local refused = redis.call('HMGET', KEYS[2], 'refused', 'attempt')\n"
+               "if not state and refused[1] and not older(refused[1], ARGV[2]) and\n"
+               "  not (refused[1] == ARGV[2] and older(refused[2], ARGV[10])) then return 'LATE' end\n"
                "local means = 'RUN'\n"
-               "if state then means = ARGV[5 + (tonumber(state) or 9)] end\n"
+               "if state then means = state:match('^[1-4]$') and ARGV[5 + tonumber(state)] end\n"
                "if not means then return 'CORRUPT' end\n"
                "if means ~= 'RUN' then put(state) return means end\n"
                "local function effect(key, arg)\n";
 static const char branch_tail[] = "\nend\n"
                                   "local said = effect(KEYS[3], ARGV[5])\n"
+                                  "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
+                                  "  redis.call('HSET', KEYS[2], 'refused', ARGV[2], 'attempt', ARGV[10])\n"
+                                  "  if ARGV[3] ~= '0' then redis.call('EXPIRE', KEYS[2], ARGV[3]) end\n"
+                                  "end\n"
                                   "if said == 'FAILURE' then return 'REFUSED' end\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
                                   "return 'RUN'\n";
@@ -257,7 +268,7 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
                               struct assent_guard_result *result)
 {
     struct row_args row;
-    char class_text[16], word[16];
+    char class_text[16], attempt[16], word[16];
     int rc = row_make(&row, ttl_s, call, result);
     enum assent_guard_class class = assent_guard_class_of(call->op);
     if (rc != ASSENT_OK)
@@ -270,10 +281,12 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
     if (script == NULL)
         return ASSENT_NOMEM;
     snprintf(script, size, "%s%s%s", branch_head, lua, branch_tail);
-    const char *argv[11 + ASSENT_GUARD_TOMBSTONE] = {
+    const char *argv[12 + ASSENT_GUARD_TOMBSTONE] = {
         "EVAL", script, "3", row.plain, row.scoped, key, class_text, row.token, row.ttl, row.begun, arg};
     for (int s = ASSENT_GUARD_TRIED; s <= ASSENT_GUARD_TOMBSTONE; s++)
         argv[10 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
+    snprintf(attempt, sizeof attempt, "%" PRIu32, scope_get_attempt(call));
+    argv[11 + ASSENT_GUARD_TOMBSTONE] = attempt;
     rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
     free(script);
     if (rc == ASSENT_OK && strcmp(word, "CORRUPT") == 0) {

@@ -89,9 +89,10 @@ static int perform_work(struct run *run, assent_guard_work_cb work, void *data,
 
     struct assent_guard_result ignored = {0};
     const bool intact = run->execute(db, GUARD_SQL_SAVEPOINT_ROLLBACK, &ignored) == ASSENT_OK;
-    /* A refusal is final: a delayed copy of the call must not succeed. */
+    /* A delayed copy of a refused call must not succeed.  Only a token tells a retry from such a copy. */
+    const int refused = run->rows.call->token != 0 ? ASSENT_GUARD_RETRIABLE : ASSENT_GUARD_TOMBSTONE;
     if (intact && rc == ASSENT_OK && run->class == ASSENT_GUARD_CLASS_TRY)
-        return end_transaction(run, set_state(run, ASSENT_GUARD_TOMBSTONE, result), result);
+        return end_transaction(run, set_state(run, refused, result), result);
     run->rows.store->rollback(db);
     return intact ? rc : handle_ended_transaction(run, done, rc, result);
 }

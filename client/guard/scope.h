@@ -19,6 +19,23 @@ static inline const char *scope_get(const struct assent_guard_call *call)
     return strlen(call->trans_type) < SCOPE_OFFSET ? call->trans_type + SCOPE_OFFSET : "";
 }
 
+/* The header Assent-Attempt is kept likewise at the end of `op`; 0: unknown. */
+#define ATTEMPT_OFFSET (ASSENT_GUARD_WORD_BYTES_MAX + 1 - sizeof(uint32_t))
+
+static inline uint32_t scope_get_attempt(const struct assent_guard_call *call)
+{
+    uint32_t attempt = 0;
+    if (strlen(call->op) < ATTEMPT_OFFSET)
+        memcpy(&attempt, call->op + ATTEMPT_OFFSET, sizeof attempt);
+    return attempt;
+}
+
+static inline void scope_set_attempt(struct assent_guard_call *call, uint32_t attempt)
+{
+    if (strlen(call->op) < ATTEMPT_OFFSET)
+        memcpy(call->op + ATTEMPT_OFFSET, &attempt, sizeof attempt);
+}
+
 static inline struct assent_bytes scope_xid(const struct assent_guard_call *call)
 {
     return (struct assent_bytes){(const uint8_t *)call->gid, strlen(call->gid)};

@@ -85,10 +85,11 @@ struct assent_guard_call {
     char trans_type[ASSENT_GUARD_WORD_BYTES_MAX + 1]; /* saga tcc xa msg workflow; private after its NUL */
     char gid[ASSENT_GUARD_ID_BYTES_MAX + 1];          /* id of the transaction: DTM's gid, assent's xid */
     char branch[ASSENT_GUARD_ID_BYTES_MAX + 1];
-    char op[ASSENT_GUARD_WORD_BYTES_MAX + 1]; /* try confirm cancel action compensate commit rollback msg */
-    uint64_t token;                           /* fencing token; 0: the caller has none */
-    const char *table;                        /* NULL: the layout's default; borrowed */
-    uint32_t uses;                            /* how often this call has entered the barrier so far */
+    /* try confirm cancel action compensate commit rollback msg; private after its NUL */
+    char op[ASSENT_GUARD_WORD_BYTES_MAX + 1];
+    uint64_t token;    /* fencing token; 0: the caller has none */
+    const char *table; /* NULL: the layout's default; borrowed */
+    uint32_t uses;     /* how often this call has entered the barrier so far */
 };
 
 /* Fill `call` from four texts, which are copied.  ASSENT_INVALID if one of them is NULL, empty
@@ -102,8 +103,8 @@ int assent_guard_call_init(struct assent_guard_call *call, const char *trans_typ
  * of assent_guard_call_init(). */
 int assent_guard_call_query(struct assent_guard_call *call, const char *query);
 /* Fill `call` from the headers Assent-Xid, Assent-Branch, Assent-Op, Assent-Token, Assent-Namespace,
- * Assent-Incarnation and Assent-Encoding; the last four may be absent.  `get` returns the value of a
- * header, or NULL.  The operation determines `trans_type`. */
+ * Assent-Incarnation, Assent-Attempt and Assent-Encoding; the last five may be absent.  `get` returns the
+ * value of a header, or NULL.  The operation determines `trans_type`. */
 int assent_guard_call_headers(struct assent_guard_call *call,
                               const char *(*get)(void *data, const char *header), void *data);
 /* Tell a filled `call` the incarnation of its transaction, as the response to the begin has it.  An
@@ -118,7 +119,7 @@ enum assent_guard_verdict {
     ASSENT_GUARD_RUN = 1,   /* first time: run the business code */
     ASSENT_GUARD_DUPLICATE, /* done before: skip it, answer success */
     ASSENT_GUARD_EMPTY,     /* undo of what never was: skip, answer success; a later try will be LATE */
-    ASSENT_GUARD_LATE,      /* try or action after its own undo: skip, refuse */
+    ASSENT_GUARD_LATE,      /* try or action after its own undo or refusal: skip, refuse */
     ASSENT_GUARD_STALE,     /* the token is older than one seen: skip, refuse (guard row) */
     ASSENT_GUARD_NO_TRY,    /* confirm without a try: skip, refuse (guard row) */
     ASSENT_GUARD_CONFLICT,  /* confirm after cancel, or cancel after confirm: skip, refuse, alarm somebody */
@@ -139,6 +140,8 @@ enum assent_guard_state {
     /* Only in a transaction's scoped row (docs/reference/branch-identity.md): */
     ASSENT_GUARD_SHARED = 5,  /* the state is in the plain row */
     ASSENT_GUARD_UNBOUND = 6, /* only a confirm without a try has come */
+    /* In either row: the try was refused.  It is a tombstone, except for a try with a larger token. */
+    ASSENT_GUARD_RETRIABLE = 7,
 };
 /* The token of a plain row that a scoped row refers to. */
 #define ASSENT_GUARD_CLAIMED 1
@@ -185,7 +188,8 @@ int assent_guard_pq_branch(struct pg_conn *conn, const struct assent_guard_call 
                            struct assent_guard_result *result);
 /* Guard row: begin a transaction, run `work` if the verdict is RUN, and commit.  Call it without an
  * open transaction.  If `work` fails or refuses, its changes are rolled back; a refused try or action
- * leaves a tombstone.  If `work` commits, or rolls back and still reports success, this and all later
+ * runs again only with a larger token, which the coordinator's retries of a refusal have.
+ * If `work` commits, or rolls back and still reports success, this and all later
  * calls of the branch return ASSENT_CORRUPT until an operator has repaired it. */
 int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
                         void *data, struct assent_guard_result *result);
@@ -252,7 +256,8 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
  * and its token judge the call.  The row is the hash "<table>:<gid>:<branch>" with the fields
  * state and token; <table> is `call->table`, or assent_branch if that is NULL.  With `ttl_s` 0
  * the row is kept; otherwise it must outlive every call and every question about the branch.
- * A scoped row is a second hash of the same form, whose name begins with the same text. */
+ * A scoped row is a second hash of the same form, whose name begins with the same text.  After a try
+ * with a token was refused, its delayed copies are LATE, and the coordinator's retries run. */
 int assent_guard_redis_branch(struct redisContext *redis, const struct assent_guard_call *call,
                               const char *lua, const char *key, const char *arg, uint32_t ttl_s,
                               struct assent_guard_result *result);

@@ -130,6 +130,53 @@ static void work_that_ends_its_transaction_never_counts_as_done(void **state)
     }
 }
 
+static void a_refused_try_runs_again_only_with_a_larger_token(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *gid, *op;
+        uint64_t token;
+        const char *script;
+        enum assent_guard_verdict verdict;
+    } rows[] = {
+        {"retried", "action", 10, "+?", ASSENT_GUARD_REFUSED},
+        {"retried", "action", 10, "+", ASSENT_GUARD_LATE},
+        {"retried", "action", 0, "+", ASSENT_GUARD_LATE},
+        {"retried", "action", 20, "+?", ASSENT_GUARD_REFUSED},
+        {"retried", "action", 10, "+", ASSENT_GUARD_STALE},
+        {"retried", "action", 20, "+", ASSENT_GUARD_LATE},
+        {"retried", "action", 30, "+", ASSENT_GUARD_RUN},
+        {"retried", "action", 40, "+", ASSENT_GUARD_DUPLICATE},
+        {"retried", "compensate", 50, "", ASSENT_GUARD_RUN},
+        {"retried", "action", 60, "+", ASSENT_GUARD_LATE},
+        {"undone", "action", 10, "+?", ASSENT_GUARD_REFUSED},
+        {"undone", "confirm", 20, "+", ASSENT_GUARD_CONFLICT},
+        {"undone", "compensate", 20, "+", ASSENT_GUARD_DUPLICATE},
+        {"undone", "action", 30, "+", ASSENT_GUARD_LATE},
+        {"asked", "try", 10, "+?", ASSENT_GUARD_REFUSED},
+        {"asked", "query", 0, NULL, 0},
+        {"asked", "try", 20, "+", ASSENT_GUARD_LATE},
+    };
+    static const char *const incarnations[] = {NULL, "09cmn1j3f5fjh500", "09cmn1j3f5fjh600"};
+    const long before = sql->number(b, "select balance from account");
+    for (size_t layout = 0; layout < 3; layout++) {
+        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+            char gid[32];
+            struct assent_guard_result result;
+            snprintf(gid, sizeof gid, "%s-%d", rows[i].gid, layout > 0);
+            struct assent_guard_call call = call_of(gid, rows[i].op, rows[i].token);
+            assert_int_equal(assent_guard_call_identify(&call, incarnations[layout]), ASSENT_OK);
+            const int rc = rows[i].script != NULL
+                               ? sql->run(a, &call, run_script, (void *)&rows[i].script, &result)
+                               : sql->outcome(a, &call, 1000, &result);
+            if (rc != ASSENT_OK || result.verdict != rows[i].verdict)
+                fail_msg("layout %zu, row %zu: %d, %s", layout, i, rc,
+                         assent_guard_verdict_name(result.verdict));
+        }
+    }
+    assert_int_equal(sql->number(b, "select balance from account"), before + 3);
+}
+
 static void an_unfinished_row_blocks_every_call_until_it_is_repaired(void **state)
 {
     (void)state;
@@ -520,6 +567,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
         CLAIM(work_that_ends_its_transaction_never_counts_as_done),
+        CLAIM(a_refused_try_runs_again_only_with_a_larger_token),
         CLAIM(an_unfinished_row_blocks_every_call_until_it_is_repaired),
         CLAIM(the_outcome_of_what_never_came_stays_aborted),
         CLAIM(a_prepared_branch_is_undecided_until_it_ends),

@@ -210,6 +210,15 @@ static void a_guard_row_judges_every_order_of_calls(void **state)
         {"e", "try", 5, "-30", ASSENT_GUARD_LATE, 70},
         {"r", "try", 5, "-71", ASSENT_GUARD_REFUSED, 70},
         {"r", "cancel", 6, "71", ASSENT_GUARD_EMPTY, 70},
+        {"r", "try", 7, "-1", ASSENT_GUARD_LATE, 70},
+        {"again", "action", 9, "-71", ASSENT_GUARD_REFUSED, 70},
+        {"again", "action", 9, "-1", ASSENT_GUARD_LATE, 70},
+        {"again", "action", 10, "-71", ASSENT_GUARD_REFUSED, 70},
+        {"again", "action", 9, "-1", ASSENT_GUARD_LATE, 70},
+        {"again", "action", 11, "-1", ASSENT_GUARD_RUN, 69},
+        {"again", "compensate", 12, "1", ASSENT_GUARD_RUN, 70},
+        {"own", "try", 0, "-71", ASSENT_GUARD_REFUSED, 70},
+        {"own", "try", 0, "-1", ASSENT_GUARD_RUN, 69},
     };
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -220,6 +229,36 @@ static void a_guard_row_judges_every_order_of_calls(void **state)
     assert_int_equal(outcome("c"), ASSENT_GUARD_COMMITTED);
     assert_int_equal(outcome("x"), ASSENT_GUARD_ABORTED);
     assert_int_equal(outcome("e"), ASSENT_GUARD_ABORTED);
+}
+
+static const char *get_header(void *attempt, const char *name)
+{
+    static const char *const headers[][2] = {
+        {"Assent-Xid", "old"}, {"Assent-Branch", "01"}, {"Assent-Op", "action"}, {"Assent-Token", "7"}};
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++)
+        if (strcmp(name, headers[i][0]) == 0)
+            return headers[i][1];
+    return strcmp(name, "Assent-Attempt") == 0 ? attempt : NULL;
+}
+
+static void an_older_cluster_retries_a_refusal_with_the_same_token(void **state)
+{
+    static const struct {
+        const char *attempt, *lua;
+        enum assent_guard_verdict verdict;
+    } rows[] = {{"9", "return 'FAILURE'", ASSENT_GUARD_REFUSED},
+                {"8", "", ASSENT_GUARD_LATE},
+                {"9", "", ASSENT_GUARD_LATE},
+                {"10", "", ASSENT_GUARD_RUN}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_headers(&call, get_header, (void *)rows[i].attempt), ASSENT_OK);
+        assert_int_equal(assent_guard_redis_branch(a, &call, rows[i].lua, "balance", "", 60, &result),
+                         ASSENT_OK);
+        assert_int_equal(result.verdict, rows[i].verdict);
+    }
 }
 
 static void asking_for_an_outcome_bars_a_late_try(void **state)
@@ -329,6 +368,7 @@ int main(void)
         CLAIM(a_message_is_committed_or_never_will_be),
         CLAIM(any_effect_runs_once_and_may_refuse),
         CLAIM(a_guard_row_judges_every_order_of_calls),
+        CLAIM(an_older_cluster_retries_a_refusal_with_the_same_token),
         CLAIM(asking_for_an_outcome_bars_a_late_try),
         CLAIM(transactions_with_the_same_xid_stay_apart),
         CLAIM(errors_are_told_apart),

@@ -295,6 +295,28 @@ def test_unfinished_work_refuses_every_later_call(sqlite, op, token):
                 get_status(UNSIGNED, connection, make_request(later, "x", token))
 
 
+@pytest.mark.parametrize(("calls", "verdicts"), [
+    ([("action", 9), ("action", 10), ("action", 11), ("action", 12)], ["STALE", "LATE", "RUN", "DUPLICATE"]),
+    ([("confirm", 11), ("compensate", 11), ("action", 12)], ["CONFLICT", "DUPLICATE", "LATE"]),
+    ([("query", 1), ("action", 12)], ["ABORTED", "LATE"]),
+])
+def test_a_refusal_that_the_c_guard_has_recorded_is_retried_by_a_larger_token(sqlite, calls, verdicts):
+    xid = secrets.token_hex(8)
+
+    async def enter(connection, op, token):
+        local = await open_local(connection)
+        async with run_transaction(local):
+            rows = _rows.Rows(local.database, "assent_branch", _call.Call(xid=xid, branch="b", op=op, token=token))
+            verdict = await rows.enter()
+            assert await rows.finish()
+            return verdict
+
+    with contextlib.closing(sqlite.connect()) as connection:
+        run(enter(connection, "action", 10))
+        sqlite.run(f"update assent_branch set state = 7 where xid = '{xid}'")
+        assert [run(enter(connection, op, token)) for op, token in calls] == verdicts
+
+
 def test_a_tombstone_that_the_block_rolls_back_is_no_success(sqlite):
     with contextlib.closing(sqlite.connect()) as connection:
         with pytest.raises(assent.Error, match="ended inside the block"), UNSIGNED.enter(connection, make_request("cancel", "x")):

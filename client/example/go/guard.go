@@ -34,6 +34,7 @@ const (
 	confirmed
 	cancelled
 	tombstone
+	retriable = 7 // a refused try
 )
 
 const run = 0 // a verdict; the others are HTTP statuses
@@ -47,6 +48,7 @@ var (
 		confirmed: {200, 200, 409},
 		cancelled: {409, 409, 200},
 		tombstone: {409, 409, 200},
+		retriable: {409, 409, 200},
 	}
 )
 
@@ -113,13 +115,21 @@ func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*
 		row = newVerdicts
 	} else if !known {
 		return 0, fmt.Errorf("the guard row has the state %d", state)
+	} else if state == retriable && c.token > token {
+		row[0] = run
 	}
 	if row[target-1] == 409 || (c.token != 0 && c.token < token) {
 		return 409, nil
-	} else if row[target-1] == 200 {
-		return 200, tx.Commit()
 	} else if c.token > token {
 		token = c.token
+	}
+	if row[target-1] == 200 {
+		if state == retriable {
+			if _, err = tx.Exec(setSQL, tombstone, token, c.key, c.branch); err != nil {
+				return 0, err
+			}
+		}
+		return 200, tx.Commit()
 	}
 
 	if _, err = tx.Exec(setSQL, -target, token, c.key, c.branch); err != nil {
@@ -134,7 +144,10 @@ func runGuarded(ctx context.Context, db *sql.DB, c call, target int, work func(*
 	}
 	status, state, ending := 200, target, "release savepoint assent_guard"
 	if !done {
-		status, state, ending = 409, tombstone, "rollback to savepoint assent_guard"
+		status, state, ending = 409, retriable, "rollback to savepoint assent_guard"
+		if c.token == 0 {
+			state = tombstone
+		}
 	}
 	if _, err = tx.Exec(ending); err != nil || (!done && target != tried) {
 		return status, err

@@ -15,6 +15,7 @@ const SET = `update assent_branch set state = $3, token = $4, update_time = now(
 /** The state to which an operation leads. */
 export enum State { Tried = 1, Confirmed = 2, Cancelled = 3 }
 const TOMBSTONE = 4;
+const RETRIABLE = 7; // a refused try
 const FIRST_STATE = { [State.Tried]: -1, [State.Confirmed]: 6, [State.Cancelled]: TOMBSTONE };
 
 type Verdict = "run" | 200 | 409;
@@ -25,6 +26,7 @@ const VERDICTS: Partial<Record<string, Verdict[]>> = {
     2: [200, 200, 409],
     3: [409, 409, 200],
     4: [409, 409, 200],
+    7: ["run", 409, 200],
 };
 
 /** Returns a request header, or "" if it is absent. */
@@ -61,11 +63,13 @@ export async function runGuarded(
     const verdict = VERDICTS[row.calls === 1 ? "new" : row.state]?.[target - 1];
     if (verdict === undefined) throw new Error(`the guard row has the state ${row.state}`);
     const stored = BigInt(row.token);
-    if (verdict === 409 || (token !== 0n && token < stored)) return end("rollback", 409);
-    if (verdict === 200) return end("commit", 200);
+    const isCopy = row.state === RETRIABLE && target === State.Tried && token <= stored;
+    if (verdict === 409 || isCopy || (token !== 0n && token < stored)) return end("rollback", 409);
 
     const setState = (state: number): Promise<unknown> =>
         db.query(SET, [...key, state, token > stored ? token : stored]);
+    if (verdict === 200 && row.state === RETRIABLE) await setState(TOMBSTONE);
+    if (verdict === 200) return end("commit", 200);
     await setState(0 - target);
     await db.query("savepoint assent_guard");
     if (await work()) {
@@ -75,6 +79,6 @@ export async function runGuarded(
     }
     await db.query("rollback to savepoint assent_guard");
     if (target !== State.Tried) return end("rollback", 409);
-    await setState(TOMBSTONE);
+    await setState(token !== 0n ? RETRIABLE : TOMBSTONE);
     return end("commit", 409);
 }

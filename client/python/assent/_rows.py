@@ -6,7 +6,7 @@ from ._call import Call, make_scoped_key, parse_begin_token
 from ._database import Database
 from ._errors import Error
 
-TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND = range(1, 7)
+TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
 # A negative state is that of work which has begun and not finished.  Only a commit inside the block stores one.
 CLAIMED = 1  # the token of a plain row that belongs to a scoped row
 
@@ -59,6 +59,8 @@ class Rows:
                 f"the local transaction of {self._call.xid}, branch {self._call.branch}, ended before its work had "
                 f"finished, and a part may be committed: repair the data, then the state {row.state} in {self._table}",
             )
+        if row is not None and row.state == RETRIABLE:
+            return await self._enter_refused(row)
         if row is not None:
             self._state = row.state
         if row is not None and row.state not in VERDICTS:
@@ -77,6 +79,19 @@ class Rows:
         if token != row.token or (not self._is_shared and state != row.state):
             await self._update(self._key, Row(SHARED if self._is_shared else state, token))
         return verdict
+
+    async def _enter_refused(self, row: Row) -> str:
+        """Another guard has recorded the refusal of a try."""
+        call, self._state = self._call, RETRIABLE
+        if call.op != "query" and 0 < call.token < row.token:
+            return "STALE"
+        if self._first == UNBOUND or (self._first == TRIED and call.token <= row.token):
+            return VERDICTS[TOMBSTONE][self._first]
+        self._state = self._initial
+        if self._is_shared:
+            await self._update(call.xid, Row(self._state, CLAIMED))
+        await self._update(self._key, Row(SHARED if self._is_shared else self._state, max(row.token, call.token)))
+        return "RUN" if self._first == TRIED else "ABORTED" if call.op == "query" else "DUPLICATE"
 
     async def finish(self) -> bool:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""

@@ -560,6 +560,9 @@ void saga_step_again(struct apply *a, struct assent_bytes xid, struct txn *t, ui
     work_put(a, p->next_due_us, xid, name, op, p->attempts, t->token, i);
 }
 
+/* A refused action is retried with a new token, by which a guard tells it from a delayed copy. */
+#define LEVEL_REFUSAL_TOKENS 16
+
 void saga_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t ordinal,
                  const struct branch_plan *plan, struct branch_progress *p, const struct report *r)
 {
@@ -586,6 +589,10 @@ void saga_report(struct apply *a, struct assent_bytes xid, struct txn *t, uint32
     } else if (accepted) {
         branch_accept(a, xid, t, ordinal, name, plan->acknowledge_ms, p);
     } else {
+        if (outcome == SM_OUTCOME_FAILURE && op == SM_OP_ACTION && a->level >= LEVEL_REFUSAL_TOKENS) {
+            t->token = a->token;
+            txn_save(a, xid, t);
+        }
         branch_move(p, branch_doing(op));
         saga_step_again(a, xid, t, ordinal, plan, name, p, op, outcome == SM_OUTCOME_ONGOING);
     }

@@ -15,6 +15,8 @@ final class GuardRows {
     private static final int TOMBSTONE = 4;
     private static final int SHARED = 5;
     private static final int UNBOUND = 6;
+    /** Another guard has recorded the refusal of a try. */
+    private static final int RETRIABLE = 7;
     /** The token of a plain row that a transaction has claimed. */
     private static final long CLAIMED = 1;
     private static final String INSERT = "insert into assent_branch (state, token, xid, branch) values (?, ?, ?, ?) ";
@@ -74,7 +76,7 @@ final class GuardRows {
         if (call.token() != 0 && call.token() < row.token) {
             return Verdict.STALE;
         }
-        boolean undone = row.state == CANCELLED || row.state == TOMBSTONE;
+        boolean undone = row.state == CANCELLED || row.state == TOMBSTONE || row.state == RETRIABLE;
         Verdict verdict;
         if (first == TRIED) {
             verdict = undone ? Verdict.LATE : Verdict.DUPLICATE;
@@ -84,19 +86,31 @@ final class GuardRows {
             verdict = undone == (first == TOMBSTONE) ? Verdict.DUPLICATE : Verdict.CONFLICT;
         }
         int state = verdict != Verdict.RUN ? row.state : first == UNBOUND ? CONFIRMED : CANCELLED;
-        long token = Math.max(call.token(), row.token);
+        if (row.state == RETRIABLE && first == TOMBSTONE) {
+            state = TOMBSTONE;
+        } else if (row.state == RETRIABLE && first == TRIED && call.token() > row.token) {
+            verdict = Verdict.RUN;
+            state = TRIED;
+        }
+        store(state, Math.max(call.token(), row.token));
+        return verdict;
+    }
+
+    private void store(int state, long token) throws SQLException {
         if (shared && state != row.state) {
             update(call.xid(), state, CLAIMED);
         }
         if (token != row.token || !shared && state != row.state) {
             update(scopedKey == null ? call.xid() : scopedKey, shared ? SHARED : state, token);
         }
-        return verdict;
     }
 
     /** If the branch has not committed, this leaves a tombstone so that it never will. */
     boolean hasCommitted() throws SQLException {
         lock(TOMBSTONE);
+        if (row.found && row.state == RETRIABLE) {
+            store(TOMBSTONE, row.token);
+        }
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
@@ -147,7 +161,7 @@ final class GuardRows {
                     + " was committed before its work had finished. Repair the data, then correct the state " + row.state
                     + " in assent_branch");
         }
-        if (row.found && (row.state < TRIED || row.state > TOMBSTONE)) {
+        if (row.found && row.state != RETRIABLE && (row.state < TRIED || row.state > TOMBSTONE)) {
             throw new SQLException("a guard row of " + call.xid() + " has the unknown state " + row.state);
         }
     }
