@@ -76,6 +76,7 @@ add_library(assent_executor STATIC
     base/range.c
     executor/call_limit.c
     executor/pause.c
+    executor/waits.c
     executor/executor.c
     executor/executor_broker.c
     executor/executor_call.c
@@ -224,6 +225,7 @@ add_library(assent_node STATIC
     leader/checks/decision_check.c
     leader/resources/evidence.c
     leader/fault_call.c
+    leader/wait_call.c
     leader/forward.c
     leader/leader_call.c
     leader/manager_call.c

@@ -342,11 +342,18 @@ static void put_executor(struct node *node, struct text *out)
           m.routes_overloaded);
     gauge(out, "executor_reporting", "Completed calls whose result is not applied yet.", m.reporting);
     head(out, "executor_hosts", "gauge",
-         "Hosts with pending calls or recent failures, by circuit breaker state.");
+         "Hosts with pending calls or recent failures, by circuit breaker state. While breakers of single "
+         "paths are open, further series with scope=path count those.");
     text_printf(out,
                 "assent_executor_hosts{breaker=\"closed\"} %u\nassent_executor_hosts{breaker=\"open\"} %u\n"
                 "assent_executor_hosts{breaker=\"half-open\"} %u\n",
-                m.hosts - m.hosts_open - m.hosts_half_open, m.hosts_open, m.hosts_half_open);
+                m.hosts - m.hosts_open - m.hosts_half_open, m.hosts_open - m.paths_open,
+                m.hosts_half_open - m.paths_half_open);
+    if (m.paths_open + m.paths_half_open > 0)
+        text_printf(out,
+                    "assent_executor_hosts{breaker=\"open\",scope=\"path\"} %u\n"
+                    "assent_executor_hosts{breaker=\"half-open\",scope=\"path\"} %u\n",
+                    m.paths_open, m.paths_half_open);
     counter(out, "executor_breaker_opened_total", "Times a circuit breaker opened.", m.breaker_opened);
     head(out, "simulated_faults_total", "counter", "Faults injected by --simulate.");
     for (int i = SIMULATE_NONE + 1; i < SIMULATE_FAULT_NR; i++)

@@ -88,6 +88,7 @@ add_library(assent_statemachine STATIC
     transactions/operator/operate.c
     transactions/phase_two.c
     transactions/result.c
+    transactions/retention.c
     transactions/retry.c
     transactions/saga/saga.c
     transactions/saga/saga_plan.c
@@ -104,6 +105,7 @@ add_library(assent_statemachine STATIC
     transactions/txn_incarnation.c
     transactions/txn_index.c
     transactions/operator/txn_list.c
+    transactions/operator/waits.c
     transactions/txn_query.c
     transactions/whole.c
     transactions/work.c

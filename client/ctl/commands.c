@@ -11,6 +11,7 @@
 #include "client/ctl/help.h"
 #include "client/ctl/namespaces.h"
 #include "client/ctl/quota.h"
+#include "client/ctl/waits.h"
 
 #define BASE "/api/v1"
 
@@ -60,15 +61,15 @@ static const struct row rows[] = {
     {"snapshot", "take", "POST", BASE "/cluster/snapshot", "", "take a snapshot on the leader",
      .call = snapshot_take},
     {"txn", "list", "GET", BASE "/transactions", "", "list transactions, newest first",
-     .columns =
-         "xid status mode businessType businessKey branchCount pendingCount failures createdUs lastError",
-     .fields = "status outcome mode businessType businessKey prefix errorText failing fromUs toUs "
+     .columns = WAITS_LIST_COLUMNS, .show = waits_show_list,
+     .fields = "status outcome mode businessType businessKey owner prefix errorText failing fromUs toUs "
                "olderThanMs resource order archive " PAGE,
      .more = "prefix matches the start of the xid or of the business key. "
              "--all-namespaces, or -A, lists the first page of each namespace that you may see.",
      .query = QUERY_TXN_LIST, .spans = true},
-    {"txn", "show", "GET", BASE "/transaction/{xid}", "xid", "show a transaction's branches and timeline",
-     .fields = "archive", .query = QUERY_TXN},
+    {"txn", "show", "GET", BASE "/transaction/{xid}", "xid",
+     "show a transaction's branches, its timeline and what it waits for", .fields = "archive",
+     .query = QUERY_TXN, .show = waits_show_transaction},
     {"txn", "tree", "GET", BASE "/transaction/{xid}/tree", "xid",
      "show a transaction and its nested transactions", .query = QUERY_TXN_TREE},
     {"txn", "evidence", "GET", BASE "/transaction/{xid}/evidence", "xid",
@@ -177,7 +178,7 @@ static const struct row rows[] = {
      .query = QUERY_STATISTICS},
     {"participants", "", "GET", BASE "/participants", "",
      "show call statistics and circuit breakers of participant hosts",
-     .columns = "participant breaker calls failures recentUs longestUs inFlight queued"},
+     .columns = "participant breaker calls failures recentUs longestUs inFlight queued openPaths"},
     {"limit", "list", "GET", BASE "/call-limits", "", "list the limits on participant calls",
      .columns = "prefix concurrency ratePerSecond", .query = QUERY_CALL_LIMITS},
     {"limit", "set", "POST", BASE "/call-limits", "prefix", "limit the calls to URLs with a prefix",

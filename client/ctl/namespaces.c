@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/ctl/waits.h"
+
 bool namespaces_take_option(int *argc, char **argv)
 {
     const int given = *argc;
@@ -42,13 +44,14 @@ static enum exit_code append_page(const struct ctl *ctl, const char *path, json_
     struct answer a;
     scoped.ns = json_is_string(name) ? json_string_value(name) : "";
     api_call(&scoped, "GET", path, NULL, false, &a);
-    const json_t *rows = json_object_get(a.data, "transactions");
+    json_t *rows = json_object_get(a.data, "transactions");
     const char *next = json_string_value(json_object_get(a.data, "next"));
     enum exit_code code = a.code == EXIT_DONE ? EXIT_DONE : show_failure(ctl, &a);
     if (code == EXIT_DONE && !json_is_array(rows)) {
         show_error("the list of namespace '%s' cannot be read", scoped.ns);
         code = EXIT_REFUSED;
     }
+    waits_add_reasons(&scoped, rows);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         (void)json_object_set(json_array_get(rows, i), "namespace", name);
         (void)json_array_append(json_object_get(list, "transactions"), json_array_get(rows, i));

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/codec/commands/transactions.h"
+#include "common/codec/text.h"
 
 /* ASCII only: no locale has a say. */
 static bool is_like(const char *word, struct assent_bytes text)
@@ -166,5 +167,27 @@ void *command_sign(const struct command *c, const char *by, struct assent_bytes 
     codec_cstr(&name, by);
     void *copy = command_set_field(c, at, codec_written(&name), bytes);
     codec_writer_close(&name);
+    return copy;
+}
+
+void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name)
+{
+    const uint32_t type = command_type(*bytes), at = command_find_application(type);
+    const uint32_t owner = type == COMMAND_BUSINESS_EXECUTE ? BUSINESS_EXECUTE_OWNER : TXN_BEGIN_OWNER;
+    struct codec_arena arena;
+    struct command c;
+    void *copy = NULL;
+    if (at == 0 || !text_is_name(name))
+        return NULL;
+    codec_arena_init(&arena);
+    if (command_decode_committed(&arena, *bytes, &c, NULL, 0) == ASSENT_OK && !arg_present(&c, at) &&
+        !arg_present(&c, owner)) {
+        struct codec_writer value;
+        codec_writer_init(&value);
+        codec_text(&value, name);
+        copy = command_set_field(&c, at, codec_written(&value), bytes);
+        codec_writer_close(&value);
+    }
+    codec_arena_close(&arena);
     return copy;
 }

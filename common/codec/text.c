@@ -88,6 +88,11 @@ bool text_has_control(struct assent_bytes v)
     return text_has_below(v, 0x20);
 }
 
+bool text_is_name(struct assent_bytes v)
+{
+    return v.size > 0 && v.size <= ASSENT_NAME_BYTES_MAX && text_is_utf8(v) && !text_has_control(v);
+}
+
 struct assent_bytes text_cut(struct assent_bytes v, size_t max)
 {
     if (v.size <= max)

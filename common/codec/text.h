@@ -15,6 +15,8 @@ bool text_is_utf8(struct assent_bytes v);
 bool text_has_below(struct assent_bytes v, uint8_t least);
 /* Holds a byte below 0x20 or 0x7f. */
 bool text_has_control(struct assent_bytes v);
+/* 1 to ASSENT_NAME_BYTES_MAX bytes of UTF-8 without control characters. */
+bool text_is_name(struct assent_bytes v);
 
 /* The first `max` bytes at most, not ending inside a UTF-8 sequence. */
 struct assent_bytes text_cut(struct assent_bytes v, size_t max);

@@ -125,7 +125,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Participants with an open circuit breaker: {{ $value }}."
+          summary: "Participant hosts or paths with an open circuit breaker: {{ $value }}."
           description: >-
             Their transactions resume when they are back. `assentctl participants` and the console list them.
           runbook: docs/how-to/alerts.md#assentparticipantdown

@@ -35,6 +35,11 @@ bool at_waits_add(struct at_waits *waits, struct assent_bytes gtrid, const char 
     return false;
 }
 
+bool at_waits_names_holder(struct assent_bytes error)
+{
+    return error.size > 0 && memmem(error.base, error.size, HELD_BY, strlen(HELD_BY)) != NULL;
+}
+
 void at_waits_remove(struct at_waits *waits, struct assent_bytes gtrid)
 {
     const uint64_t waiter = hash_name(gtrid);

@@ -26,5 +26,7 @@ struct at_waits {
  * close a cycle, so no edge was added and the try must give up. */
 bool at_waits_add(struct at_waits *waits, struct assent_bytes gtrid, const char *error);
 void at_waits_remove(struct at_waits *waits, struct assent_bytes gtrid);
+/* Does the error of a call say that another transaction holds a row? */
+bool at_waits_names_holder(struct assent_bytes error);
 
 #endif /* NODE_DATABASES_AT_WAITS_H */

@@ -97,6 +97,17 @@ static uint32_t extend_timeout(uint32_t timeout_ms, uint32_t attempt)
     return doubled_ms < AT_TIMEOUT_MS_MAX ? (uint32_t)doubled_ms : AT_TIMEOUT_MS_MAX;
 }
 
+/* Never 0. */
+static uint64_t hash_namespace(struct assent_bytes xid)
+{
+    struct assent_bytes ns;
+    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
+    (void)scoped_name(xid, &ns);
+    for (size_t i = 0; i < ns.size; i++)
+        hash = (hash ^ ns.base[i]) * UINT64_C(1099511628211);
+    return hash | 1;
+}
+
 static struct databases_request *create_call(struct databases *db, const struct sm_work *work, bool inspects,
                                              uint32_t timeout_ms, databases_cb cb, void *data)
 {
@@ -107,6 +118,7 @@ static struct databases_request *create_call(struct databases *db, const struct 
     struct databases_request *r = task_new(db, resource, timeout_ms, cb, data);
     if (r == NULL)
         return NULL;
+    r->tenant = hash_namespace(work->xid);
     r->call.is_branch = true;
     r->call.at = at;
     r->call.inspects = inspects;

@@ -129,6 +129,9 @@ bool databases_has(struct assent_bytes kind);
 struct databases_request *databases_call(struct databases *db, const struct sm_work *work,
                                          uint32_t timeout_ms, databases_cb cb, void *data);
 
+/* Does the request wait for a connection of the pool, or for a new one to be established? */
+bool databases_lacks_connection(const struct databases_request *request);
+
 /* Read what the database knows of a branch, without changing anything.  `work` as for its confirm. */
 struct databases_request *databases_inspect(struct databases *db, const struct sm_work *work,
                                             uint32_t timeout_ms, databases_cb cb, void *data);

@@ -78,6 +78,8 @@ struct pool {
     char at_seen[128];      /* for DIALECT_AT_BEGIN */
     uint32_t open;          /* slots that are not closed */
     uint32_t tries;         /* of them used by requests that may wait for locks */
+    uint64_t tenant;        /* of the last branch; 0: there was none */
+    bool shared;            /* branches of several namespaces have used it */
     struct slots slots;
     struct requests urgent, patient;  /* that wait for a connection */
     struct databases_request *clears; /* call_clear.c: clears branches, or is about to; NULL: nobody */
@@ -168,6 +170,7 @@ struct databases_request {
     task_step begin;     /* on a fresh connection; `a` is NULL */
     task_step next;
     bool patient;    /* may wait for locks of other branches, so it leaves connections to others */
+    uint64_t tenant; /* a hash of a branch's namespace; 0 for the cluster's own requests */
     bool repeatable; /* may begin again when a kept connection was dead */
     enum task_identification identification;
     bool created_identity;

@@ -4,7 +4,8 @@
  *     enter -> an idle one; else a new one; else wait in line -> task_connected()
  *
  * Requests that may wait for locks (tries) leave a quarter of the connections to those that
- * free them. */
+ * free them.  Namespaces share the connections by the rule of common/share.h, whose reserve is taken from that
+ * quarter, and the one that holds the fewest gets the next. */
 #include "node/databases/databases_private.h"
 
 #include <assert.h>
@@ -14,6 +15,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/descriptors.h"
+#include "common/share.h"
 
 /* Longest time that a session usually takes to be reset. */
 #define CLEANING_MS 20
@@ -276,11 +278,56 @@ static uint32_t tries_max(const struct pool *pool)
     return pool->max > 1 ? pool->max - (pool->max + 3) / 4 : 1;
 }
 
+struct holding {
+    uint32_t all, tries;
+};
+
+static struct holding count_held(const struct pool *pool, uint64_t tenant)
+{
+    struct holding held = {0, 0};
+    const struct slot *slot;
+    TAILQ_FOREACH (slot, &pool->slots, next) {
+        if (slot->user != NULL && slot->user->tenant == tenant) {
+            held.all++;
+            held.tries += slot->user->patient;
+        }
+    }
+    return held;
+}
+
+/* Confirms and cancels can wait for locks too, so in a shared pool no namespace gets all connections. */
+static bool is_admitted(const struct pool *pool, bool patient, struct holding held)
+{
+    if (pool->shared && held.all >= pool->max - pool->max / 8)
+        return false;
+    if (!patient || pool->tries < tries_max(pool))
+        return true;
+    return pool->shared && pool->tries + 1 < pool->max &&
+           share_admits(tries_max(pool), pool->tries, held.tries);
+}
+
+/* The first admitted request of the namespace that holds the fewest connections; NULL: there is none. */
+static struct databases_request *choose_request(const struct pool *pool, const struct requests *queue)
+{
+    struct databases_request *r = TAILQ_FIRST(queue), *best = NULL, *previous = NULL;
+    uint32_t fewest = UINT32_MAX;
+    if (!pool->shared)
+        return r != NULL && is_admitted(pool, r->patient, (struct holding){0, 0}) ? r : NULL;
+    for (; r != NULL; previous = r, r = TAILQ_NEXT(r, waits)) {
+        if (previous != NULL && previous->tenant == r->tenant)
+            continue;
+        const struct holding held = count_held(pool, r->tenant);
+        if (held.all < fewest && is_admitted(pool, r->patient, held)) {
+            best = r;
+            fewest = held.all;
+        }
+    }
+    return best;
+}
+
 /* Give `r` a connection.  False: there is none now. */
 static bool serve(struct pool *pool, struct databases_request *r)
 {
-    if (r->patient && pool->tries >= tries_max(pool))
-        return false;
     struct slot *slot = r->patient ? NULL : holder_find(pool, r);
     if (slot == NULL)
         slot = idle_find(pool, clears(r));
@@ -318,15 +365,20 @@ static bool serve(struct pool *pool, struct databases_request *r)
 
 static void serve_all(struct pool *pool)
 {
-    while (!TAILQ_EMPTY(&pool->urgent) && serve(pool, TAILQ_FIRST(&pool->urgent)))
+    struct databases_request *r;
+    while ((r = choose_request(pool, &pool->urgent)) != NULL && serve(pool, r))
         continue;
-    while (!TAILQ_EMPTY(&pool->patient) && serve(pool, TAILQ_FIRST(&pool->patient)))
+    while ((r = choose_request(pool, &pool->patient)) != NULL && serve(pool, r))
         continue;
 }
 
 void pool_enter(struct databases_request *r)
 {
     r->state = TASK_WAITING;
+    if (r->tenant != 0) {
+        r->pool->shared |= r->pool->tenant != 0 && r->pool->tenant != r->tenant;
+        r->pool->tenant = r->tenant;
+    }
     if (r->patient)
         TAILQ_INSERT_TAIL(&r->pool->patient, r, waits);
     else

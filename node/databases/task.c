@@ -106,6 +106,11 @@ void databases_drop(struct databases_request *request)
     task_drop(request);
 }
 
+bool databases_lacks_connection(const struct databases_request *request)
+{
+    return request->state == TASK_WAITING || request->state == TASK_CONNECTING;
+}
+
 void task_say(struct databases_request *r, const char *format, ...)
 {
     char text[2 * DATABASES_ERROR_BYTES_MAX];

@@ -93,6 +93,14 @@ bool call_limit_allows(const struct call_limit *limit, uint64_t now_ms, uint64_t
     return true;
 }
 
+const struct call_limit *call_limit_find_reached(const struct call_limit *limit, uint64_t now_ms)
+{
+    while (limit != NULL && (limit->calls_max == 0 || limit->calling < limit->calls_max) &&
+           limit->next_ns / NS_PER_MS <= now_ms)
+        limit = limit->outer;
+    return limit;
+}
+
 void call_limit_take(struct call_limit *limit, uint64_t now_ms)
 {
     for (; limit != NULL; limit = limit->outer) {

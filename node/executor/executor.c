@@ -48,6 +48,11 @@ static struct call **table_slot(struct executor *ex, struct assent_bytes xid, st
     return slot;
 }
 
+struct call *call_find(struct executor *ex, const struct sm_work *work, enum sm_op op)
+{
+    return *table_slot(ex, work->xid, work->branch, op);
+}
+
 /* ---- one call ---- */
 
 void pass_again(struct executor *ex, int64_t due_us)
@@ -152,7 +157,7 @@ static bool is_held(struct executor *ex, const struct sm_work *work)
     if (work->op != SM_OP_COMPENSATE && work->op != SM_OP_CANCEL && work->op != SM_OP_CONFIRM)
         return false;
     enum sm_op forward = work->op == SM_OP_COMPENSATE ? SM_OP_ACTION : SM_OP_TRY;
-    struct call *call = *table_slot(ex, work->xid, work->branch, forward);
+    struct call *call = call_find(ex, work, forward);
     if (call == NULL)
         return false;
     if (PLANTED(CALL_UNDER_CALL))
@@ -172,7 +177,7 @@ static bool is_held(struct executor *ex, const struct sm_work *work)
  * started it never will, else this row is looked at again when it ends. */
 static bool is_known(struct executor *ex, const struct sm_work *work)
 {
-    struct call *call = *table_slot(ex, work->xid, work->branch, work->op);
+    struct call *call = call_find(ex, work, work->op);
     if (call != NULL && call->ahead && call->attempt == work->attempt) {
         call->ahead = false;
         call->due_us = work->due_us;

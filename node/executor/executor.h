@@ -33,7 +33,7 @@
 
 #include "node/executor/brokers/brokers.h"
 #include "node/executor/discovery/discovery_config.h"
-#include "statemachine/statemachine.h"
+#include "statemachine/waits.h"
 
 struct databases;
 struct executor;
@@ -179,18 +179,19 @@ struct simulate *executor_get_simulation(struct executor *ex);
 #define EXECUTOR_BUCKETS 16
 #define EXECUTOR_FAULTS  7 /* SIMULATE_FAULT_NR */
 struct executor_metrics {
-    uint64_t calls, failures;            /* finished calls; of these, without success or progress */
-    uint64_t refusals;                   /* of the failures: the participant said no */
-    uint64_t reports_retried;            /* reports that had to be proposed again */
-    uint64_t report_commands;            /* commands that carried reports */
-    uint32_t in_flight, queued;          /* calls under way; due calls that wait in memory */
-    uint32_t reporting;                  /* finished calls whose report is not applied yet */
-    uint32_t hosts;                      /* hosts with any of these, or with something to remember */
-    uint32_t hosts_open;                 /* of these, left alone by the breaker */
-    uint32_t hosts_half_open;            /* and tried with one call */
-    uint64_t breaker_opened;             /* times a host was left alone */
-    uint32_t routes_overloaded;          /* whose limit is lowered by overload */
-    uint64_t simulated[EXECUTOR_FAULTS]; /* injected faults by enum simulate_fault */
+    uint64_t calls, failures;             /* finished calls; of these, without success or progress */
+    uint64_t refusals;                    /* of the failures: the participant said no */
+    uint64_t reports_retried;             /* reports that had to be proposed again */
+    uint64_t report_commands;             /* commands that carried reports */
+    uint32_t in_flight, queued;           /* calls under way; due calls that wait in memory */
+    uint32_t reporting;                   /* finished calls whose report is not applied yet */
+    uint32_t hosts;                       /* hosts with any of these, or with something to remember */
+    uint32_t hosts_open;                  /* of these, left alone by the breaker */
+    uint32_t hosts_half_open;             /* and tried with one call */
+    uint32_t paths_open, paths_half_open; /* of these two, breakers of single paths */
+    uint64_t breaker_opened;              /* times a host was left alone */
+    uint32_t routes_overloaded;           /* whose limit is lowered by overload */
+    uint64_t simulated[EXECUTOR_FAULTS];  /* injected faults by enum simulate_fault */
     uint64_t latency[EXECUTOR_BUCKETS + 1];
     uint64_t latency_sum_us;
     uint64_t delay[EXECUTOR_BUCKETS + 1]; /* from the due time to the start */
@@ -200,13 +201,20 @@ void executor_metrics(const struct executor *ex, struct executor_metrics *out);
 /* Due calls that have not started, in memory or in the store; 0 while this node does not lead. */
 uint64_t executor_count_backlog(const struct executor *ex);
 
-/* How a host that takes part stands.  Left alone is it also when one of its paths is. */
+/* As sm_find_waits(), with the reason and the target of each call. */
+void executor_find_waits(struct executor *ex, struct assent_bytes xid, uint32_t *budget, sm_wait_cb cb,
+                         void *data);
+
+#define EXECUTOR_OPEN_PATHS_MAX 16
+/* How a host that takes part stands.  A breaker that no transaction waits for counts as closed. */
 struct executor_participant {
     struct assent_bytes name; /* "http://host:port", "xa://resource"; borrowed */
     const char *breaker;      /* "CLOSED", "OPEN": left alone for a while, "HALF_OPEN": tried with one call */
     uint64_t calls, failures; /* since this node leads; without a success, a refusal or progress */
     uint64_t recent_us, longest_us, idle_ms;
     uint32_t in_flight, queued;
+    uint32_t open_paths_n;
+    struct assent_bytes open_paths[EXECUTOR_OPEN_PATHS_MAX]; /* whose own breaker is not closed; borrowed */
 };
 /* Tell of up to 256 of them, in no order; none while this node does not lead. */
 void executor_participants(struct executor *ex,

@@ -173,6 +173,8 @@ bool call_go_on(const struct call *done);
 /* Start a call that was taken from the flow's queue, or free it if its work is gone.  Returns the size of the
  * payload. */
 size_t call_start_queued(struct call *c, struct flow *f);
+/* The call of the work's branch for `op`, if it is in memory. */
+struct call *call_find(struct executor *ex, const struct sm_work *work, enum sm_op op);
 /* Forget a piece of work that is in no queue. */
 void call_free(struct call *c);
 /* What `http` of a call pointed to; may be NULL. */

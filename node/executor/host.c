@@ -15,6 +15,7 @@
 #include <sys/param.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "common/mark.h"
 #include "common/share.h"
 #include "node/executor/executor_private.h"
@@ -152,7 +153,8 @@ static struct host *host_add(struct executor *ex, struct assent_bytes name)
     TAILQ_INIT(&h->routes);
     TAILQ_INSERT_TAIL(&ex->schedule.hosts, h, link);
     h->calls_max = ex->config.per_host_max;
-    if (h->calls_max == 0 && database_url(name))
+    h->has_reserve = h->calls_max == 0 && database_url(name);
+    if (h->has_reserve)
         h->calls_max = DATABASE_CALLS;
     return h;
 }
@@ -191,28 +193,40 @@ static bool route_evict(struct executor *ex, struct host *h)
     return false;
 }
 
+static const struct {
+    uint32_t segments, routes_max;
+} levels[] = {{UINT32_MAX, ROUTES_MAX}, {1, 2 * ROUTES_MAX}, {0, UINT32_MAX}};
+#define LEVEL_NR        (sizeof(levels) / sizeof(levels[0]))
+#define ROUTE_KEY_BYTES (PLACE_PATTERN_BYTES_MAX + 2 + ASSENT_NAME_BYTES_MAX)
+
 /* The key of a route is its pattern and a zero byte.  For short time limits their binary order of magnitude
  * and the namespace follow; so they do for the route that takes what has no other. */
+static struct assent_bytes make_route_key(const struct executor *ex, char text[ROUTE_KEY_BYTES], size_t level,
+                                          const struct place *place, struct assent_bytes ns,
+                                          uint32_t timeout_ms)
+{
+    const bool impatient = timeout_ms < ex->config.timeout_ms;
+    size_t size = place_write_pattern(place, levels[level].segments, text);
+    text[size++] = 0;
+    if (impatient || levels[level].segments == 0) {
+        text[size++] = (char)(impatient ? __builtin_clz(timeout_ms) : 32);
+        if (ns.size > 0)
+            memcpy(text + size, ns.base, ns.size);
+        size += ns.size;
+    }
+    return (struct assent_bytes){(const uint8_t *)text, size};
+}
+
 static struct route *route_get(struct executor *ex, const struct place *place, struct assent_bytes ns,
                                uint32_t timeout_ms)
 {
-    static const struct {
-        uint32_t segments, routes_max;
-    } levels[] = {{UINT32_MAX, ROUTES_MAX}, {1, 2 * ROUTES_MAX}, {0, UINT32_MAX}};
     const struct assent_bytes name = {(const uint8_t *)place->text, place->host_size};
     const bool impatient = timeout_ms < ex->config.timeout_ms;
     struct host *h = entry_find(&ex->schedule, NULL, name);
-    char text[PLACE_PATTERN_BYTES_MAX + 2 + ASSENT_NAME_BYTES_MAX];
+    char text[ROUTE_KEY_BYTES];
     struct route *r = NULL;
-    for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
-        size_t size = place_write_pattern(place, levels[i].segments, text);
-        text[size++] = 0;
-        if (impatient || levels[i].segments == 0) {
-            text[size++] = (char)(impatient ? __builtin_clz(timeout_ms) : 32);
-            memcpy(text + size, ns.base, ns.size);
-            size += ns.size;
-        }
-        const struct assent_bytes key = {(const uint8_t *)text, size};
+    for (size_t i = 0; i < LEVEL_NR; i++) {
+        const struct assent_bytes key = make_route_key(ex, text, i, place, ns, timeout_ms);
         if (h != NULL && (r = entry_find(&ex->schedule, &h->entry, key)) != NULL)
             break;
         if (h == NULL || h->routes_n < levels[i].routes_max || route_evict(ex, h)) {
@@ -339,9 +353,13 @@ static void breaker_close(struct executor *ex, struct breaker *b)
     *b = (struct breaker){0};
 }
 
-static void breaker_count_failure(struct executor *ex, struct breaker *b, uint32_t open_ms_max)
+static void breaker_count_failure(const struct call *c, struct breaker *b, uint32_t open_ms_max)
 {
+    struct executor *ex = c->ex;
     const enum breaker_state state = breaker_state(ex, b);
+    assert(c->xid_size <= sizeof b->xid);
+    memcpy(b->xid, call_xid(c).base, c->xid_size);
+    b->xid_size = c->xid_size;
     if (ex->config.breaker_failures == 0 || state == BREAKER_OPEN)
         return;
     if (state == BREAKER_CLOSED && ++b->failures < ex->config.breaker_failures)
@@ -401,27 +419,93 @@ void host_judge(struct executor *ex, struct call *c, enum host_answer answer)
         breaker_close(ex, &h->breaker);
         breaker_close(ex, &r->breaker);
     } else if (timed_out && r->impatient) {
-        breaker_count_failure(ex, &r->breaker, open_ms_max);
+        breaker_count_failure(c, &r->breaker, open_ms_max);
     } else if (answer == HOST_IS_GONE) {
-        breaker_count_failure(ex, &h->breaker, open_ms_max);
+        breaker_count_failure(c, &h->breaker, open_ms_max);
     } else {
         if (h->breaker.until_ms != 0)
             breaker_close(ex, &h->breaker);
-        breaker_count_failure(ex, &r->breaker, overloaded && !timed_out ? SHEDDING_OPEN_MS : open_ms_max);
+        breaker_count_failure(c, &r->breaker, overloaded && !timed_out ? SHEDDING_OPEN_MS : open_ms_max);
     }
 }
 
 /* ---- for metrics and operators ---- */
 
-#define UNPROBED_MS (10ull * 60 * 1000)
+/* Other transactions than the last one may wait for their next attempt. */
+#define UNPROBED_MS   30000u
+#define ROWS_READ_MAX 64u
 
-static void count_breaker(const struct executor *ex, const struct breaker *b, struct executor_metrics *out)
+/* The place as the scheduler names it. */
+static void find_place(const struct sm_work *work, struct place *place)
 {
-    if (b->until_ms != 0 && uv_now(ex->config.loop) > b->until_ms + UNPROBED_MS)
-        return; /* no call goes there any more, for example after its URL was corrected */
+    place_of(work->url, place);
+    if (work->op == SM_OP_TRY && database_url(work->url))
+        database_try_place(place);
+}
+
+/* The route that route_get() would give, if it exists. */
+static const struct route *find_route(struct executor *ex, const struct host *h, const struct place *place,
+                                      const struct sm_work *work)
+{
+    char text[ROUTE_KEY_BYTES];
+    struct assent_bytes ns;
+    const struct route *r = NULL;
+    (void)sm_work_xid(work, &ns);
+    for (size_t i = 0; r == NULL && i < LEVEL_NR && (i == 0 || h->routes_n >= levels[i - 1].routes_max); i++)
+        r = entry_find(&ex->schedule, &h->entry,
+                       make_route_key(ex, text, i, place, ns, call_timeout_ms(ex, work)));
+    return r;
+}
+
+struct demand {
+    const struct host *host;
+    const struct route *route; /* NULL: any */
+    bool found;
+};
+
+static void match_wait(void *data, const struct sm_wait *wait)
+{
+    struct demand *d = data;
+    struct place place;
+    char pattern[PLACE_PATTERN_BYTES_MAX];
+    d->found |= wait->reason == SM_WAIT_UNKNOWN;
+    if (wait->call == NULL)
+        return;
+    find_place(wait->call, &place);
+    const struct assent_bytes path = {(const uint8_t *)pattern,
+                                      place_write_pattern(&place, UINT32_MAX, pattern)};
+    d->found |=
+        bytes_equal(d->host->entry.key,
+                    (struct assent_bytes){(const uint8_t *)place.text, place.host_size}) &&
+        (d->route == NULL || bytes_have_prefix(path, bytes_of((const char *)d->route->entry.key.base)));
+}
+
+/* The state of the breaker of a route, or (NULL) of the host.  Only a call can close a breaker, so one that no
+ * transaction waits for, for example after a URL was corrected, is reported as closed. */
+static enum breaker_state report_breaker(const struct executor *ex, const struct host *h,
+                                         const struct route *r)
+{
+    const struct breaker *b = r != NULL ? &r->breaker : &h->breaker;
+    struct demand demand = {h, r, r != NULL ? r->entry.users > 0 : h->entry.users > h->routes_n};
+    uint32_t budget = ROWS_READ_MAX;
+    if (b->until_ms == 0 || demand.found || uv_now(ex->config.loop) <= b->until_ms + UNPROBED_MS)
+        return breaker_state(ex, b);
+    sm_find_waits(ex->config.sm, (struct assent_bytes){b->xid, b->xid_size}, executor_now_us(ex), &budget,
+                  match_wait, &demand);
+    return demand.found ? BREAKER_HALF_OPEN : BREAKER_CLOSED;
+}
+
+static void count_breaker(const struct executor *ex, const struct host *h, const struct route *r,
+                          struct executor_metrics *out)
+{
+    const enum breaker_state state = report_breaker(ex, h, r);
+    if (state == BREAKER_CLOSED && (r != NULL ? r->breaker.until_ms : h->breaker.until_ms) != 0)
+        return;
     out->hosts++;
-    out->hosts_open += breaker_state(ex, b) == BREAKER_OPEN;
-    out->hosts_half_open += breaker_state(ex, b) == BREAKER_HALF_OPEN;
+    out->hosts_open += state == BREAKER_OPEN;
+    out->hosts_half_open += state == BREAKER_HALF_OPEN;
+    out->paths_open += r != NULL && state == BREAKER_OPEN;
+    out->paths_half_open += r != NULL && state == BREAKER_HALF_OPEN;
 }
 
 void hosts_count(const struct executor *ex, struct executor_metrics *out)
@@ -432,13 +516,29 @@ void hosts_count(const struct executor *ex, struct executor_metrics *out)
         const uint32_t before = out->hosts;
         TAILQ_FOREACH (r, &h->routes, link) {
             if (r->breaker.failures > 0)
-                count_breaker(ex, &r->breaker, out);
+                count_breaker(ex, h, r, out);
             out->routes_overloaded +=
                 h->calls_max == 0 && r->entry.users > 0 && (r->window.overloaded || r->sheds);
         }
         if (out->hosts > before || h->calling + h->queued > 0 || h->breaker.failures > 0)
-            count_breaker(ex, &h->breaker, out);
+            count_breaker(ex, h, NULL, out);
     }
+}
+
+static struct assent_bytes get_path(const struct route *r)
+{
+    const char *pattern = (const char *)r->entry.key.base; /* a long one may end within a character */
+    return text_cut(bytes_of(*pattern != 0 ? pattern : "/"), PLACE_PATTERN_BYTES_MAX - 1);
+}
+
+/* Routes for different time limits have the same path. */
+static void add_open_path(struct executor_participant *out, struct assent_bytes path)
+{
+    for (uint32_t i = 0; i < out->open_paths_n; i++)
+        if (bytes_equal(out->open_paths[i], path))
+            return;
+    if (out->open_paths_n < EXECUTOR_OPEN_PATHS_MAX)
+        out->open_paths[out->open_paths_n++] = path;
 }
 
 void host_describe(struct executor *ex, struct executor_participant *out)
@@ -446,15 +546,30 @@ void host_describe(struct executor *ex, struct executor_participant *out)
     static const char *const names[] = {
         [BREAKER_CLOSED] = "CLOSED", [BREAKER_OPEN] = "OPEN", [BREAKER_HALF_OPEN] = "HALF_OPEN"};
     const struct host *h = entry_find(&ex->schedule, NULL, out->name);
-    enum breaker_state worst = BREAKER_CLOSED;
-    if (h != NULL) {
-        const struct route *r;
-        worst = breaker_state(ex, &h->breaker);
-        TAILQ_FOREACH (r, &h->routes, link)
-            if (breaker_state(ex, &r->breaker) > worst)
-                worst = breaker_state(ex, &r->breaker);
-        out->in_flight = h->calling;
-        out->queued = h->queued;
-    }
-    out->breaker = names[worst];
+    const struct route *r;
+    out->breaker = names[h != NULL ? report_breaker(ex, h, NULL) : BREAKER_CLOSED];
+    if (h == NULL)
+        return;
+    TAILQ_FOREACH (r, &h->routes, link)
+        if (report_breaker(ex, h, r) != BREAKER_CLOSED)
+            add_open_path(out, get_path(r));
+    out->in_flight = h->calling;
+    out->queued = h->queued;
+}
+
+bool host_find_open_breaker(struct executor *ex, const struct sm_work *work, struct place *name)
+{
+    find_place(work, name);
+    const struct host *h =
+        entry_find(&ex->schedule, NULL, (struct assent_bytes){(const uint8_t *)name->text, name->host_size});
+    const struct route *r = h != NULL ? find_route(ex, h, name, work) : NULL;
+    name->size = name->host_size;
+    if (h != NULL && h->breaker.until_ms != 0)
+        return true;
+    if (r == NULL || r->breaker.until_ms == 0)
+        return false;
+    const struct assent_bytes path = text_cut(get_path(r), sizeof name->text - name->size);
+    memcpy(name->text + name->size, path.base, path.size);
+    name->size += (uint32_t)path.size;
+    return true;
 }

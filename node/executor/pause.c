@@ -56,9 +56,9 @@ void pauses_refresh(struct executor *ex)
     s->paused_us = INT64_MAX;
 }
 
-bool pauses_hold(struct executor *ex, const struct place *place, const struct sm_work *work)
+bool pauses_find(const struct schedule *s, const struct place *place, const struct sm_work *work,
+                 struct assent_bytes *found)
 {
-    struct schedule *s = &ex->schedule;
     for (uint32_t i = 0; i < s->pauses_n; i++) {
         const struct pause *p = &s->pauses[i];
         const struct assent_bytes target = {p->target, p->size};
@@ -68,9 +68,19 @@ bool pauses_hold(struct executor *ex, const struct place *place, const struct sm
         if (p->is_prefix ? place_has_prefix(url, target, p->whole_host)
                          : bytes_equal(work->business_type, target) &&
                                bytes_equal(ns, (struct assent_bytes){p->ns, p->ns_size})) {
-            s->paused_us = MIN(s->paused_us, work->due_us);
+            *found = target;
             return true;
         }
     }
     return false;
+}
+
+bool pauses_hold(struct executor *ex, const struct place *place, const struct sm_work *work)
+{
+    struct schedule *s = &ex->schedule;
+    struct assent_bytes target;
+    if (!pauses_find(s, place, work, &target))
+        return false;
+    s->paused_us = MIN(s->paused_us, work->due_us);
+    return true;
 }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/share.h"
 #include "node/executor/executor_private.h"
 
 #define QUEUE_SHARE         8192u /* calls of one queue in memory */
@@ -225,6 +226,8 @@ static bool flow_may_start(struct executor *ex, struct flow *f, uint64_t *wake_m
         return false;
     if (breaker == BREAKER_HALF_OPEN) /* the probe of a route does not wait for the calls of other routes */
         return (f->host->breaker.until_ms != 0 ? f->host->calling : f->route->calling) == 0;
+    if (f->host->has_reserve)
+        return share_admits(f->host->calls_max, f->host->calling, f->host_tenant->calling);
     if (f->host->calls_max != 0)
         return f->host->calling < f->host->calls_max;
     return window_allows(&f->route->window, f->route->calling, now_ms, wake_ms);
@@ -259,6 +262,7 @@ void flow_take_slot(struct executor *ex, struct flow *f, struct call *c, const s
     f->turn = ++ex->schedule.starts;
     f->calling++;
     f->tenant->calling++;
+    f->host_tenant->calling++;
     f->route->calling++;
     f->host->calling++;
     ex->schedule.load += c->slot.weight;
@@ -277,6 +281,7 @@ void flow_release_slot(struct executor *ex, struct call *c)
     assert(f->calling > 0);
     f->calling--;
     f->tenant->calling--;
+    f->host_tenant->calling--;
     f->route->calling--;
     f->host->calling--;
     f->host->shedding.calling -= f->route->sheds;

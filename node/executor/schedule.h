@@ -14,6 +14,7 @@
  *   schedule.c    queues, and the choice among the flows
  *   call_limit.c  the operator's limits for URL prefixes
  *   pause.c       the operator's pauses
+ *   waits.c       which of these holds a call back, for operators
  *
  * Decisions depend only on the order of events and on the loop's time, so the simulator can replay them. */
 #ifndef NODE_SCHEDULE_H
@@ -48,6 +49,8 @@ enum breaker_state { BREAKER_CLOSED, BREAKER_HALF_OPEN, BREAKER_OPEN };
 struct breaker {
     uint32_t failures; /* calls in a row without an answer */
     uint64_t until_ms; /* open before that loop time, half-open after it; 0: closed */
+    uint32_t xid_size; /* of the transaction whose call failed last, as stored */
+    uint8_t xid[STORED_XID_BYTES_MAX];
 };
 
 struct host {
@@ -58,6 +61,7 @@ struct host {
     struct breaker breaker;
     uint32_t calling, queued;
     uint32_t calls_max; /* 0: the windows of its routes decide */
+    bool has_reserve;   /* above `calls_max`, for other namespaces: common/share.h */
     struct {            /* of its routes that shed calls */
         struct window window;
         uint32_t routes, calling;
@@ -81,7 +85,7 @@ struct route {
 /* A namespace, as a whole or at one host. */
 struct tenant {
     struct entry entry;
-    uint32_t calling; /* of the whole */
+    uint32_t calling;
 };
 
 enum priority { PRIORITY_STARTED, PRIORITY_NEW, PRIORITY_NR };
@@ -173,8 +177,10 @@ enum host_answer {
 void host_judge(struct executor *ex, struct call *c, enum host_answer answer);
 /* Fill in the numbers of hosts. */
 void hosts_count(const struct executor *ex, struct executor_metrics *out);
-/* Fill in breaker, calls in progress and queued calls of the host `out->name`. */
+/* Fill in breakers, calls in progress and queued calls of the host `out->name`. */
 void host_describe(struct executor *ex, struct executor_participant *out);
+/* Is the breaker of the work's host or path open or half-open?  Then `name` is that host or path. */
+bool host_find_open_breaker(struct executor *ex, const struct sm_work *work, struct place *name);
 void hosts_forget_idle(struct executor *ex);
 
 /* ---- schedule.c ---- */
@@ -210,6 +216,8 @@ void call_limits_refresh(struct executor *ex);
 struct call_limit *call_limit_find(const struct schedule *s, struct assent_bytes place);
 /* As window_allows(), for a limit and those around it; `limit` may be NULL. */
 bool call_limit_allows(const struct call_limit *limit, uint64_t now_ms, uint64_t *wake_ms);
+/* The limit, or one around it, that holds calls back now; NULL: none does. */
+const struct call_limit *call_limit_find_reached(const struct call_limit *limit, uint64_t now_ms);
 void call_limit_take(struct call_limit *limit, uint64_t now_ms);
 void call_limit_release(struct call_limit *limit);
 
@@ -217,6 +225,9 @@ void call_limit_release(struct call_limit *limit);
 
 /* Load the pauses from the state if they have changed. */
 void pauses_refresh(struct executor *ex);
+/* Does a pause apply to this loaded work?  Then `found` is its prefix or business type. */
+bool pauses_find(const struct schedule *s, const struct place *place, const struct sm_work *work,
+                 struct assent_bytes *found);
 /* Must this loaded work wait?  It is found again after the next change of the pauses. */
 bool pauses_hold(struct executor *ex, const struct place *place, const struct sm_work *work);
 

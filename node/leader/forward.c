@@ -260,11 +260,10 @@ static int check(struct forward *f, struct assent_bytes *bytes, void **respelled
 static int check_asker(const struct principal *asker, uint32_t special, struct assent_bytes bytes, char *why,
                        size_t why_size)
 {
-    const struct assent_bytes no_namespace = {NULL, 0};
     if (asker == NULL)
         return ASSENT_OK;
     return special == 0 ? principal_may_ask(asker, bytes, false, why, why_size)
-                        : principal_may(asker, leader_call_needs(special), no_namespace, why, why_size);
+                        : leader_call_authorize(asker, special, bytes, why, why_size);
 }
 
 static void perform(struct forward *f, uint64_t from, uint64_t id, uint32_t special,

@@ -19,7 +19,9 @@
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
 #include "node/leader/resources/evidence.h"
+#include "node/leader/wait_call.h"
 #include "node/replica/context.h"
+#include "node/security/access/principal.h"
 
 #define NO_FIELD    UINT32_MAX
 #define NO_RESOURCE "no such resource is registered"
@@ -334,7 +336,7 @@ static void count_participant(void *data, const struct executor_participant *p)
 static void put_participant(void *data, const struct executor_participant *p)
 {
     struct codec_writer *w = data;
-    codec_map(w, 9);
+    codec_map(w, 10);
     codec_pair_text(w, "participant", p->name);
     codec_pair_cstr(w, "breaker", p->breaker);
     codec_pair_uint(w, "calls", p->calls);
@@ -344,6 +346,10 @@ static void put_participant(void *data, const struct executor_participant *p)
     codec_pair_uint(w, "idleMs", p->idle_ms);
     codec_pair_uint(w, "inFlight", p->in_flight);
     codec_pair_uint(w, "queued", p->queued);
+    codec_cstr(w, "openPaths");
+    codec_list(w, p->open_paths_n);
+    for (uint32_t i = 0; i < p->open_paths_n; i++)
+        codec_text(w, p->open_paths[i]);
 }
 
 /* Only the leader that still is one makes calls. */
@@ -590,6 +596,43 @@ static int start_evidence(struct leader_call *call, const struct codec_node *arg
     return ASSENT_OK;
 }
 
+static void on_waits_current(struct read_wait *wait, int status)
+{
+    struct leader_call *call = wait->data;
+    struct codec_arena arena;
+    struct codec_writer w;
+    if (status != ASSENT_OK || !wait->local || !node_sm_enter(call->node)) {
+        fail(call, status == ASSENT_SHUTDOWN ? status : ASSENT_NOT_LEADER, NULL);
+        return;
+    }
+    put_place(call);
+    codec_arena_init(&arena);
+    codec_writer_init(&w);
+    result_open(&w, 1);
+    wait_call_write(call->node,
+                    codec_parse(&arena, (struct assent_bytes){call->answer.base, call->answer.size}), &w);
+    node_sm_leave(call->node);
+    codec_arena_close(&arena);
+    finish(call, &w);
+}
+
+/* Until the state is known to be current, `answer` holds the arguments. */
+static int start_waits(struct leader_call *call, const struct codec_node *args)
+{
+    struct codec_writer w;
+    if (!wait_call_validate(args)) {
+        call->why = "field 'xids' must be a list of at most 1000 xids";
+        return ASSENT_INVALID;
+    }
+    codec_writer_init(&w);
+    codec_value(&w, args);
+    call->answer = copy_of(codec_written(&w));
+    codec_writer_close(&w);
+    call->wait.gate.data = call;
+    read_gate_wait(call->node->reads, &call->wait.gate, on_waits_current);
+    return ASSENT_OK;
+}
+
 static int start_backup_audit(struct leader_call *call, const struct codec_node *args)
 {
     const struct assent_bytes subject = codec_as_bytes(codec_at(args, 0));
@@ -699,6 +742,8 @@ static const struct field transfer_fields[] = {{"id", FIELD_UINT}, WHO_AND_WHY, 
 static const struct field snapshot_fields[] = {WHO_AND_WHY, {"atLeast", FIELD_UINT}, {0}};
 static const struct field download_fields[] = {{"subject", FIELD_TEXT, FIELD_REQUIRED, 127}, BY, {0}};
 static const struct field evidence_fields[] = {NAME("xid", ASSENT_XID_BYTES_MAX), {0}};
+static const struct field waits_fields[] = {
+    {"xids", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, ASSENT_PAGE_ROWS_MAX}, {0}};
 static const struct field resource_fields[] = {RESOURCE, {0}};
 static const struct field test_fields[] = {RESOURCE, NODE, {0}};
 static const struct field schema_fields[] = {
@@ -720,6 +765,7 @@ static const struct field rules_fields[] = {
     [FAULTS_RULES] = {"rules", FIELD_LIST, FIELD_REQUIRED | FIELD_NAME, SIMULATE_RULES_MAX},
     {0}};
 
+#define FOR(role)     {ROLE_##role, REACH_NAMESPACE}
 #define FOR_ALL(role) {ROLE_##role, REACH_CLUSTER}
 #define FOR_ANY(role) {ROLE_##role, REACH_ANY}
 #define INTERNAL      {ROLE_UNSET, REACH_CLUSTER}
@@ -747,6 +793,7 @@ static const struct leader_call_type types[] = {
     [SPECIAL_MANAGER_ANSWER] = {take_manager_answer, INTERNAL, NULL, ANY_NODE},
     [SPECIAL_EVIDENCE] =
         {start_evidence, FOR_ALL(OPERATOR), evidence_fields, REPEATABLE | LEADER_CALL_SCOPED},
+    [SPECIAL_WAITS] = {start_waits, FOR(VIEWER), waits_fields, REPEATABLE | LEADER_CALL_SCOPED},
     [SPECIAL_BACKUP_AUDIT] =
         {start_backup_audit, FOR_ALL(OPERATOR), download_fields, REPEATABLE, "backup_download"},
     [SPECIAL_OWN_SNAPSHOT] = {start_own_snapshot, FOR_ALL(OPERATOR), NULL, REPEATABLE | ANY_NODE},
@@ -775,6 +822,23 @@ uint64_t leader_call_find_member(uint32_t special, const struct codec_node *args
 struct need leader_call_needs(uint32_t special)
 {
     return leader_call_get_type(special)->needs;
+}
+
+int leader_call_authorize(const struct principal *p, uint32_t special, struct assent_bytes bytes, char *why,
+                          size_t why_size)
+{
+    const struct leader_call_type *type = leader_call_get_type(special);
+    struct codec_arena arena;
+    uint32_t at = 0;
+    if ((type->flags & LEADER_CALL_SCOPED) == 0)
+        return principal_may(p, type->needs, (struct assent_bytes){NULL, 0}, why, why_size);
+    while (type->fields[at].name != NULL)
+        at++;
+    codec_arena_init(&arena);
+    const struct assent_bytes ns = codec_as_bytes(codec_at(codec_parse(&arena, bytes), at));
+    const int status = principal_may(p, type->needs, ns, why, why_size);
+    codec_arena_close(&arena);
+    return status;
 }
 
 static int start_special(struct leader_call *call, const struct codec_node *args)

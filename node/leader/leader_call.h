@@ -17,6 +17,7 @@
 
 struct node;
 struct leader_call;
+struct principal;
 
 /* What only the leader does and the log does not hold.  The numbers travel between nodes: never
  * reused, and below SPECIAL_LIMIT (routes.h goes on there).  Each has a row in leader_call.c. */
@@ -45,6 +46,7 @@ enum special {
     SPECIAL_AT_RELEASE = 28,
     SPECIAL_RESOURCE_PRUNE = 29,
     SPECIAL_OUTBOX = 30,
+    SPECIAL_WAITS = 50,
 };
 
 #define SPECIAL_LIMIT 1000
@@ -107,6 +109,9 @@ const struct leader_call_type *leader_call_get_type(uint32_t special);
 uint64_t leader_call_find_member(uint32_t special, const struct codec_node *args);
 /* What somebody must hold to ask for it. */
 struct need leader_call_needs(uint32_t special);
+/* Check that against the encoded arguments, which may end with a namespace.  As principal_may(). */
+int leader_call_authorize(const struct principal *p, uint32_t special, struct assent_bytes bytes, char *why,
+                          size_t why_size);
 
 /* `special` 0: `bytes` is a command; else a number of enum special and `bytes` the list of its
  * arguments.  Copies.  Non-zero, with `cb` never called: NOT_LEADER and NO_LEADER (hold and

@@ -5,6 +5,7 @@
 #include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
 #include "statemachine/transactions/txn_index.h"
 
 static int answer(struct apply *a, const struct settings *s)
@@ -23,8 +24,20 @@ int query_settings(struct apply *a)
     return answer(a, &s);
 }
 
-/* Set what is given, leave the rest.  A transaction that has ended already goes when its end
- * said, or later if the new time is longer; the record follows a new time at once. */
+/* Setting the same retention again applies one that was shortened below LEVEL_RETENTION_FREES. */
+static void apply_retention(struct apply *a, uint64_t retention_ms)
+{
+    const uint64_t before_ms = settings_load(a->txn).retention_ms;
+    if (a->level < LEVEL_RETENTION_FREES) {
+        if (a->level >= LEVEL_RETENTION_SHORTENED && retention_ms < before_ms)
+            settings_save_shortened_us(a->txn, a->now_us);
+    } else if (arg_present(a->command, SETTINGS_PUT_RETENTION_MS) && retention_ms <= before_ms) {
+        settings_save_shortened_us(a->txn, 0);
+        timer_set_removal(a, a->now_us, TIMER_SHORTEN, (struct assent_bytes){NULL, 0});
+    }
+}
+
+/* Set what is given, leave the rest.  New times also apply to what has ended already. */
 int settings_put(struct apply *a)
 {
     const struct command *c = a->command;
@@ -42,8 +55,7 @@ int settings_put(struct apply *a)
         names_lost(a->txn) && txn_count_outcome(a->txn, NULL, TXN_OUTCOME_IN_DOUBT) > 0)
         return refuse(a, ASSENT_CONFLICT,
                       "presumeAbort: first settle the in-doubt transactions of all namespaces");
-    if (a->level >= LEVEL_RETENTION_SHORTENED && s.retention_ms < settings_load(a->txn).retention_ms)
-        settings_save_shortened_us(a->txn, a->now_us);
+    apply_retention(a, s.retention_ms);
     settings_save(a->txn, &s);
     const char *presume = "";
     if (arg_present(c, SETTINGS_PUT_PRESUME_ABORT)) {

@@ -9,7 +9,7 @@
 static bool removes(uint8_t kind)
 {
     return kind == TIMER_SESSION || kind == TIMER_REPLY || kind == TIMER_RETENTION || kind == TIMER_AUDIT ||
-           kind == TIMER_ARCHIVE;
+           kind == TIMER_ARCHIVE || kind == TIMER_SHORTEN;
 }
 
 static void timer_key(struct store_key *k, uint64_t due_us, enum timer_kind kind, struct assent_bytes id)
@@ -52,6 +52,29 @@ void timer_clear(struct store_txn *txn, int64_t due_us, enum timer_kind kind, st
     assert(due_us >= 0);
     if (!removes((uint8_t)kind) || !clear(txn, (uint64_t)due_us | REMOVAL, kind, id))
         clear(txn, (uint64_t)due_us, kind, id);
+}
+
+bool timer_find_next(struct store_txn *txn, struct store_key *from, struct timer_row *out)
+{
+    struct assent_bytes key, value;
+    struct store_cursor c;
+    uint64_t due_us;
+    uint8_t kind;
+    store_cursor_open(&c, txn, STORE_TIMERS);
+    const bool found = store_cursor_seek(&c, key_bytes(from), &key, &value);
+    if (found) {
+        key_init(from);
+        key_tail(from, key);
+        key_u8(from, 0);
+        const bool complete = key_take_u64(&key, &due_us) && key_take_u8(&key, &kind);
+        assert(complete);
+        out->due_us = (int64_t)(due_us & ~REMOVAL);
+        out->kind = (enum timer_kind)kind;
+        key_init(&out->id);
+        key_tail(&out->id, key);
+    }
+    store_cursor_close(&c);
+    return found;
 }
 
 void timers_forget(struct timers *t)

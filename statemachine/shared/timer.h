@@ -45,14 +45,25 @@ enum timer_kind {
     TIMER_RELEASE = 18,    /* id: xid: remove some more of its released row locks */
     TIMER_ARCHIVE = 19,    /* no id: entries of the archive's queue are settled */
     TIMER_USAGE = 24,      /* no id: count some more of the rows that predate usage.h */
+    TIMER_SHORTEN = 25,    /* id: key of a timer: apply a shorter retention to some more, from there on */
     TIMER_KIND_NR
 };
 
 /* Set and clear one; to clear it takes the time it was set for. */
 void timer_set(struct store_txn *txn, int64_t due_us, enum timer_kind kind, struct assent_bytes id);
 void timer_clear(struct store_txn *txn, int64_t due_us, enum timer_kind kind, struct assent_bytes id);
-/* Set one of a kind that removes: SESSION, REPLY, RETENTION, AUDIT, ARCHIVE.  timer_clear() finds it. */
+/* Set one of a kind that removes: SESSION, REPLY, RETENTION, AUDIT, ARCHIVE, SHORTEN.
+ * timer_clear() finds it. */
 void timer_set_removal(struct apply *a, int64_t due_us, enum timer_kind kind, struct assent_bytes id);
+
+struct timer_row {
+    int64_t due_us;
+    enum timer_kind kind;
+    struct store_key id;
+};
+/* Find the first timer at or after the key `from`, and advance `from` past it.  An empty `from` is the start.
+ * The store may be written between calls.  False: none is left. */
+bool timer_find_next(struct store_txn *txn, struct store_key *from, struct timer_row *out);
 
 /* What happens when one is due; its row is gone by then.  The function gets what a command's
  * gets, with `command` NULL, the time and position of the command that made it due, and an
@@ -64,6 +75,7 @@ void reply_expire(struct apply *a, struct assent_bytes id);
 void node_timer(struct apply *a, struct assent_bytes id);
 void txn_timer(struct apply *a, struct assent_bytes id);
 void txn_retention(struct apply *a, struct assent_bytes id);
+void retention_shorten(struct apply *a, struct assent_bytes id);
 void acknowledge_timer(struct apply *a, struct assent_bytes id);
 void freeze_timer(struct apply *a, struct assent_bytes id);
 void release_timer(struct apply *a, struct assent_bytes id);

@@ -30,7 +30,8 @@ struct digest_maker txn_start_digest(const struct txn *t, struct assent_bytes cu
                                 t->saga.edges,
                                 t->saga.on_failure,
                                 t->saga.retry_limit};
-    const struct assent_bytes texts[] = {t->parent, t->business_type, t->business_key, t->owner, custom_data};
+    const struct assent_bytes texts[] = {t->parent, t->business_type, t->business_key, txn_get_given_owner(t),
+                                         custom_data};
     struct digest_maker d = {0, 0, 0};
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         d.head = hash_number(numbers[i], d.head);

@@ -135,6 +135,7 @@ struct txn {
     bool steps;               /* it owns declared steps, or one was registered through it: step.h */
     bool releases;            /* its prepared branches are rolled back although it `waits` */
     bool outbox;              /* a message whose query goes to a registered database: outbox.h */
+    bool default_owner;       /* `owner` is the application that sent the begin, which named none */
     bool asked;               /* to roll back, by the application: nothing went wrong */
     uint32_t call_timeout_ms; /* 0: the executor's default */
     uint32_t failures;        /* failed calls since one succeeded */
@@ -237,6 +238,12 @@ void txn_finish(struct apply *a, struct assent_bytes xid, struct txn *t);
  * Does not save. */
 int txn_calls_change(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t headers_at,
                      uint32_t timeout_at, uint32_t base_at);
+
+/* The owner as a repeated begin has to name it. */
+static inline struct assent_bytes txn_get_given_owner(const struct txn *t)
+{
+    return t->default_owner ? (struct assent_bytes){NULL, 0} : t->owner;
+}
 
 /* The branches that get rows of their own in the archive.  The steps of a workflow are part of its record. */
 static inline uint32_t txn_count_archived_branches(const struct txn *t)

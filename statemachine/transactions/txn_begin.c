@@ -89,7 +89,9 @@ int txn_parse(struct apply *a, struct txn *t, enum txn_mode absent, uint32_t opt
         t->timeout_ms > 0 ? a->now_us + (int64_t)t->timeout_ms * (PLANTED(DEADLINE_EARLY) ? 500 : 1000) : 0;
     t->business_type = arg_bytes(c, TXN_BEGIN_BUSINESS_TYPE);
     t->business_key = arg_bytes(c, TXN_BEGIN_BUSINESS_KEY);
-    t->owner = arg_bytes(c, TXN_BEGIN_OWNER);
+    const uint32_t application = command_find_application(c->type);
+    t->default_owner = application != 0 && arg_present(c, application) && !arg_present(c, TXN_BEGIN_OWNER);
+    t->owner = arg_bytes(c, t->default_owner ? application : TXN_BEGIN_OWNER);
     t->traceparent = arg_bytes(c, TXN_BEGIN_TRACEPARENT);
     t->tracestate = arg_bytes(c, TRACESTATE_AT(options));
     if (t->business_type.size > ASSENT_NAME_BYTES_MAX || t->business_key.size > ASSENT_NAME_BYTES_MAX ||
@@ -210,7 +212,8 @@ bool txn_head_same(struct apply *a, struct assent_bytes xid, const struct txn *t
         !calls_same(a, xid, there, t, options) || there->custom != t->custom || there->order != t->order ||
         there->execute != t->execute || !bytes_equal(there->parent, t->parent) ||
         !bytes_equal(there->business_type, t->business_type) ||
-        !bytes_equal(there->business_key, t->business_key) || !bytes_equal(there->owner, t->owner))
+        !bytes_equal(there->business_key, t->business_key) ||
+        !bytes_equal(txn_get_given_owner(there), txn_get_given_owner(t)))
         return false;
     return !t->custom || bytes_equal(txn_custom(a->txn, xid), arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
 }

@@ -104,6 +104,7 @@ struct txn_filter {
     struct assent_bytes business_type, error; /* empty: any */
     struct assent_bytes resource;             /* empty: any; else one of its branches is there */
     struct assent_bytes prefix;               /* of the xid or the business key */
+    struct assent_bytes owner;                /* empty: any */
     bool failing;
     int64_t next_after_us; /* 0: any; else its next call is due later */
     const struct wall *wall;

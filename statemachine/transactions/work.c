@@ -70,6 +70,15 @@ void sm_work_place(struct sm_work_cursor *c, int64_t due_us)
     c->size = k.size;
 }
 
+void work_set_cursor(struct sm_work_cursor *c, int64_t due_us, struct assent_bytes xid,
+                     struct assent_bytes branch)
+{
+    struct store_key k;
+    work_key(&k, due_us, xid, branch);
+    memcpy(c->key, k.bytes, k.size);
+    c->size = k.size;
+}
+
 struct walk {
     struct store_txn *txn;
     bool polls;
@@ -163,10 +172,7 @@ bool sm_work_ahead(struct sm *sm, struct sm_work_cursor *c, const struct sm_work
         return false;
     bool there = branch_plan_load_head(w->txn, done->xid, next, &plan);
     assert(there);
-    struct store_key k;
-    work_key(&k, done->due_us, done->xid, plan.name);
-    memcpy(c->key, k.bytes, k.size);
-    c->size = k.size;
+    work_set_cursor(c, done->due_us, done->xid, plan.name);
     *out = (struct sm_work){.due_us = done->due_us,
                             .xid = done->xid,
                             .branch = plan.name,

@@ -15,5 +15,8 @@ void work_put(struct apply *a, int64_t due_us, struct assent_bytes xid, struct a
 bool work_called(const struct apply *a, int64_t due_us, struct assent_bytes xid, struct assent_bytes branch);
 /* Take away what was planned for that time. */
 void work_clear(struct store_txn *store, int64_t due_us, struct assent_bytes xid, struct assent_bytes branch);
+/* Name one piece, for sm_work_at(). */
+void work_set_cursor(struct sm_work_cursor *c, int64_t due_us, struct assent_bytes xid,
+                     struct assent_bytes branch);
 
 #endif /* STATEMACHINE_WORK_H */

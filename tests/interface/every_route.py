@@ -44,6 +44,7 @@ def transactions(c, url):
     c.postTransactionStep(xid="t1", branch="s", step="reserve", cancelUrl=url, signingKey="k" * 32)
     c.getTransactionXid(xid="t1")
     c.getTransactionXidTree(xid="t1")
+    c.postTransactionsWaits(xids=["t1"])
     c.getTransactionStatusXid(xid="t1", stale=True)
     rows = {"url": "seata://stock/AT/jdbc:mysql://db/stock", "locks": "item:1,2"}
     c.postTransactionBranch(xid="t1", branch="17", confirmUrl=rows["url"], cancelUrl=rows["url"],

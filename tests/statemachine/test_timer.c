@@ -124,6 +124,48 @@ static void below_the_level_nothing_is_different(void **state)
     assert_string_equal(sm_text(h, "status"), "ACTIVE");
 }
 
+static void tick_until_idle(struct sm_harness *h)
+{
+    must(h, COMMAND_TICK, "{}");
+    for (int i = 0; i < FINISHED && sm_next_due_us(h->sm) <= sm_time_us(h->sm); i++)
+        must(h, COMMAND_TICK, "{}");
+    assert_true(sm_next_due_us(h->sm) > sm_time_us(h->sm));
+}
+
+/* Every tenth has an outcome that waits for a review, and the last one has ended only just. */
+static void a_shorter_retention_applies_to_what_has_ended(void **state)
+{
+    enum { ENDED = 400 };
+    struct sm_harness *h = *state;
+    char args[96];
+    must(h, COMMAND_FEATURE_LEVEL, "{'level':15}");
+    for (int i = 0; i < ENDED; i++) {
+        if (i == ENDED - 1)
+            sm_advance(h, 2 * RETENTION_MS);
+        snprintf(args, sizeof args, "{'xid':'t%d','timeoutMs':0}", i);
+        must(h, COMMAND_TXN_BEGIN, args);
+        snprintf(args, sizeof args, "{'xid':'t%d','reason':'r'%s}", i,
+                 i % 10 == 5 ? ",'outcome':'HEURISTIC'" : "");
+        must(h, COMMAND_TXN_ROLLBACK, args);
+    }
+    must(h, COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','retentionMs':60000}");
+    tick_until_idle(h);
+    assert_true(is_there(h, 0)); /* as on replicas of the version before */
+    must(h, COMMAND_FEATURE_LEVEL, "{'level':16}");
+    must(h, COMMAND_SETTINGS_PUT, "{'by':'ann','reason':'r','retentionMs':60000}");
+    must(h, COMMAND_TICK, "{}");
+    assert_true(is_there(h, ENDED - 2));
+    sm_reincarnate(h);
+    tick_until_idle(h);
+    for (int i = 0; i < ENDED; i++)
+        assert_int_equal(is_there(h, i), i % 10 == 5 || i == ENDED - 1);
+    must(h, COMMAND_TXN_ACT, "{'xid':'t5','act':'settle','decision':'reviewed','by':'ann','reason':'r'}");
+    sm_advance(h, 2 * RETENTION_MS);
+    tick_until_idle(h);
+    assert_false(is_there(h, 5) || is_there(h, ENDED - 1));
+    assert_true(is_there(h, 15));
+}
+
 /* One of a session whose timer was set below the level, one above; neither is left behind. */
 static void a_closed_session_leaves_no_timer(void **state)
 {
@@ -147,7 +189,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_time_limit_does_not_wait_for_removals), TEST(removals_take_a_share_of_each_command),
         TEST(removals_from_below_the_level_wait_too),  TEST(below_the_level_nothing_is_different),
-        TEST(a_closed_session_leaves_no_timer),
+        TEST(a_closed_session_leaves_no_timer),        TEST(a_shorter_retention_applies_to_what_has_ended),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -136,6 +136,9 @@ class Transport:
         headers = {b"Content-Type": b"application/json"}
         if namespace:
             headers[b"X-Assent-Namespace"] = encode_header("the namespace", namespace)
+        application = (os.environ.get("ASSENT_APPLICATION") or os.environ.get("OTEL_SERVICE_NAME", "")).strip()
+        if application.isprintable() and 0 < len(application.encode()) <= 128:  # only a label, so never an error
+            headers[b"Assent-Application"] = application.encode()
         if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
             tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=64)

@@ -124,7 +124,8 @@ static const struct field txn_step_fields[] = {
     [TXN_STEP_TIMEOUT_MS] = UINT("timeoutMs", 0, UINT32_MAX),
     END,
 };
-#define TRACESTATE TEXT("tracestate", FIELD_VOLATILE | SINCE(4), TRACESTATE_BYTES_MAX)
+#define TRACESTATE  TEXT("tracestate", FIELD_VOLATILE | SINCE(4), TRACESTATE_BYTES_MAX)
+#define APPLICATION NAME("application", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(LEVEL_APPLICATIONS))
 /* A transaction without an xid gets one made of the cluster tag and its position in the log. */
 #define HEAD_FIELDS(modes)                                                                                   \
     [TXN_BEGIN_XID] = XID("xid", 0), [TXN_BEGIN_MODE] = WORD("mode", 0, modes),                              \
@@ -141,6 +142,7 @@ static const struct field txn_begin_fields[] = {
     [TXN_BEGIN_EXECUTE] = BOOL("execute", 0),
     [TRACESTATE_AT(TXN_BEGIN_OPTIONS)] = TRACESTATE,
     [TXN_BEGIN_SEATA] = BOOL("seata", FIELD_INTERNAL | SINCE(5)),
+    [TXN_BEGIN_APPLICATION] = APPLICATION,
     END,
 };
 #define BASE64(n, m)   TEXT(n, FIELD_BASE64 | FIELD_BODY | FIELD_SECRET | SINCE(LEVEL_MESSAGE_BYTES), m)
@@ -170,6 +172,7 @@ static const struct field saga_submit_fields[] = {
     [SAGA_SUBMIT_RETRY_LIMIT] = UINT("retryLimit", 0, UINT32_MAX - 1),
     OPTION_FIELDS(SAGA_SUBMIT_OPTIONS),
     [TRACESTATE_AT(SAGA_SUBMIT_OPTIONS)] = TRACESTATE,
+    [SAGA_SUBMIT_APPLICATION] = APPLICATION,
     END,
 };
 #define MESSAGE_FIELDS(steps)                                                                                \
@@ -185,10 +188,19 @@ static const struct field message_prepare_fields[] = {
     [MESSAGE_RESOURCE] = DATABASE(SINCE(13)),
     [MESSAGE_DATABASE_IDENTITY] = NAME("databaseIdentity", SINCE(13)),
     [MESSAGE_DATABASE_LOCATION] = NAME("databaseLocation", SINCE(13)),
+    [MESSAGE_APPLICATION] = APPLICATION,
     END,
 };
 /* Without steps it is one that was prepared. */
-static const struct field message_submit_fields[] = {MESSAGE_FIELDS(0), END};
+static const struct field message_submit_fields[] = {
+    MESSAGE_FIELDS(0),
+    /* Never set: both commands are read by the same positions. */
+    [MESSAGE_RESOURCE] = BOOL("unused1", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_DATABASE_IDENTITY] = BOOL("unused2", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_DATABASE_LOCATION] = BOOL("unused3", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_APPLICATION] = APPLICATION,
+    END,
+};
 static const struct field message_requeue_fields[] = {[MESSAGE_REQUEUE_XID] = XID("xid", REQ), END};
 static const struct field workflow_prepare_fields[] = {
     HEAD_FIELDS("WORKFLOW"),
@@ -197,6 +209,7 @@ static const struct field workflow_prepare_fields[] = {
     [WORKFLOW_PREPARE_DATA] = BODY("data", 0),
     OPTION_FIELDS(WORKFLOW_PREPARE_OPTIONS),
     [TRACESTATE_AT(WORKFLOW_PREPARE_OPTIONS)] = TRACESTATE,
+    [WORKFLOW_PREPARE_APPLICATION] = APPLICATION,
     END,
 };
 static const struct field workflow_step_fields[] = {
@@ -362,6 +375,7 @@ static const struct field business_execute_fields[] = {
     [BUSINESS_EXECUTE_CHECKED] = UINT("checked", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(8), 0),
     [BUSINESS_EXECUTE_VIOLATION] =
         TEXT("violation", FIELD_INTERNAL | FIELD_VOLATILE | SINCE(8), BUSINESS_VIOLATION_BYTES_MAX),
+    [BUSINESS_EXECUTE_APPLICATION] = APPLICATION,
     END,
 };
 static const struct field txn_resume_fields[] = {
@@ -446,9 +460,12 @@ static const struct field query_txn_fields[] = {
     [QUERY_TXN_XID] = XID("xid", REQ), [QUERY_TXN_ARCHIVE] = BOOL("archive", 0), END};
 static const struct field query_txn_tree_fields[] = {
     [QUERY_TXN_XID] = XID("xid", REQ), [QUERY_TXN_ARCHIVE] = BOOL("archive", 0), END};
-static const struct field query_txn_list_fields[] = {
-    FILTER_FIELDS(0, 128), [QUERY_TXN_LIST_RESOURCE] = DATABASE(0),
-    [QUERY_TXN_LIST_ARCHIVE] = BOOL("archive", 0), [QUERY_TXN_LIST_PREFIX] = NAME("prefix", 0), END};
+static const struct field query_txn_list_fields[] = {FILTER_FIELDS(0, 128),
+                                                     [QUERY_TXN_LIST_RESOURCE] = DATABASE(0),
+                                                     [QUERY_TXN_LIST_ARCHIVE] = BOOL("archive", 0),
+                                                     [QUERY_TXN_LIST_PREFIX] = NAME("prefix", 0),
+                                                     [QUERY_TXN_LIST_OWNER] = NAME("owner", 0),
+                                                     END};
 static const struct field query_txn_counts_fields[] = {[QUERY_TXN_COUNTS_ALL] = BOOL("all", 0), END};
 static const struct field query_namespaces_fields[] = {
     [QUERY_NAMESPACES_AFTER] = TEXT("after", 0, AFTER_BYTES_MAX),
@@ -507,6 +524,19 @@ static const struct field query_statistics_fields[] = {
     END,
 };
 static const struct field query_namespace_fields[] = {END};
+
+uint32_t command_find_application(uint32_t type)
+{
+    static const uint8_t positions[COMMAND_NR] = {
+        [COMMAND_TXN_BEGIN] = TXN_BEGIN_APPLICATION,
+        [COMMAND_SAGA_SUBMIT] = SAGA_SUBMIT_APPLICATION,
+        [COMMAND_MESSAGE_PREPARE] = MESSAGE_APPLICATION,
+        [COMMAND_MESSAGE_SUBMIT] = MESSAGE_APPLICATION,
+        [COMMAND_WORKFLOW_PREPARE] = WORKFLOW_PREPARE_APPLICATION,
+        [COMMAND_BUSINESS_EXECUTE] = BUSINESS_EXECUTE_APPLICATION,
+    };
+    return type < COMMAND_NR ? positions[type] : 0;
+}
 
 TRANSACTION_COMMANDS(DEFINE_COMMAND_SCHEMA)
 TRANSACTION_QUERIES(DEFINE_QUERY_SCHEMA)

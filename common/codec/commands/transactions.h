@@ -186,6 +186,19 @@ enum {
     MESSAGE_DATABASE_IDENTITY,
     MESSAGE_DATABASE_LOCATION
 };
+/* The application that sends a command which begins a transaction, as the node knows it.  It is the default
+ * of `owner`, but a repeated request may come from another application. */
+#define LEVEL_APPLICATIONS           16
+#define TXN_BEGIN_APPLICATION        24
+#define SAGA_SUBMIT_APPLICATION      25
+#define MESSAGE_APPLICATION          29
+#define WORKFLOW_PREPARE_APPLICATION 24
+#define BUSINESS_EXECUTE_APPLICATION 13
+/* Which of these positions a command has; 0: none. */
+uint32_t command_find_application(uint32_t type);
+/* If `*bytes` is a valid command with such a field, and names neither an application nor an owner, it becomes
+ * a copy with `name` there.  Gives its memory to free(), else NULL. */
+void *command_name_application(struct assent_bytes *bytes, struct assent_bytes name);
 enum { MESSAGE_REQUEUE_XID };
 enum {
     QUERY_ORDERING_KEYS_KEY,
@@ -392,7 +405,8 @@ enum {
     QUERY_TXN_LIST_NR,
     QUERY_TXN_LIST_RESOURCE = QUERY_TXN_LIST_NR, /* of the query only: unfinished, with a branch there */
     QUERY_TXN_LIST_ARCHIVE,
-    QUERY_TXN_LIST_PREFIX /* of the query only: begins its xid or its business key */
+    QUERY_TXN_LIST_PREFIX, /* of the query only: begins its xid or its business key */
+    QUERY_TXN_LIST_OWNER   /* of the query only */
 };
 static_assert(TXN_ACT_MANY_FILTER + QUERY_TXN_LIST_NR == TXN_ACT_MANY_DECISION,
               "stored positions never move");

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "common/codec/trace.h"
 #include "node/api/http/integers.h"
 #include "node/api/http/request_decode.h"
@@ -42,7 +43,8 @@ static int check_special(struct arguments *a, const struct codec_node *list)
     return ASSENT_OK;
 }
 
-static int encode(struct request *r, const struct command_session *session)
+/* `application`: the header Assent-Application, or NULL. */
+static int encode(struct request *r, const struct command_session *session, const char *application)
 {
     struct arguments *a = r->tools.arguments;
     struct codec_writer *writer = r->tools.writer;
@@ -73,7 +75,11 @@ static int encode(struct request *r, const struct command_session *session)
     void *respelled = r->route->kind == ROUTE_COMMAND ? command_respell(&command, &bytes)
                       : r->route->kind == ROUTE_QUERY ? query_respell(&command, &bytes)
                                                       : NULL;
+    void *named = NULL;
+    if (application != NULL && r->level >= LEVEL_APPLICATIONS)
+        named = command_name_application(&bytes, bytes_of(application));
     status = request_step(r, r->route->kind, bytes);
+    free(named);
     free(respelled);
     return status;
 }
@@ -92,6 +98,20 @@ static int read_key(struct arguments *a, const char *key, struct command_session
     session->kind = SESSION_KEY;
     session->key = (struct assent_bytes){(const uint8_t *)key, size};
     return ASSENT_OK;
+}
+
+static int read_application(const struct request *r, const struct request_input *input, const char **name)
+{
+    struct arguments *a = r->tools.arguments;
+    if (r->route->kind != ROUTE_COMMAND || command_find_application(r->route->type) == 0 ||
+        input->header == NULL)
+        return ASSENT_OK;
+    *name = input->header(input->headers, "Assent-Application");
+    if (*name == NULL || text_is_name(bytes_of(*name)))
+        return ASSENT_OK;
+    snprintf(a->why, sizeof a->why, "header Assent-Application takes 1 to %d bytes of UTF-8 text",
+             ASSENT_NAME_BYTES_MAX);
+    return ASSENT_INVALID;
 }
 
 /* The trace of the request goes on in the calls of the transaction it begins; what the body
@@ -254,7 +274,10 @@ int request_decode(struct request *r, const struct request_input *input)
         if (session.ns.size == 0 && route_needs(r->route).reach == REACH_ANY)
             session.ns = request_find_key_namespace(&r->principal);
     }
+    const char *application = NULL;
     if (status == ASSENT_OK)
-        status = encode(r, &session);
+        status = read_application(r, input, &application);
+    if (status == ASSENT_OK)
+        status = encode(r, &session, application);
     return status == ASSENT_OK && a->wait_ms > 0 ? wait_begin(r, a->wait_ms, input->ns) : status;
 }

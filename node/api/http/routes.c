@@ -8,6 +8,7 @@
 #include "common/codec/parameters.h"
 #include "common/codec/values.h"
 #include "node/api/http/answers.h"
+#include "node/leader/wait_call.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
 
@@ -160,7 +161,8 @@ SHAPE(counts, "TransactionCounts", LIST("counts", count), COUNTS("outcomes"), MA
       MAYBE(TIME, "oldestUnfinishedUs"), MAYBE(UINT, "freezesHeld"), MAYBE(UINT, "freezesWaiting"),
       MAYBE(UINT, "orderingKeysBlocked"));
 SHAPE(ordering_key, "OrderingKey", TEXT("orderingKey"), UINT("messageCount"), BOOL("blocked"), TEXT("xid"),
-      WORD("status", WORDS_STATUS), TIME("createdUs"), UINT("failures"), TEXT("lastError"));
+      WORD("status", WORDS_STATUS), TIME("createdUs"), UINT("failures"), TEXT("lastError"),
+      MAYBE(NAMES, "xids"));
 SHAPE(ordering_keys, "OrderingKeyPage", LIST("keys", ordering_key), NEXT);
 SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
       UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
@@ -235,8 +237,11 @@ SHAPE(prepared_branch, "PreparedBranch", TEXT("preparedId"), MAYBE(TEXT, "mode")
       MAYBE(TEXT, "status"), {"next", ANSWER_TEXT, ANSWER_MAYBE, "WAIT COMMIT ROLLBACK OPERATOR"});
 SHAPE(participant, "Participant", TEXT("participant"), WORD("breaker", "CLOSED OPEN HALF_OPEN"),
       UINT("calls"), UINT("failures"), UINT("recentUs"), UINT("longestUs"), UINT("idleMs"), UINT("inFlight"),
-      UINT("queued"));
+      UINT("queued"), MAYBE(NAMES, "openPaths"));
 SHAPE(participants, "Participants", UINT("nodeId"), UINT("orphans"), LIST("participants", participant));
+SHAPE(one_wait, "Wait", TEXT("xid"), TEXT("branch"), WORD("reason", WAIT_CALL_REASONS), TEXT("target"),
+      TEXT("blockedBy"), TIME("untilUs"), TEXT("message"));
+SHAPE(waits, "Waits", LIST("waits", one_wait));
 SHAPE(fault_rule, "FaultRule", TEXT("rule"), UINT("fired"));
 SHAPE(faults, "Faults", UINT("node"), BOOL("allowed"), LIST("rules", fault_rule));
 SHAPE(prepared, "PreparedBranches", TEXT("resource"), LIST("prepared", prepared_branch), BOOL("more"));
@@ -394,6 +399,8 @@ const struct route routes[] = {
     {"POST", "/transaction/rollback", ROUTE_COMMAND, COMMAND_TXN_ROLLBACK, &standing, "Decide to roll back."},
     {"POST", "/transaction/resolve", ROUTE_COMMAND, COMMAND_TXN_RESOLVE, &resolved,
      "Get the recovery decision for a prepared branch; an unknown xid cannot commit afterwards."},
+    {"POST", "/transactions/waits", ROUTE_LEADER, SPECIAL_WAITS, &waits,
+     "Get what unfinished transactions wait for; this changes nothing."},
     {"POST", "/transactions/import", ROUTE_COMMAND, COMMAND_TXN_IMPORT, &imported,
      "Record the outcomes of transactions that another coordinator has finished."},
     {"POST", "/transaction/saga", ROUTE_COMMAND, COMMAND_SAGA_SUBMIT, &begun,

@@ -306,7 +306,7 @@ static int judge_principal(struct request *r, char *why, size_t why_size)
     if (r->kind != ROUTE_LEADER)
         return request_authorize(r->node, &r->principal, bytes, r->kind == ROUTE_QUERY, why, why_size);
     access_renew(r->node->access, &r->principal);
-    return principal_may(&r->principal, leader_call_needs(r->special), nothing, why, why_size);
+    return leader_call_authorize(&r->principal, r->special, bytes, why, why_size);
 }
 
 /* Was this node asked to leave the cluster, and has it?  The leader cannot say so to who is no member. */

@@ -27,17 +27,21 @@ static int keep_step(struct request *r, enum route_kind kind, struct assent_byte
 
 int request_step(struct request *r, enum route_kind kind, struct assent_bytes bytes)
 {
-    void *sealed = NULL;
+    void *sealed = NULL, *named = NULL;
+    int status = ASSENT_OK;
+    if (kind == ROUTE_COMMAND && r->principal.known && r->level >= LEVEL_APPLICATIONS)
+        named = command_name_application(&bytes, bytes_of(r->principal.name));
     if (kind != ROUTE_QUERY) {
         const struct seal *seal = kind == ROUTE_COMMAND ? r->node->seal : NULL;
-        int status = seal_command(seal, r->level, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
-        if (status != ASSENT_OK)
-            return status;
+        status = seal_command(seal, r->level, &bytes, &sealed, r->tools.why, ARGUMENT_WHY_MAX);
     }
-    r->sealed = sealed != NULL;
-    r->reseals = 0;
-    int status = keep_step(r, kind, bytes);
+    if (status == ASSENT_OK) {
+        r->sealed = sealed != NULL;
+        r->reseals = 0;
+        status = keep_step(r, kind, bytes);
+    }
     free(sealed);
+    free(named);
     return status;
 }
 

@@ -268,7 +268,9 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         struct rpc_call *call = call_new(c, id);
         call->wait.propose.data = call;
         call->reader = request_make_reader(rpc->node, &c->principal, bytes, false);
-        void *respelled = command_respell(&command, &bytes), *sealed;
+        void *respelled = command_respell(&command, &bytes), *sealed, *named = NULL;
+        if (c->principal.known && upgrade_level(&rpc->node->upgrade) >= LEVEL_APPLICATIONS)
+            named = command_name_application(&bytes, bytes_of(c->principal.name));
         status = seal_command(rpc->node->seal, upgrade_level(&rpc->node->upgrade), &bytes, &sealed, why,
                               sizeof why);
         if (sealed != NULL && upgrade_level(&rpc->node->upgrade) < LEVEL_SEALED)
@@ -278,6 +280,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         if (status == ASSENT_OK)
             status = commit_check_propose(rpc->node, &call->wait.propose, bytes, on_command);
         free(sealed);
+        free(named);
         free(respelled);
         if (status != ASSENT_OK)
             call_delete(call);

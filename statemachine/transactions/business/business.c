@@ -362,6 +362,8 @@ static const struct codec_node *brought(const struct command *c, const struct ki
         return codec_at(c->args, BUSINESS_EXECUTE_XID);
     if (i == kind->parent)
         return codec_at(c->args, BUSINESS_EXECUTE_PARENT);
+    if (i == command_find_application(kind->command))
+        return codec_at(c->args, BUSINESS_EXECUTE_APPLICATION);
     if (i >= sizeof(from) / sizeof(from[0]) || from[i] == 0)
         return NULL;
     return codec_at(c->args, from[i]);
@@ -374,7 +376,10 @@ static void put_execution(struct apply *a, struct codec_writer *w, const struct 
     const struct command *c = a->command;
     const uint32_t state = arguments_of(kind);
     const bool traced = codec_kind(codec_at(c->args, BUSINESS_EXECUTE_TRACESTATE)) != CODEC_NIL;
-    const uint32_t all = traced ? state + 1 : codec_size(stored);
+    const uint32_t all = arg_present(c, BUSINESS_EXECUTE_APPLICATION)
+                             ? command_find_application(kind->command) + 1
+                         : traced ? state + 1
+                                  : codec_size(stored);
     assert(codec_size(stored) <= state);
     begin_inner(a, w, kind->command, all);
     for (uint32_t i = 0; i < all; i++) {

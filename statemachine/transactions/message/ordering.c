@@ -168,6 +168,12 @@ void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn 
 
 /* ---- views ---- */
 
+bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                           struct store_key *first)
+{
+    return ordering_is_behind(store, xid, t) && find_first(store, find_queue(xid, t), first);
+}
+
 uint32_t ordering_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
     return t->ordering_key.size == 0 ? 0 : ordering_is_behind(store, xid, t) ? 2 : 1;
@@ -178,18 +184,38 @@ void ordering_show(struct apply *a, struct assent_bytes xid, const struct txn *t
     struct store_key first;
     if (t->ordering_key.size > 0)
         codec_pair_text(a->out, "orderingKey", t->ordering_key);
-    if (ordering_is_behind(a->txn, xid, t) && find_first(a->txn, find_queue(xid, t), &first))
+    if (ordering_find_blocker(a->txn, xid, t, &first))
         codec_pair_text(a->out, "waitsFor", scoped_name(key_bytes(&first), NULL));
 }
 
-/* False: the key has no unfinished message. */
-static bool write_queue(const struct apply *a, struct codec_writer *out, struct queue q)
+/* The member `xids`: the first `limit` messages in their order. */
+static void write_xids(struct store_txn *store, struct codec_writer *out, struct queue q, uint64_t limit)
+{
+    struct store_key k;
+    struct store_cursor cursor;
+    struct assent_bytes key, xid;
+    const uint64_t count = load_count(store, make_key(&k, TXN_INDEX_KEY, q));
+    const uint32_t n = (uint32_t)(count < limit ? count : limit);
+    codec_cstr(out, "xids");
+    codec_list(out, n);
+    store_cursor_open(&cursor, store, STORE_TXN_INDEX);
+    for (uint32_t i = 0; i < n; i++) {
+        const bool found = i == 0 ? store_cursor_seek(&cursor, make_key(&k, TXN_INDEX_QUEUE, q), &key, &xid)
+                                  : store_cursor_next(&cursor, &key, &xid);
+        assert(found);
+        codec_text(out, scoped_name(xid, NULL));
+    }
+    store_cursor_close(&cursor);
+}
+
+/* With up to `xids` of its messages.  False: the key has no unfinished message. */
+static bool write_queue(const struct apply *a, struct codec_writer *out, struct queue q, uint64_t xids)
 {
     struct store_key k, first;
     struct txn t;
     if (!find_first(a->txn, q, &first) || !txn_load(a->txn, key_bytes(&first), &t))
         return false;
-    codec_map(out, 8);
+    codec_map(out, 8u + (xids > 0));
     codec_pair_text(out, "orderingKey", q.key);
     codec_pair_uint(out, "messageCount", load_count(a->txn, make_key(&k, TXN_INDEX_KEY, q)));
     codec_pair_bool(out, "blocked", is_blocking(&t));
@@ -198,6 +224,8 @@ static bool write_queue(const struct apply *a, struct codec_writer *out, struct 
     wall_pair(a->wall, out, "createdUs", t.created_us);
     codec_pair_uint(out, "failures", t.failures);
     codec_pair_text(out, "lastError", text_cut(t.error, TXN_LISTED_BYTES_MAX));
+    if (xids > 0)
+        write_xids(a->txn, out, q, xids);
     return true;
 }
 
@@ -220,7 +248,7 @@ static void write_page(struct apply *a, enum txn_index_kind kind, struct assent_
         key_init(&last);
         key_tail(&last, (struct assent_bytes){key.base + prefix.size, key.size - prefix.size - 1});
         q.key = key_bytes(&last);
-        n += write_queue(a, &rows, q);
+        n += write_queue(a, &rows, q, 0);
     }
     store_cursor_close(&cursor);
     codec_pair_page(a->out, "keys", n, &rows, more ? &q.key : NULL);
@@ -245,8 +273,8 @@ int query_ordering_keys(struct apply *a)
         return ASSENT_OK;
     }
     codec_writer_init(&rows);
-    const bool found =
-        store_get(a->txn, STORE_TXN_INDEX, make_key(&k, kind, only), &row) && write_queue(a, &rows, only);
+    const bool found = store_get(a->txn, STORE_TXN_INDEX, make_key(&k, kind, only), &row) &&
+                       write_queue(a, &rows, only, limit);
     codec_pair_page(a->out, "keys", found, &rows, NULL);
     return ASSENT_OK;
 }

@@ -24,6 +24,9 @@ bool ordering_start(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* For txn_save(), after the head of a message with a key is written. */
 void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
 
+/* Copy the stored xid of the first message of its key, if that is another one. */
+bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                           struct store_key *first);
 /* The members `orderingKey` and `waitsFor` of a message's view, where they apply. */
 uint32_t ordering_count_pairs(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 void ordering_show(struct apply *a, struct assent_bytes xid, const struct txn *t);

@@ -184,6 +184,7 @@ static bool matches(const struct txn_filter *f, struct assent_bytes name, const 
     return (f->range.statuses & 1u << t->status) != 0 && (f->mode == 0 || t->mode == f->mode) &&
            (f->range.outcomes == 0 || (f->range.outcomes & 1u << t->outcome) != 0) &&
            (f->business_type.size == 0 || bytes_equal(f->business_type, t->business_type)) &&
+           (f->owner.size == 0 || bytes_equal(f->owner, t->owner)) &&
            (f->error.size == 0 || contains(t->error, f->error)) && (!f->failing || t->failures > 0);
 }
 
@@ -289,6 +290,7 @@ int query_txn_list(struct apply *a)
         return rv;
     f.resource = arg_bytes(a->command, QUERY_TXN_LIST_RESOURCE);
     f.prefix = arg_bytes(a->command, QUERY_TXN_LIST_PREFIX);
+    f.owner = arg_bytes(a->command, QUERY_TXN_LIST_OWNER);
     struct sm_resource resource;
     if (f.resource.size > 0 && !resource_load(a->txn, f.resource, &resource))
         return refuse(a, ASSENT_NOT_FOUND, "no such resource: %.*s", (int)f.resource.size,

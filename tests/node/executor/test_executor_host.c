@@ -89,11 +89,27 @@ static void a_host_that_no_call_needs_any_more_stops_counting_as_down(void **sta
     backlog(w, "t", 1, "127.0.0.1", w->p.port, "/ok");
     until(w, world_metrics(w).hosts_open == 1);
     world_run(w, COMMAND_TXN_ACT, "{'xid':'t0','act':'force','by':'ann','reason':'it has moved'}");
-    virtual_clock_advance_us(2ull * 60 * 1000000);
-    until(w, world_metrics(w).hosts_half_open == 1);
-    virtual_clock_advance_us(10ull * 60 * 1000000);
-    until(w, world_metrics(w).hosts_half_open == 0);
-    assert_int_equal(world_metrics(w).hosts_open, 0);
+    virtual_clock_advance_us(95ull * 1000000);
+    const uint64_t before_ms = uv_hrtime() / 1000000;
+    until(w, world_metrics(w).hosts_open + world_metrics(w).hosts_half_open == 0);
+    assert_in_range(uv_hrtime() / 1000000 - before_ms, 0, 10000);
+}
+
+static void a_host_counts_as_down_during_a_long_back_off(void **state)
+{
+    struct world *w = *state;
+    world_executor(w, (struct executor_config){.breaker_failures = 1});
+    w->p.down = true;
+    world_run(w, COMMAND_SAGA_SUBMIT,
+              "{'xid':'t','retryBaseMs':3600000,'retryCapMs':3600000,"
+              "'steps':[{'actionUrl':'http://127.0.0.1:%u/ok'}]}",
+              w->p.port);
+    until(w, world_metrics(w).hosts_open == 1 && world_metrics(w).reporting == 0);
+    virtual_clock_advance_us(20ull * 60 * 1000000);
+    world_turns(w, 50);
+    assert_int_equal(world_metrics(w).hosts_half_open, 1);
+    world_run(w, COMMAND_TXN_ACT, "{'xid':'t','act':'force','by':'ann','reason':'it has moved'}");
+    assert_int_equal(world_metrics(w).hosts_half_open, 0);
 }
 
 static void one_call_at_a_time_tries_it_again(void **state)
@@ -341,6 +357,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         T(a_host_that_does_not_answer_is_left_alone),
         T(a_host_that_no_call_needs_any_more_stops_counting_as_down),
+        T(a_host_counts_as_down_during_a_long_back_off),
         T(one_call_at_a_time_tries_it_again),
         T(answers_in_between_keep_a_host_open_for_calls),
         T(failures_are_remembered_without_work),

@@ -214,20 +214,20 @@ static void a_corrected_submission_is_still_recognised(void **state)
     assert_int_equal(store_count(sm_read(h->sm), STORE_TXNS), 2);
 }
 
-static void a_shorter_retention_spares_what_ended_earlier(void **state)
+static void a_shorter_retention_removes_what_ended_earlier_once_it_is_archived(void **state)
 {
     struct sm_harness *h = *state;
     run_saga(h, "earlier");
-    run_command(h, COMMAND_SETTINGS_PUT, "{'retentionMs':60000,'by':'a','reason':'r'}");
     enable_archive(h, 0);
+    sm_advance(h, DAY_MS);
+    run_command(h, COMMAND_SETTINGS_PUT, "{'retentionMs':60000,'by':'a','reason':'r'}");
     run_saga(h, "later");
     sm_advance(h, DAY_MS);
-    drain_queue(h);
-    assert_string_equal(find_form(h, "earlier"), "shrunk");
-    assert_string_equal(find_form(h, "later"), "gone");
-    sm_advance(h, 7 * DAY_MS);
     fire_timers(h);
+    assert_string_equal(find_form(h, "earlier"), "whole");
+    drain_queue(h);
     assert_string_equal(find_form(h, "earlier"), "gone");
+    assert_string_equal(find_form(h, "later"), "gone");
 }
 
 static void the_outcome_row_is_small(void **state)
@@ -392,7 +392,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(every_mode_answers_as_before),
         CASE(a_corrected_submission_is_still_recognised),
-        CASE(a_shorter_retention_spares_what_ended_earlier),
+        CASE(a_shorter_retention_removes_what_ended_earlier_once_it_is_archived),
         CASE(a_repeated_acknowledgement_gets_the_same_response),
         CASE(so_does_one_after_a_rollback),
         CASE(the_outcome_row_is_small),

@@ -43,12 +43,16 @@ public final class AssentClient {
 
     private AssentClient(Builder b) {
         namespace = b.namespace;
+        String application = b.application;
         Supplier<String> token = b.token;
         Supplier<Map<String, String>> trace = b.trace;
         transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, b.clusterIdentity, () -> {
             Map<String, String> headers = new HashMap<>(trace.get());
             if (!namespace.isEmpty()) {
                 headers.put("X-Assent-Namespace", namespace);
+            }
+            if (!application.isEmpty()) {
+                headers.put("Assent-Application", application);
             }
             if (token != null) {
                 headers.put("Authorization", "Bearer " + token.get());
@@ -188,6 +192,7 @@ public final class AssentClient {
     public static final class Builder {
         private final String nodes;
         private String namespace = "";
+        private String application = "";
         private String clusterIdentity;
         private Supplier<String> token;
         private Supplier<Map<String, String>> trace = Map::of;
@@ -205,6 +210,17 @@ public final class AssentClient {
                         "namespace: expected Unicode text without control characters, and without spaces at its ends");
             }
             namespace = name;
+            return this;
+        }
+
+        /**
+         * The default {@code owner} of the transactions that this client begins. It is only a label, so a name with
+         * control characters or more than 128 bytes is left out, like null.
+         */
+        public Builder application(String name) {
+            boolean valid = name != null && name.chars().noneMatch(Character::isISOControl)
+                    && name.getBytes(StandardCharsets.UTF_8).length <= 128;
+            application = valid ? name.strip() : "";
             return this;
         }
 

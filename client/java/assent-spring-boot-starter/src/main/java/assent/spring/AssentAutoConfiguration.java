@@ -46,6 +46,7 @@ public class AssentAutoConfiguration {
         AssentClient.Builder builder = AssentClient.builder(String.join(",", properties.nodes()))
                 .clusterIdentity(properties.clusterIdentity())
                 .namespace(properties.namespace())
+                .application(environment.getProperty("spring.application.name"))
                 .timeout(properties.requestTimeout());
         if (properties.tokenFile() != null) {
             builder.tokenFile(Path.of(properties.tokenFile()));

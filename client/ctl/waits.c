@@ -1,0 +1,121 @@
+/* Asks the leader what transactions wait for.  If it cannot tell, the rest is shown nevertheless. */
+#include "client/ctl/waits.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define TIMEOUT_MS 5000u /* a stale read needs no leader, and must not wait long for one */
+
+static bool is_unfinished(const char *status)
+{
+    return status != NULL && strcmp(status, "COMMITTED") != 0 && strcmp(status, "ROLLED_BACK") != 0 &&
+           strcmp(status, "STOPPED") != 0;
+}
+
+/* Gives the list of waits.  NULL: it is not known, and the user was warned. */
+static json_t *fetch_waits(const struct ctl *ctl, json_t *xids)
+{
+    struct ctl impatient = *ctl;
+    struct answer a;
+    json_t *body = json_pack("{sO}", "xids", xids);
+    impatient.timeout_ms = MIN(ctl->timeout_ms, TIMEOUT_MS);
+    api_command(&impatient, "/api/v1/transactions/waits", body, false, &a);
+    json_t *waits = json_incref(json_object_get(a.data, "waits"));
+    if (waits == NULL && a.code == EXIT_REFUSED)
+        show_error("the leader does not say what transactions wait for, which needs assent 0.4: %s", a.error);
+    else if (waits == NULL)
+        show_error("cannot ask the leader what transactions wait for: %s", a.message);
+    api_close(&a);
+    json_decref(body);
+    return waits;
+}
+
+static void add_reason(json_t *reasons, const json_t *wait)
+{
+    const char *xid = json_string_value(json_object_get(wait, "xid"));
+    const char *reason = json_string_value(json_object_get(wait, "reason"));
+    const char *known = json_string_value(json_object_get(reasons, xid));
+    if (reason != NULL && known == NULL)
+        (void)json_object_set_new(reasons, xid, json_string(reason));
+    else if (reason != NULL && strstr(known, reason) == NULL)
+        (void)json_object_set_new(reasons, xid, json_sprintf("%s,%s", known, reason));
+}
+
+void waits_add_reasons(const struct ctl *ctl, json_t *rows)
+{
+    json_t *xids = json_array(), *reasons = json_object();
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (is_unfinished(json_string_value(json_object_get(json_array_get(rows, i), "status"))))
+            (void)json_array_append(xids, json_object_get(json_array_get(rows, i), "xid"));
+    json_t *waits = json_array_size(xids) > 0 ? fetch_waits(ctl, xids) : NULL;
+    for (size_t i = 0; i < json_array_size(waits); i++)
+        add_reason(reasons, json_array_get(waits, i));
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        json_t *reason = json_object_get(reasons, json_string_value(json_object_get(row, "xid")));
+        if (reason != NULL)
+            (void)json_object_set(row, "waitingFor", reason);
+    }
+    json_decref(waits);
+    json_decref(reasons);
+    json_decref(xids);
+}
+
+enum exit_code waits_show_list(const struct ctl *ctl, const struct answer *a)
+{
+    if (a->code != EXIT_DONE || a->data == NULL)
+        return show_answer(ctl, a, WAITS_LIST_COLUMNS);
+    waits_add_reasons(ctl, json_object_get(a->data, "transactions"));
+    if (ctl->json)
+        show_json(a->data);
+    else
+        show_value(a->data, WAITS_LIST_COLUMNS);
+    return EXIT_DONE;
+}
+
+/* Gives the waits of the transaction in `shown`, or NULL. */
+static json_t *fetch_own_waits(const struct ctl *ctl, struct piece shown)
+{
+    size_t size;
+    char *status = piece_text(piece_member(shown, "status"), &size);
+    char *xid = piece_text(piece_member(shown, "xid"), &size);
+    json_t *xids = json_pack("[s]", xid);
+    json_t *waits = is_unfinished(status) ? fetch_waits(ctl, xids) : NULL;
+    json_decref(xids);
+    free(xid);
+    free(status);
+    return waits;
+}
+
+/* The text of the response is kept, because parsing it would change the numbers in payloads. */
+static void show_json_with_waits(struct piece shown, const json_t *waits)
+{
+    char *member = json_dumps(waits, JSON_COMPACT), *text;
+    const int size = asprintf(&text, "%.*s,\"waits\":%s}", (int)shown.size - 1, shown.at, member);
+    if (size < 0)
+        abort();
+    show_piece_json(piece_of(text, (size_t)size), false);
+    free(text);
+    free(member);
+}
+
+enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer *a)
+{
+    json_t *waits = a->code == EXIT_DONE ? fetch_own_waits(ctl, a->shown) : NULL;
+    enum exit_code code = EXIT_DONE;
+    if (ctl->json && waits != NULL)
+        show_json_with_waits(a->shown, waits);
+    else
+        code = show_answer(ctl, a, NULL);
+    if (!ctl->json && json_array_size(waits) > 0) {
+        for (size_t i = 0; i < json_array_size(waits); i++)
+            if (json_integer_value(json_object_get(json_array_get(waits, i), "untilUs")) == 0)
+                (void)json_object_del(json_array_get(waits, i), "untilUs");
+        (void)puts("\nwaits for");
+        show_value(waits, "reason branch message untilUs");
+    }
+    json_decref(waits);
+    return code;
+}

@@ -1,0 +1,17 @@
+/* Adds what transactions wait for to the output of `txn show` and `txn list`. */
+#ifndef CTL_WAITS_H
+#define CTL_WAITS_H
+
+#include "client/ctl/ctl.h"
+
+/* Give each unfinished transaction in `rows` the member `waitingFor`: its reasons, separated by commas. */
+void waits_add_reasons(const struct ctl *ctl, json_t *rows);
+
+enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer *a);
+enum exit_code waits_show_list(const struct ctl *ctl, const struct answer *a);
+
+#define WAITS_LIST_COLUMNS                                                                                   \
+    "xid status waitingFor mode businessType businessKey owner branchCount pendingCount failures createdUs " \
+    "lastError"
+
+#endif /* CTL_WAITS_H */

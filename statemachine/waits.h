@@ -1,0 +1,51 @@
+/* What an unfinished transaction waits for.
+ *
+ * The state knows all reasons but those of a call, which only the leader's executor can give. */
+#ifndef STATEMACHINE_WAITS_H
+#define STATEMACHINE_WAITS_H
+
+#include "statemachine/statemachine.h"
+
+/* The numbers are stored nowhere. */
+enum sm_wait_reason {
+    SM_WAIT_UNKNOWN,         /* it has too many branches to be read now */
+    SM_WAIT_APPLICATION,     /* to commit, roll back, submit or end it */
+    SM_WAIT_OPERATOR,        /* it is suspended or in doubt */
+    SM_WAIT_LOCK,            /* `target` is held by `blocker` */
+    SM_WAIT_CHILD,           /* `blocker` */
+    SM_WAIT_PARENT,          /* `blocker` */
+    SM_WAIT_ORDERING_KEY,    /* `blocker` is the first message of the key `target` */
+    SM_WAIT_ACKNOWLEDGEMENT, /* of an accepted step */
+    SM_WAIT_DELAY,           /* before the first call */
+    SM_WAIT_RETRY,           /* the back-off before the next attempt */
+    SM_WAIT_CONCURRENCY,     /* the call is due, and needs a slot */
+    /* Only the executor gives these. */
+    SM_WAIT_PAUSE,      /* of the prefix or business type `target` */
+    SM_WAIT_BREAKER,    /* of the host or path `target` */
+    SM_WAIT_CALL_LIMIT, /* of the prefix `target` */
+    SM_WAIT_CONNECTION, /* to the database `target` */
+    SM_WAIT_RESPONSE,   /* the call is in progress */
+    SM_WAIT_REASON_NR
+};
+
+/* Borrowed until the callback returns.  What does not apply is empty, 0 or NULL. */
+struct sm_wait {
+    enum sm_wait_reason reason;
+    struct assent_bytes branch, target;
+    struct assent_bytes blocker; /* an xid, without its namespace */
+    struct assent_bytes error;   /* of the branch's last call */
+    int64_t until_us;            /* wall time */
+    const struct sm_work *call;  /* that is planned, with what scheduling needs */
+};
+
+#define SM_WAITS_MAX 16u /* for one transaction */
+
+typedef void (*sm_wait_cb)(void *data, const struct sm_wait *wait);
+
+/* Call `cb` for each wait of the transaction, whose `xid` is as stored; for none if it has ended or does not
+ * exist.  `now_us` is on the scale of due times.  Beyond the first few, each branch that is read takes one
+ * from `*budget`. */
+void sm_find_waits(struct sm *sm, struct assent_bytes xid, int64_t now_us, uint32_t *budget, sm_wait_cb cb,
+                   void *data);
+
+#endif /* STATEMACHINE_WAITS_H */
