@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-compare break jepsen money damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-compare break jepsen money damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -144,6 +144,10 @@ bench-peers: build ## run the same load on assent, etcd (if installed) and a DTM
 bench-failover: build ## time the next write after SIGKILL and SIGSTOP of the leader, through each client and for etcd
 	@$(call progress,release) failover-probe
 	@tests/bench/failover/run.py $(RELEASE)
+
+bench-python: programs ## compare Python's steps with handwritten TCC and joined XA, and its library with 0.3 (BENCH_SECONDS=20 each)
+	@tests/python/environment.sh $(RELEASE)
+	@$(RELEASE)/python/venv/bin/python tests/python/bench.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
 
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)

@@ -184,3 +184,52 @@ def test_a_late_wait_for_a_lock_ends_at_the_deadline(request, assent_node, resou
     monkeypatch.undo()
     with _deadlines.alarms._changed:
         _deadlines.alarms._changed.notify()
+
+
+@pytest.mark.parametrize("block", ["transaction", "guard"])
+@pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stacks.is_async(stack.driver)
+                                   and stack.server != "mysql"], ids=str)
+def test_a_task_that_outlives_a_failed_block_cannot_write(request, assent_node, resources, stack, block):
+    server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
+    server.run("insert into account values (%s, 0)", [account])
+
+    async def test(layer):
+        async def write():
+            await ended.wait()
+            await layer.add(account, 1)
+            if stack.layer is not stacks.Driver:
+                await layer.end("commit")
+
+        if stack.layer is stacks.Driver and stack.driver != "asyncpg":
+            await getattr(layer.handle, "autocommit" if stack.driver == "aiomysql" else "set_autocommit")(True)
+        async with assent.AsyncClient(assent_node.url, timeout=90) as client:
+            guarded, ended = assent.AsyncGuard(key=None).enter(layer.handle, make_request("action", account)), asyncio.Event()
+            with pytest.raises(KeyError):
+                async with guarded if block == "guard" else client.transaction() as tx:
+                    if block == "transaction":
+                        await tx.join(server.name, layer.handle)
+                    task = asyncio.create_task(write())
+                    raise KeyError
+        ended.set()
+        with pytest.raises(assent.Error, match="this task began has failed"):
+            await task
+        if stack.layer is not stacks.Driver:
+            await layer.end("rollback")
+        assert await layer.execute(f"select balance from account where id = '{account}'") == 0
+
+    stack.run(server, test)
+
+
+@pytest.mark.parametrize("name", ["mariadb", "mysql"])
+def test_a_table_without_transactions_flags_the_rollback(request, assent_node, resources, name):
+    server = request.getfixturevalue(name)
+    server.run("create table kept (n int) engine = MyISAM")
+    with assent.Client(assent_node.url, timeout=90) as client, contextlib.closing(server.connect()) as connection:
+        client.request("PUT", f"resource/{name}", server.resource)
+        for sql, outcome in ("insert into kept values (1)", "HEURISTIC"), ("select * from kept", ""):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                tx.join(name, connection)
+                servers.execute(connection, "insert into account values ('kept', 0)")
+                servers.execute(connection, sql)
+                raise KeyError
+            assert client.state(tx.xid).outcome == outcome

@@ -318,6 +318,19 @@ def test_a_service_that_does_not_join_is_reported_through_the_chain(caller, serv
         caller.check_rollback(outcome="HEURISTIC")
 
 
+@for_services("fastapi-psycopg")
+def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(caller):
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with pytest.raises(assent.Error, match="a thread's write to the service"), caller.debit(strict=True):
+            pool.submit(caller.credit).exception()
+        caller.check_rollback()
+        with pytest.raises(KeyError), caller.debit():
+            pool.submit(caller.credit).result()
+            raise KeyError
+    until(lambda: caller.read_balances() == (100, 125), "the request has committed by itself")
+    caller.check_rollback(125, "HEURISTIC")
+
+
 def test_other_hosts_get_no_header(client):
     seen = {}
 
@@ -342,6 +355,12 @@ def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
         with contextlib.suppress(assent.Error), engine.begin() as connection:
             connection.execute(sqlalchemy.text(sql))
 
+    def use_raw_connection(_):
+        with contextlib.suppress(assent.Error), contextlib.closing(service.engine.raw_connection()) as connection:
+            connection.commit()
+            connection.cursor().execute(WRITING_QUERY)
+            connection.commit()
+
     def use_second_session(_):
         with contextlib.suppress(assent.Error), orm.Session(service.engine) as second:
             second.connection()
@@ -349,7 +368,7 @@ def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
     for service.then, message in [
             (lambda _: run_statement(elsewhere, "insert into account values ('outside', 0)"), "would commit outside"),
             (lambda _: run_statement(service.engine, WRITING_QUERY), "would commit outside"),
-            (use_second_session, "two sessions"),
+            (use_raw_connection, "would commit outside"), (use_second_session, "two sessions"),
             (lambda session: sqlalchemy.event.listen(session, "after_commit", print), "after_commit")]:
         caller.check_refusal(message)
     assert not any(server.run("select 1 from account where id = 'outside'") for server in (service.server, service.other))
@@ -374,12 +393,16 @@ def test_a_session_keeps_its_commits_and_rollbacks(caller, service):
     with caller.debit():
         caller.credit()
     assert caller.read_balances() == (75, 125)
+    service.then = lambda _: asyncio.wait([asyncio.create_task(AsyncSession(service.engine).connection()) for _ in range(2)])
+    with pytest.raises(assent.Error, match="two sessions"), caller.debit():
+        caller.credit()
 
 
 @for_services("django-asgi")
 def test_what_django_would_commit_by_itself_is_refused(caller, service):
     for service.then, message in [
             (lambda _: DjangoAccount.objects.using("other").create(id="outside", balance=0), "write to 'other'"),
+            (lambda alias: transaction.set_rollback(True, alias), "rolled back without an exception"),
             (lambda alias: transaction.on_commit(print, alias), "cannot run hooks")]:
         caller.check_refusal(message)
     assert not service.other.run("select 1 from account where id = 'outside'")

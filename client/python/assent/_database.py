@@ -28,6 +28,7 @@ GUARD_TABLE = "assent_branch"
 CANCEL_SECONDS = 5.0
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
+ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
 ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
@@ -39,6 +40,7 @@ VALUE = re.compile(
     r"""(`[^`]*`|"[\w$]+")|'(?:[^'\\]|\\.?)*+'?|"(?:[^"\\]|\\.?)*+"?|\b\d+\b|/\*(?!M?!).*?(?:\*/|$)|(?:--\s|#)[^\n]*""",
     re.DOTALL,
 )
+EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = "rollback() was refused inside the block, so the transaction cannot commit: raise an exception instead"
@@ -111,6 +113,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
+        self.has_kept_writes = False  # the rollback of a branch has not restored a table without transactions
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
 
@@ -603,7 +606,8 @@ class MySql(Database):
 
     def _record_statement(self, sql: str | bytes) -> None:
         if self._statements is not None:
-            self._statements.add(VALUE.sub(lambda found: found[1] or " ", read_start(sql)))
+            text = sql if isinstance(sql, str) else sql.decode(errors="replace")
+            self._statements.add(EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", text)))
 
     def _record_refusal(self, sql: str | bytes, error: Exception) -> None:
         """The server refuses COMMIT, ROLLBACK and DDL with the same error."""
@@ -623,6 +627,9 @@ class MySql(Database):
             with contextlib.suppress(Exception):  # refused after a deadlock, and after itself
                 await self.execute(f"xa end {self._xid}")
             await self.execute(f"xa commit {self._xid} one phase" if verb == "commit" else f"xa rollback {self._xid}")
+        if self._xid and verb == "rollback":
+            warning = await self.execute("show warnings")
+            self.has_kept_writes |= warning is not None and warning[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK
 
     async def enter_at(self, prepared_id: str) -> None:
         try:

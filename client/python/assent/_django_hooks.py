@@ -18,7 +18,7 @@ from django.db.utils import ConnectionRouter
 from ._blocking import run
 from ._foreign import SERVERS, Server, Watch, query
 from ._handler import current_handler
-from ._scope import current, find_watching_scope, members
+from ._scope import current, find_watching_scope, members, warn_once
 
 WATCH = "_assent_watch"
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
@@ -186,6 +186,22 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     original(atomic)
 
 
+def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
+    """Without an exception, Django rolls back silently.  In a joined request, the vote would not say so."""
+    if kind is None and (scope := current.get()) is not None and scope.is_joined and scope.step is None:
+        wrapper = transaction.get_connection(atomic.using)
+        if wrapper.needs_rollback and wrapper in blocks and wrapper.atomic_blocks[1:] == [atomic]:
+            message = (
+                f"the outermost atomic() of {wrapper.alias!r} in a joined request has rolled back without an "
+                "exception, after set_rollback() or a caught database error"
+            )
+            if wrapper.settings_dict["ATOMIC_REQUESTS"] or scope.has_strict_setting:
+                scope.fail(message)
+            else:
+                warn_once(f"{message}, and the request may still commit: ASSENT_STRICT makes this an error")
+    original(atomic, kind, *details)
+
+
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
     if not wrapper.in_atomic_block and (watch := find_watch(wrapper)):
         try:
@@ -228,5 +244,6 @@ replace_method(CursorWrapper, "__getattr__", get_cursor_attribute)
 replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
+replace_method(transaction.Atomic, "__exit__", exit_atomic)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)

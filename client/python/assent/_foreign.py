@@ -243,7 +243,13 @@ class Watch:
             self._update(self.server.count_statement())
             if self._has_written:
                 scope.check_write(self.name)
+                if not commits_alone:
+                    scope.note_open_write(self.name)
         return result
+
+    def start(self, scope: Scope) -> None:
+        """Watch a connection whose statements are not seen, until `check_commit()`."""
+        self._scope, self._start = scope, self.server.count()
 
     def _run_alone(self, scope: Scope, cursor: Any, send: Callable[[], T]) -> T:
         try:

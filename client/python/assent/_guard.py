@@ -161,6 +161,7 @@ class GuardedBlock:
                     await local.flush()
             except BaseException:
                 self._may_have_escaped = local.is_autocommitting()
+                scope.abandoned += local.list_handles()
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)

@@ -45,6 +45,7 @@ class Binding:
         self.connections: dict[Engine, Connection] = {}
         self.autocommitting: set[Connection] = set()  # their sessions need no commit(), so they get no savepoint
         self.blocks_loop = False
+        self._connecting: set[Connection] = set()
         # For each session in a transaction: the count of writes at its first use of each connection.
         self._sessions: dict[Session, dict[Connection, int]] = {}
 
@@ -58,9 +59,14 @@ class Binding:
             has_savepoint = connection not in self.autocommitting
             if has_savepoint and connection not in used:
                 # The rollback that ends the first session would also undo what the second has committed.
-                if connection.in_nested_transaction():
+                if connection.in_nested_transaction() or connection in self._connecting:
                     raise self.tx._fail(OVERLAP)
-                used[connection] = create_server(connection).count().writes
+                self._connecting.add(connection)  # another task may run before the savepoint exists
+                try:
+                    used[connection] = create_server(connection).count().writes
+                    return connect_joined(connect, bind, options)
+                finally:
+                    self._connecting.discard(connection)
             if not connection.dialect.is_async and is_in_event_loop():
                 self.blocks_loop = True
                 warn_once(BLOCKED_LOOP)

@@ -16,6 +16,7 @@ from ._blocking import resolve, shield
 from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
 from ._errors import Error
 from ._handler import current_handler
+from ._late_tasks import watch_connection
 from ._scope import members
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -52,6 +53,13 @@ class Local:
         if self._is_enlisted:
             self._is_enlisted = False
             members.discard(id(self.database.connection))
+
+    def list_handles(self) -> list[object]:
+        """The objects that the block's tasks must no longer use once it has failed."""
+        if not self.database.is_async:
+            return []
+        watch_connection(self.database.connection)
+        return [self.database.connection]
 
     def is_autocommitting(self) -> bool:
         """Whether the transaction has ended so that later statements have committed by themselves."""

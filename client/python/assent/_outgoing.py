@@ -18,7 +18,7 @@ from ._propagation import (
     format_invitation,
     read_keys,
 )
-from ._scope import get_transaction
+from ._scope import Spawned, current
 from ._transaction import BaseTransaction
 
 Headers = MutableMapping[str, str]
@@ -87,10 +87,14 @@ class Services:
         """Add the headers of a request that joins."""
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
             headers.pop(IDENTITY_HEADER, None)
-        if (tx := get_transaction()) is None:
+        if (scope := current.get()) is None or (scope.tx is None and not isinstance(scope, Spawned)):
             return None
         url = httpx.URL(address)
         if not any(is_within(url, service) for service in self._urls):
+            return None
+        if (tx := scope.tx) is None:
+            if isinstance(scope, Spawned) and method not in ("GET", "HEAD", "OPTIONS"):
+                scope.check_request(f"the service {url.netloc.decode()}")
             return None
         call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}")
         with call:

@@ -19,7 +19,7 @@ import logging
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from ._errors import Error
@@ -56,7 +56,8 @@ class Scope:
     is_joined = False  # it is part of the transaction of a calling service
     is_strict = False
     is_open = True
-    refuses_threads = False
+    has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
+    abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
 
     def __init__(self, outer: "Scope | None" = None) -> None:
         self.open_blocks: set[Scope] = outer.open_blocks if outer else set()  # of the same request
@@ -90,6 +91,9 @@ class Scope:
     def check_write(self, name: str) -> None:
         """The connection `name` is about to commit a write."""
 
+    def note_open_write(self, name: str) -> None:
+        """The connection `name` has written in a transaction that may end after the block."""
+
     def record_write(self, name: str) -> None:
         """The connection `name` may have committed a write."""
 
@@ -109,9 +113,12 @@ class Block(Scope):
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
+        self.abandoned: list[object] = []
         self.has_routed_write = False
         self.refuses_routed = False
-        self.refuses_threads = is_strict or (is_joined and self._outer is not None and self._outer.refuses_threads)
+        self.has_strict_setting = is_strict or (
+            is_joined and self._outer is not None and self._outer.has_strict_setting
+        )
         self._routed: set[str] = set()
         self._watches = watches or self.is_strict
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -156,10 +163,15 @@ class Block(Scope):
     def check_write(self, name: str) -> None:
         if self.step is not None and self.is_strict:
             raise self.fail(f"a write to {name} would commit outside the step: use its session or alias, {REMEDY}")
+        if self.is_joined and not self.is_open:
+            message = f"a task writes to {name} after its joined request has ended: await the task, {REMEDY}"
+            warn_once(message)  # nobody may read the task's exception
+            raise self.fail(message)
         if self.is_joined:
             raise self.fail(
-                f"a write to {name} would commit outside the caller's transaction: make it in a step, add the alias to "
-                f"ASSENT_DATABASES, or use a Session on one of the middleware's `engines`, {REMEDY}"
+                f"a write to {name} would commit outside the caller's transaction, which includes only steps, the "
+                "aliases in ASSENT_DATABASES, and Sessions (not Connections) on the very objects in the middleware's "
+                f"`engines`: make it in a step or on one of those, {REMEDY}"
             )
         if self.is_refusing(name):
             raise self.fail(
@@ -167,10 +179,11 @@ class Block(Scope):
                 f"the first, {REMEDY}"
             )
 
+    def note_open_write(self, name: str) -> None:
+        warn_once(f"a write to {name} is not part of its block, and does not share its outcome: join it, {REMEDY}")
+
     def record_write(self, name: str) -> None:
-        warn_once(
-            f"a write to {name} has committed outside its block, and a rollback does not undo it: join it, {REMEDY}"
-        )
+        self.note_open_write(name)
         self.has_routed_write |= name in self._routed
         scope: Scope | None = self
         while isinstance(scope, Block):
@@ -212,10 +225,10 @@ class Spawned(Scope):
 
     def is_watching(self) -> bool:
         origin = self._origin
-        return origin.is_open and origin._watches and (origin.refuses_threads or not origin.outside_write)
+        return origin.is_open and origin._watches and (origin.has_strict_setting or not origin.outside_write)
 
     def is_refusing(self, name: str) -> bool:
-        return self._origin.is_open and self._origin.refuses_threads
+        return self._origin.is_open and self._origin.has_strict_setting
 
     def get_origin(self) -> Block | None:
         return self._origin.get_origin()
@@ -223,6 +236,12 @@ class Spawned(Scope):
     def check_write(self, name: str) -> None:
         if self.is_refusing(name):
             raise self._origin.fail(f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}")
+
+    def check_request(self, name: str) -> None:
+        """The thread is about to send a request that may change data, and that would join in the block itself."""
+        if self._origin.is_open and self._origin.tx is not None:
+            self.check_write(name)
+            self.record_write(name)
 
     def record_write(self, name: str) -> None:
         warn_once(f"a thread's write to {name} has committed outside the block that started it: {THREAD_REMEDY}")
@@ -276,6 +295,14 @@ def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None
         return None
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
     return scope if scope.is_joined or INCIDENTAL_MODULES.isdisjoint(modules) else None
+
+
+def check_abandoned(find_handle: Callable[[], object]) -> None:
+    """Fail if the caller is a task of a block that has failed, and uses that block's connection or session."""
+    if (scope := current.get()) is not None and scope.abandoned:
+        handle = find_handle()
+        if any(handle is abandoned for abandoned in scope.abandoned):
+            raise Error("CONFLICT", f"the block in which this task began has failed: await the task in it, {REMEDY}")
 
 
 def get_transaction() -> "BaseTransaction | None":

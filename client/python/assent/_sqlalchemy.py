@@ -17,6 +17,7 @@ from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
+from ._scope import check_abandoned
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
 
@@ -32,6 +33,7 @@ blocks: dict[Session, "SessionLocal"] = {}
 
 @event.listens_for(Session, "before_commit")
 def check_commit(session: Session) -> None:
+    check_abandoned(lambda: session)
     if local := blocks.get(session):
         local.check_commit()
 
@@ -44,6 +46,7 @@ def check_transaction(session: Session, transaction: SessionTransaction) -> None
 
 @event.listens_for(Session, "after_begin")
 def record_session(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    check_abandoned(lambda: session)
     if connection in sessions and session not in sessions[connection]:
         sessions[connection].append(session)
     if local := blocks.get(session):
@@ -103,6 +106,9 @@ class ConnectionLocal(Local):
             self._listen(self._connection, "commit", self._refuse_commit)
             self._listen(self._connection, "rollback", self._end_branch)
         self._root = await self._call(self._connection.begin)  # last, because its listeners may run statements
+
+    def list_handles(self) -> list[object]:
+        return [self._connection, *sessions.get(self._connection, ())]
 
     def _is_active(self) -> bool:
         return self._root is not None and self._root.is_active

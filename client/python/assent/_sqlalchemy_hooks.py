@@ -1,6 +1,7 @@
 """Lets every engine of SQLAlchemy consult the scope.  This module adds listeners to its classes when it is imported."""
 
 import functools
+import sys
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -11,7 +12,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from ._blocking import run
 from ._foreign import SERVERS, Server, Watch
 from ._handler import current_handler
-from ._scope import find_watching_scope, members
+from ._scope import check_abandoned, current, find_watching_scope, members
 from ._sqlalchemy_internals import Connect, has_autocommit_level, intercept_connect
 
 WATCH = "assent.watch"  # in Connection.info, which follows the driver's connection through the pool
@@ -81,6 +82,7 @@ def listen_to_statements(name: str) -> None:
         context = rest[-1]
         if context is None or not (connection := context.root_connection).in_transaction():  # it is being set up
             return False
+        check_abandoned(lambda: connection)
         engine = connection.engine
         scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
         if id(connection.connection.driver_connection) in members:
@@ -100,6 +102,43 @@ def listen_to_statements(name: str) -> None:
 
 for event_name in "do_execute", "do_executemany", "do_execute_no_params":
     listen_to_statements(event_name)
+
+
+def watch_raw_connection(engine: Engine, pooled: Any) -> None:
+    """The application uses the driver's cursors, so only its commit passes the library."""
+    scope = find_watching_scope(engine.pool, lambda: describe_engine(engine))
+    if scope is None or engine.dialect.is_async:
+        return
+    connection = pooled.dbapi_connection
+    server = SERVERS.get(engine.dialect.name, Server)(connection, connection, connection.close)
+    watch = Watch(describe_engine(engine), server)
+    watch.start(scope)
+
+    def commit() -> None:
+        try:
+            watch.check_commit()
+        except BaseException:
+            connection.rollback()
+            raise
+        connection.commit()
+        watch.start(scope)
+
+    vars(pooled)["commit"] = commit
+
+
+open_raw_connection = Engine.raw_connection
+
+
+@functools.wraps(open_raw_connection)
+def raw_connection(engine: Engine) -> Any:
+    pooled = open_raw_connection(engine)
+    # SQLAlchemy's own Connection gets its driver's connection in the same way.
+    if current.get() is not None and not sys._getframe(1).f_globals.get("__name__", "").startswith("sqlalchemy."):
+        watch_raw_connection(engine, pooled)
+    return pooled
+
+
+Engine.raw_connection = raw_connection  # type: ignore[method-assign,assignment]
 
 
 @event.listens_for(Engine, "begin")

@@ -351,9 +351,13 @@ class BaseTransaction:
         return committed
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        for member in self._members:
+            self._scope.abandoned += member.local.list_handles()
         try:
-            for member in self._members:
-                await member.local.rollback()
+            for _, resource, local in self._members:
+                await local.rollback()
+                if local.database.has_kept_writes:
+                    self._scope.tolerate_write(f"a table at {resource} has no transactions, and has kept its changes")
         finally:
             await self._release()
         # Only the type: the text of an exception may contain business data.  Only XA has undone its work by now.
