@@ -5,7 +5,10 @@
  *   - Two checksums cover the key and the whole row.
  *   - A link, part of the hash of the next key, proves that no row is between the two.
  * An earlier version of a page passes these checks.  It differs in rows that changed recently, so a memo in
- * memory keeps the version of each of those. */
+ * memory keeps the version of each of those.
+ *
+ * Counters change with every command.  The last few rows of each table that were overwritten are therefore
+ * kept in memory, and reach LMDB only when they are displaced or committed. */
 #include "statemachine/store/live.h"
 
 #include <errno.h>
@@ -36,6 +39,8 @@
 #define ABSENT         0 /* in place of the version of a row */
 /* Most rows fit a buffer of this size. */
 #define SMALL_ROW_BYTES 512
+#define HOT_ROWS        4 /* of each table */
+#define HOT_ROW_BYTES   232
 
 struct header {
     uint32_t key_checksum; /* covers the size of the value too */
@@ -50,6 +55,14 @@ struct row {
     uint64_t key_hash;
 };
 
+/* LMDB has this row with a value of the same size, which may be outdated. */
+struct hot_row {
+    uint16_t key_size /* 0: unused */, value_size;
+    bool changed;
+    uint64_t key_hash, hash;
+    uint8_t bytes[HOT_ROW_BYTES]; /* key and value */
+};
+
 struct live {
     MDB_env *env;
     MDB_txn *txn;
@@ -57,6 +70,8 @@ struct live {
         MDB_dbi dbi;
         MDB_cursor *cursor; /* the next row is often on the same page; NULL: not open */
         uint32_t first;     /* the link to the first row */
+        uint32_t next_hot;  /* the one to displace */
+        struct hot_row hot[HOT_ROWS];
     } tables[STORE_TABLE_NR];
     /* Of the last key in each slot that was changed or found absent.  Clients choose keys, so two of them may
      * have one hash. */
@@ -158,8 +173,13 @@ void live_close(struct live *live)
     free(live);
 }
 
+static void store_hot_row(struct live *live, struct table *t, struct hot_row *hot);
+
 void live_commit(struct live *live)
 {
+    for (struct table *t = live->tables; t < live->tables + STORE_TABLE_NR; t++)
+        for (int i = 0; i < HOT_ROWS; i++)
+            store_hot_row(live, t, &t->hot[i]);
     const size_t id = mdb_txn_id(live->txn);
     CALL_LMDB(mdb_txn_commit(live->txn), "commit");
     for (int i = 0; i < STORE_TABLE_NR; i++)
@@ -251,6 +271,19 @@ static void verify_link(const struct table *t, const struct row *previous, const
 
 /* ---- reads ---- */
 
+static struct hot_row *find_hot_row(struct table *t, struct assent_bytes key)
+{
+    for (struct hot_row *hot = t->hot; hot < t->hot + HOT_ROWS; hot++)
+        if (hot->key_size == key.size && memcmp(hot->bytes, key.base, key.size) == 0)
+            return hot;
+    return NULL;
+}
+
+static struct assent_bytes view_hot_value(const struct hot_row *hot)
+{
+    return (struct assent_bytes){hot->bytes + hot->key_size, hot->value_size};
+}
+
 static struct table *open_table(struct live *live, enum store_table number)
 {
     struct table *t = &live->tables[number];
@@ -316,6 +349,11 @@ bool live_get(struct live *live, enum store_table table, struct assent_bytes key
     struct row previous, row;
     if (live->tables[table].first == NO_LINK)
         return false;
+    const struct hot_row *hot = find_hot_row(&live->tables[table], key);
+    if (hot != NULL) {
+        *value = view_hot_value(hot);
+        return true;
+    }
     const struct row sought = describe_key(table, key);
     const struct memo *memo = find_memo(live, &sought);
     if (memo != NULL && memo->version == ABSENT) /* most settings are */
@@ -333,7 +371,7 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
                struct assent_bytes *key, struct assent_bytes *value)
 {
     struct row previous = {.exists = false}, next = {.exists = false};
-    const struct table *t = open_table(live, table);
+    struct table *t = open_table(live, table);
     if (from.size == 0 && forward) {
         move_cursor(live, t, MDB_FIRST, &next);
         verify_link(t, &previous, &next);
@@ -344,8 +382,9 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
     if (!row->exists)
         return false;
     (void)verify_value(row);
+    const struct hot_row *hot = find_hot_row(t, row->key);
     *key = row->key;
-    *value = row->value;
+    *value = hot != NULL ? view_hot_value(hot) : row->value;
     return true;
 }
 
@@ -379,11 +418,67 @@ static void write_link(struct live *live, struct table *t, struct row previous, 
         free(copy);
 }
 
+static void store_hot_row(struct live *live, struct table *t, struct hot_row *hot)
+{
+    struct row previous, row;
+    if (!hot->changed)
+        return;
+    const struct assent_bytes key = {hot->bytes, hot->key_size};
+    if (!search_key(live, open_table(live, (enum store_table)(t - live->tables)), key, &previous, &row) ||
+        row.value.size != hot->value_size)
+        fail_damaged();
+    row.key = key;
+    row.value = view_hot_value(hot);
+    row.header.checksum = (uint32_t)hot->hash;
+    write_row(live, t, &row, MDB_CURRENT);
+    hot->changed = false;
+}
+
+static void drop_hot_row(struct live *live, struct table *t, struct hot_row *hot)
+{
+    if (hot == NULL)
+        return;
+    store_hot_row(live, t, hot);
+    hot->key_size = 0;
+}
+
+/* `row` has just been written. */
+static void keep_hot_row(struct live *live, struct table *t, const struct row *row, uint64_t hash)
+{
+    if (row->key.size + row->value.size > HOT_ROW_BYTES)
+        return;
+    struct hot_row *hot = &t->hot[t->next_hot++ % HOT_ROWS];
+    drop_hot_row(live, t, hot);
+    hot->key_size = (uint16_t)row->key.size;
+    hot->value_size = (uint16_t)row->value.size;
+    hot->key_hash = row->key_hash;
+    hot->hash = hash;
+    struct row_writer w = {hot->bytes, 0, sizeof hot->bytes};
+    row_put(&w, row->key.base, row->key.size);
+    row_put(&w, row->value.base, row->value.size);
+}
+
+static void change_hot_row(struct hot_row *hot, struct assent_bytes value, struct row_sum *sum)
+{
+    struct row_writer w = {hot->bytes, hot->key_size, sizeof hot->bytes};
+    row_put(&w, value.base, value.size);
+    totals_remove_row(sum, hot->hash);
+    hot->hash = totals_hash_row(hot->key_hash, value, value.size);
+    totals_add_row(sum, hot->hash);
+    hot->changed = true;
+}
+
 bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
               struct row_sum *sum)
 {
-    struct row previous, next, row = describe_key(table, key);
     struct table *t = open_table(live, table);
+    struct hot_row *hot = find_hot_row(t, key);
+    if (hot != NULL && hot->value_size == value.size) {
+        change_hot_row(hot, value, sum);
+        return true;
+    }
+    drop_hot_row(live, t, hot);
+    struct row previous, next, row = describe_key(table, key);
     const bool existed = search_key(live, t, key, &previous, &next);
     row.exists = true;
     row.value = value;
@@ -396,6 +491,8 @@ bool live_put(struct live *live, enum store_table table, struct assent_bytes key
         write_link(live, t, previous, compute_link(&row));
     write_row(live, t, &row, existed ? MDB_CURRENT : 0);
     totals_add_row(sum, hash);
+    if (existed)
+        keep_hot_row(live, t, &row, hash);
     return existed;
 }
 
@@ -403,6 +500,7 @@ bool live_delete(struct live *live, enum store_table table, struct assent_bytes 
 {
     struct row previous, row;
     struct table *t = open_table(live, table);
+    drop_hot_row(live, t, find_hot_row(t, key));
     if (!search_key(live, t, key, &previous, &row))
         return false;
     totals_remove_row(sum, verify_value(&row));

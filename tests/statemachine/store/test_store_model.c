@@ -78,10 +78,12 @@ static bool has_key_at(const struct model *m, uint32_t i, struct assent_bytes ke
 
 static void put_row(struct store_txn *txn, size_t t)
 {
+    const bool is_counter = draw_below(3) == 0; /* a few rows are overwritten often, mostly with one size */
     static const uint32_t sizes[] = {1, 20, 20, 20, 20, 20, 700, 700, 4200, VALUE_BYTES_MAX};
     struct model *m = &models[t];
-    struct row row = {.key = draw_key(1, KEY_BYTES_MAX)};
-    row.size = draw_below(sizes[draw_below(sizeof sizes / sizeof sizes[0])]);
+    struct row row = {.key = draw_key(1, is_counter ? 1 : KEY_BYTES_MAX)};
+    row.size =
+        is_counter ? 8 + draw_below(8) / 7 : draw_below(sizes[draw_below(sizeof sizes / sizeof sizes[0])]);
     row.seed = (uint8_t)draw_below(256);
     const uint32_t i = find_position(m, view_key(&row.key));
     if (!has_key_at(m, i, view_key(&row.key)))

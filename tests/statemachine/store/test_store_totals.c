@@ -248,8 +248,8 @@ static void read_sequence(const void *name)
 static void an_earlier_version_of_a_page_is_never_read(void **state)
 {
     (void)state;
-    store_rows(STORE_SEQUENCES, 0, 1, "earlier");
-    store_rows(STORE_SEQUENCES, 0, 1, "current");
+    store_rows(STORE_SEQUENCES, 0, 16, "earlier"); /* so many that the first one is not read from memory */
+    store_rows(STORE_SEQUENCES, 0, 16, "current");
     const size_t earlier = find_in_live_file("earlier"), current = find_in_live_file("current");
     write_live_file(file + earlier / PAGE * PAGE, PAGE, current / PAGE * PAGE);
     expect_broken("does not match its checksum", read_sequence, name_row(0));
