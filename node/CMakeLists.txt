@@ -218,6 +218,7 @@ add_library(assent_node STATIC
     config/config_options.c
     config/secrets.c
     config/serves.c
+    config/variables.c
     leader/checks/business_check.c
     leader/resources/binder.c
     leader/checks/archive_check.c
@@ -244,6 +245,8 @@ add_library(assent_node STATIC
     replica/events.c
     replica/node_time.c
     replica/rebuild.c
+    replica/restore_files.c
+    replica/restore_report.c
     replica/room.c
     replica/seal_watch.c
     replica/turns.c

@@ -29,6 +29,7 @@
 #include "node/archive/writer.h"
 #include "node/base/address.h"
 #include "node/config/secrets.h"
+#include "node/config/variables.h"
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
 #include "node/executor/simulate.h"
@@ -44,6 +45,7 @@
 #include "node/replica/comparison.h"
 #include "node/replica/node_time.h"
 #include "node/replica/rebuild.h"
+#include "node/replica/restore_files.h"
 #include "node/seal/seal.h"
 #include "node/security/access/access.h"
 #include "node/security/certificates.h"
@@ -400,8 +402,12 @@ int node_open(struct node *node, uv_loop_t *loop, const struct config *config, c
     init(node, loop, config);
     err[0] = 0;
     secrets_look(config, &node->logger);
+    variables_log_unknown(environ, &node->logger);
+    restore_files_read_digest(config->data, node->restored_digest);
     bool diverged = false;
-    int status = lock_directory(node, err, err_size);
+    int status = restore_files_check_finished(config->data, err, err_size);
+    if (status == ASSENT_OK)
+        status = lock_directory(node, err, err_size);
     if (status == ASSENT_OK)
         status = report_rebuild_error(node, rebuild_begin(config->data, &diverged), err, err_size);
     if (status == ASSENT_OK && config->tls_cert_file != NULL)

@@ -5,8 +5,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SM_SUMMARY_COUNTS_MAX 24
-#define SM_SUMMARY_KEYS_MAX   64
+#include "common/codec/commands/admin.h"
+
+#define SM_SUMMARY_COUNTS_MAX  24
+#define SM_SUMMARY_KEYS_MAX    64
+#define SM_SUMMARY_SAMPLES_MAX 24
+
+/* The first of `n` things, as a list for people.  It may hold any bytes. */
+struct sm_names {
+    uint64_t n, listed;
+    char text[1024];
+};
+
+/* An encrypted value, by which a key can be tested.  Further characters may follow it in `text`. */
+struct sm_sample {
+    uint32_t key;
+    char ns[NAMESPACE_BYTES_MAX + 1];
+    char text[4096];
+};
 
 struct sm_summary {
     uint64_t index; /* of the last entry that it includes */
@@ -22,6 +38,11 @@ struct sm_summary {
         uint64_t n;
     } statuses[SM_SUMMARY_COUNTS_MAX], counts[SM_SUMMARY_COUNTS_MAX];
     uint32_t keys[SM_SUMMARY_KEYS_MAX]; /* the numbers of the encryption keys that it needs */
+    uint32_t samples_n;
+    struct sm_sample samples[SM_SUMMARY_SAMPLES_MAX];
+    char members[MEMBERS_BYTES_MAX]; /* restore_state.h; empty: they are not recorded */
+    struct sm_names identities, sequences;
+    uint64_t lamport_clocks, vector_clocks, versioned_objects;
 };
 
 /* Verify the image that reaches from `offset` to the end of a file: its digest, and the order and number of

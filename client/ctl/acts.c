@@ -1,14 +1,10 @@
 /* Operating on transactions: `txn retry|skip|force|pause|resume|back|correct|settle`, on one, or with
- * --all on every one that a filter finds, page by page.
- *
- * Each page is a request with a key of its own, so a lost answer is asked for again and nothing
- * is done twice.  A page that fails for good ends the command, which then says where to go
- * on. */
+ * --all on every one that a filter finds (bulk.h). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/ctl/fields.h"
+#include "client/ctl/bulk.h"
 
 #define BASE "/api/v1"
 
@@ -27,6 +23,7 @@ struct act {
     const char *url, *payload; /* of correct */
     const char *decision;      /* of settle */
     bool all, override;
+    struct bulk bulk;
     struct fields body;
 };
 
@@ -40,7 +37,7 @@ static enum exit_code take_filter(struct act *act, const char *argument)
 static enum exit_code take(struct act *act, int argc, char **argv)
 {
     for (int i = 0; i < argc; i++)
-        act->all = act->all || strcmp(argv[i], "--all") == 0;
+        act->all = act->all || strcmp(argv[i], "--all") == 0 || strncmp(argv[i], "--only", 6) == 0;
     enum exit_code code = EXIT_DONE;
     for (int i = 0; i < argc && code == EXIT_DONE; i++) {
         const char *value;
@@ -48,6 +45,12 @@ static enum exit_code take(struct act *act, int argc, char **argv)
             continue;
         else if (strcmp(argv[i], "--override") == 0)
             act->override = true;
+        else if (strcmp(argv[i], "--dry-run") == 0)
+            act->bulk.dry_run = true;
+        else if (strcmp(argv[i], "--yes") == 0)
+            act->bulk.yes = true;
+        else if ((value = ctl_option(argc, argv, &i, "--only")) != NULL)
+            act->bulk.only = value;
         else if ((value = ctl_option(argc, argv, &i, "--by")) != NULL)
             act->by = value;
         else if ((value = ctl_option(argc, argv, &i, "--reason")) != NULL)
@@ -83,18 +86,13 @@ static enum exit_code put_options(struct act *act)
     return code == EXIT_DONE && act->override ? fields_set_named(&act->body, "override:=true") : code;
 }
 
-static void post_act(const struct ctl *ctl, const char *path, const struct act *act, struct answer *a)
-{
-    char *body = fields_format(&act->body);
-    api_call(ctl, "POST", path, body, false, a);
-    free(body);
-}
-
 static enum exit_code check(struct act *act)
 {
     bool correct = strcmp(act->verb, "correct") == 0, one = correct || strcmp(act->verb, "skip") == 0;
     bool who = act->by != NULL && act->by[0] != '\0', why = act->reason != NULL && act->reason[0] != '\0';
-    if (!who || !why)
+    if (act->bulk.dry_run && !act->all)
+        return usage_error("--dry-run belongs to --all");
+    if ((!who || !why) && !act->bulk.dry_run)
         return usage_error("'txn %s' needs %s for the audit log", act->verb,
                            who   ? "--reason"
                            : why ? "--by"
@@ -109,9 +107,9 @@ static enum exit_code check(struct act *act)
         return usage_error("--url and --payload belong to correct, which needs one of them");
     if ((strcmp(act->verb, "settle") == 0) != (act->decision != NULL))
         return usage_error("--decision commit|rollback|continue|reviewed belongs to settle, which needs it");
-    if (act->all && json_object_size(act->body.values) == 0)
-        return usage_error("--all needs a filter: status=, mode=, errorText=, olderThanMs= or another");
-    return put_options(act);
+    act->bulk.decision = act->decision;
+    const enum exit_code code = act->all ? bulk_check_filter(&act->bulk, &act->body) : EXIT_DONE;
+    return code == EXIT_DONE ? put_options(act) : code;
 }
 
 static enum exit_code act_on_one(const struct ctl *ctl, const struct act *act)
@@ -121,44 +119,10 @@ static enum exit_code act_on_one(const struct ctl *ctl, const struct act *act)
     if (!api_escape(path, sizeof path - 16, act->xid))
         return usage_error("the xid is too long");
     (void)snprintf(path + strlen(path), sizeof path - strlen(path), "/%s", act->verb);
-    post_act(ctl, path, act, &a);
+    char *body = fields_format(&act->body);
+    api_call(ctl, "POST", path, body, false, &a);
+    free(body);
     enum exit_code code = show_answer(ctl, &a, NULL);
-    api_close(&a);
-    return code;
-}
-
-static enum exit_code act_on_all(const struct ctl *ctl, struct act *act)
-{
-    char path[128];
-    json_int_t acted = 0, refused = 0;
-    char next[512] = "";
-    struct answer a;
-    (void)snprintf(path, sizeof path, BASE "/transactions/%s", act->verb);
-    do {
-        post_act(ctl, path, act, &a);
-        if (a.code != EXIT_DONE)
-            break;
-        acted += json_integer_value(json_object_get(a.data, "acted"));
-        refused += json_integer_value(json_object_get(a.data, "refused"));
-        const char *place = json_string_value(json_object_get(a.data, "next"));
-        (void)snprintf(next, sizeof next, "%s", place != NULL ? place : "");
-        if (next[0] != '\0') {
-            fields_put(&act->body, "after", piece_member(a.shown, "next"));
-            api_close(&a);
-        }
-    } while (next[0] != '\0');
-    enum exit_code code = a.code;
-    if (code != EXIT_DONE) {
-        (void)show_failure(ctl, &a);
-        show_error("%lld acted on, %lld refused before; go on with%s%s", (long long)acted, (long long)refused,
-                   next[0] != '\0' ? " after=" : " the same command", next);
-    } else if (ctl->json) {
-        json_t *sums = json_pack("{s:I, s:I}", "acted", acted, "refused", refused);
-        show_json(sums);
-        json_decref(sums);
-    } else {
-        (void)printf("%lld acted on, %lld refused\n", (long long)acted, (long long)refused);
-    }
     api_close(&a);
     return code;
 }
@@ -167,13 +131,14 @@ enum exit_code act_main(const struct ctl *ctl, const char *verb, int argc, char 
 {
     struct act act = {
         .verb = verb,
+        .bulk.verb = verb,
         .body = {
             .schema = query_schema(QUERY_TXN_LIST)->fields, .listed = "payload:", .values = json_object()}};
     enum exit_code code = take(&act, argc, argv);
     if (code == EXIT_DONE)
         code = check(&act);
     if (code == EXIT_DONE)
-        code = act.all ? act_on_all(ctl, &act) : act_on_one(ctl, &act);
+        code = act.all ? bulk_run(ctl, &act.bulk, &act.body) : act_on_one(ctl, &act);
     json_decref(act.body.values);
     return code;
 }

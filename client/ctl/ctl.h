@@ -24,6 +24,7 @@ enum exit_code {
 struct ctl {
     char *endpoints[ENDPOINTS_MAX];
     uint32_t endpoints_n;
+    bool endpoints_given; /* false: they are ENDPOINTS_DEFAULT */
     bool json;
     uint32_t timeout_ms;
     const char *ns; /* namespace of all requests, "": the default one */

@@ -16,6 +16,7 @@
 #define BATCH_BYTES      (1024u * 1024) /* of workflow results, after which a batch is sent */
 #define REASON_BYTES_MAX 1024
 #define PATH_BYTES       2048
+#define ASK_MS           2000 /* for one node */
 
 struct import {
     const struct ctl *ctl;
@@ -281,6 +282,26 @@ static char *make_base(const char *url)
     return base;
 }
 
+/* Find the namespace in which the nodes serve DTM's clients.  Nodes that do not respond have no say. */
+static enum exit_code find_namespace(const struct ctl *ctl, char ns[NAMESPACE_BYTES_MAX + 1])
+{
+    struct answer a;
+    api_call(ctl, "GET", "/api/v1/cluster", NULL, false, &a);
+    enum exit_code code = a.code == EXIT_DONE ? EXIT_DONE : show_failure(ctl, &a);
+    (void)snprintf(ns, NAMESPACE_BYTES_MAX + 1, "%s", get_text(a.data, "dtmNamespace"));
+    api_close(&a);
+    for (uint32_t i = 0; i < ctl->endpoints_n && code == EXIT_DONE; i++) {
+        api_get(ctl, ctl->endpoints[i], "/api/v1/cluster", ASK_MS, &a);
+        if (a.code == EXIT_DONE && strcmp(ns, get_text(a.data, "dtmNamespace")) != 0 && ctl->ns[0] == '\0') {
+            show_error("the nodes differ in dtm-namespace ('%s' and '%s'): give --namespace", ns,
+                       get_text(a.data, "dtmNamespace"));
+            code = EXIT_REFUSED;
+        }
+        api_close(&a);
+    }
+    return code;
+}
+
 enum exit_code dtm_run_import(const struct ctl *ctl, int argc, char **argv)
 {
     struct import im = {.ctl = ctl, .by = ctl_login(), .reason = "import from DTM", .page_rows = PAGE_ROWS};
@@ -301,11 +322,24 @@ enum exit_code dtm_run_import(const struct ctl *ctl, int argc, char **argv)
     }
     if (url == NULL)
         return usage_error("'dtm import' needs the URL of DTM, such as http://dtm:36789");
+    char ns[NAMESPACE_BYTES_MAX + 1];
+    struct ctl scoped = *ctl;
+    enum exit_code code = find_namespace(ctl, ns);
+    if (code != EXIT_DONE)
+        return code;
+    if (ns[0] != '\0' && ctl->ns[0] == '\0') {
+        show_error("importing into the namespace '%s', the nodes' dtm-namespace", ns);
+        scoped.ns = ns;
+        im.ctl = &scoped;
+    } else if (strcmp(ns, ctl->ns) != 0) {
+        show_error("warning: DTM's clients will not see this import: dtm-namespace is '%s', not '%s'", ns,
+                   ctl->ns);
+    }
     im.base = make_base(url);
     im.batch = json_array();
     im.open = json_array();
     im.problems = json_array();
-    enum exit_code code = import_topics(&im);
+    code = import_topics(&im);
     if (code == EXIT_DONE)
         code = import_transactions(&im);
     if (code == EXIT_DONE)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/ctl/fields.h"
+#include "common/spelling.h"
 #include "common/wrap.h"
 
 #define COMMANDS_MAX 192
@@ -18,8 +19,12 @@
     "after"
 #define RECORD "--by WHO and --reason WHY are required for the audit log."
 #define ON_ALL                                                                                               \
-    RECORD " With --all FIELD=VALUE... instead of XID it applies to every unfinished transaction that "      \
-           "matches; those that refuse are counted and skipped."
+    RECORD                                                                                                   \
+    " With --all FIELD=VALUE... instead of XID it applies to every unfinished transaction that "             \
+    "matches; those that refuse are counted and skipped. --dry-run only lists the matches. --only FILE "     \
+    "limits the action to a list that a dry run or 'txn list' has printed with --json."
+#define ASKS                                                                                                 \
+    " On a terminal it lists the matches, asks, and then affects no others; --yes skips the question."
 #define CHECKED                                                                                              \
     "An action that contradicts the evidence of the databases is refused. --override performs it and "       \
     "leaves a "                                                                                              \
@@ -50,12 +55,12 @@ static const struct help others[] = {
      "change the URL or payload of a failing branch", NULL, RECORD},
     {"txn", "pause", "XID", "suspend a transaction's calls and timeout", FILTERS, ON_ALL},
     {"txn", "resume", "XID", "resume a suspended transaction and reset its retry counts", FILTERS, ON_ALL},
-    {"txn", "back", "XID", "roll back an undecided transaction", FILTERS, CHECKED ON_ALL},
-    {"txn", "force", "XID", "stop a transaction permanently, without rollback", FILTERS, CHECKED ON_ALL},
+    {"txn", "back", "XID", "roll back an undecided transaction", FILTERS, CHECKED ON_ALL ASKS},
+    {"txn", "force", "XID", "stop a transaction permanently, without rollback", FILTERS, CHECKED ON_ALL ASKS},
     {"txn", "settle", "XID --decision DECISION", "resolve an in-doubt or heuristic transaction", FILTERS,
      "For a transaction in doubt after a restore, DECISION is commit, rollback or continue (from the "
      "restored state). The decision reviewed clears a heuristic or unverified outcome once you have checked "
-     "the data. Find them with 'txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED'.\n\n" CHECKED ON_ALL},
+     "the data. Find them with 'txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED'.\n\n" CHECKED ON_ALL ASKS},
     {"member", "replace", "OLD NEW ADDRESS", "replace a failed node", NULL,
      "Start NEW with --join first; ADDRESS is its peer address. It is added and promoted, then OLD is "
      "removed. Tries for ten minutes, or for --timeout if that is longer. After an interruption, repeat the "
@@ -70,7 +75,18 @@ static const struct help others[] = {
      "it. If the leader cannot be reached directly, the node behind the endpoint supplies its own."},
     {"snapshot", "restore", "FILE --id N --data DIR --cluster LIST [--isolated]",
      "create a data directory of a new cluster from a backup", NULL,
-     "Runs 'assentd restore' offline, with the assentd of $ASSENTD or the one beside this program."},
+     "Runs 'assentd restore' offline, with the assentd of $ASSENTD or the one beside this program. "
+     "'assentd restore --help' lists further options."},
+    {"restore", "verify", "FILE|DIGEST", "check that the cluster holds a restored backup", NULL,
+     "The last step of a restore. Exits with status 1 unless the cluster was restored from this backup, all "
+     "its members are up, and the nodes that can be reached have the backup's encryption keys. Needs the "
+     "role viewer for all namespaces."},
+    {"clock", "advance", "[--margin N]", "after a restore, skip the numbers that may have been issued", NULL,
+     "Adds N to every sequence, Lamport clock and member of a vector clock, and ends the hold of 'assentd "
+     "restore --hold-counters'. The default is the next power of ten above 10,000 numbers for each lost "
+     "second, and at least a million. --margin 0 declares that no number was issued after the backup. After "
+     "an interruption, repeat the command.",
+     .audited = true},
     {"login", "", "", "store an access token, read from standard input", NULL,
      "The token is stored in ~/.config/assent/login, which only you can read. It is sent only to these "
      "endpoints, and only over HTTPS. ASSENT_TOKEN and --token-file take precedence."},
@@ -120,14 +136,17 @@ static const struct help others[] = {
      "  --state-url URL, or --state-command COMMAND\n\n"
      "The state must show the data that the calls change, and nothing else that changes. {{xid}}, {{branch}} "
      "and {{incarnation}} in the payload are replaced.\n\n"
-     "--secret-file FILE signs the calls and checks bad signatures. --header 'NAME: VALUE' adds a header. "
+     "--refused-payload JSON is a payload that the action refuses, such as an overdraft; without it no "
+     "refusal "
+     "is checked. --secret-file FILE signs the calls and checks bad signatures. --header 'NAME: VALUE' adds "
+     "a header. "
      "--rounds N repeats each race (default 10). Exits with status 1 if a check fails, or else 4 if one is "
      "inconclusive."},
     {"dtm", "import", "URL [--page-size N]", "copy topics and finished transactions' outcomes from DTM", NULL,
      "URL is DTM's HTTP address, such as http://dtm:36789. DTM is only read, N transactions at a time "
      "(default 1000), and what the cluster has already is kept, so the command can be repeated. It lists "
      "the transactions that are still open at DTM and whatever it could not import, and exits with status 1 "
-     "if there are any.",
+     "if there are any. Without --namespace it imports into the nodes' dtm-namespace.",
      .audited = true},
     {"faults", "show", "", "list the rules for simulated faults", NULL, NULL},
     {"faults", "set", "RULE...", "replace the rules for simulated faults on every node", NULL,
@@ -285,27 +304,6 @@ static void put_every_page(const struct all *all)
 
 /* ---- words that are nearly right ---- */
 
-/* Letters to change, add or drop (Levenshtein 1965). */
-static size_t distance(const char *a, const char *b)
-{
-    size_t row[WORD_MAX + 1], n = strlen(b);
-    if (n > WORD_MAX)
-        return n;
-    for (size_t k = 0; k <= n; k++)
-        row[k] = k;
-    for (size_t i = 1; *a != '\0'; a++, i++) {
-        size_t corner = row[0];
-        row[0] = i;
-        for (size_t k = 1; k <= n; k++) {
-            size_t best = corner + (*a != b[k - 1]);
-            corner = row[k];
-            best = row[k] + 1 < best ? row[k] + 1 : best;
-            row[k] = row[k - 1] + 1 < best ? row[k - 1] + 1 : best;
-        }
-    }
-    return row[n];
-}
-
 bool help_knows(const char *group, const char *verb)
 {
     struct all all;
@@ -327,10 +325,10 @@ enum exit_code help_unknown(const char *group, const char *verb)
     for (size_t i = 0; i < all.n; i++) {
         const struct help *h = &all.list[i];
         known = known || strcmp(h->group, group) == 0;
-        size_t whole = distance(typed, name_of(h, name));
+        size_t whole = spelling_measure_distance(typed, name_of(h, name));
         /* one word may be meant for a group, or for a command whose group was left out */
-        size_t part = verb == NULL ? distance(typed, h->group) : whole;
-        size_t alone = verb == NULL ? distance(typed, h->verb) : whole;
+        size_t part = verb == NULL ? spelling_measure_distance(typed, h->group) : whole;
+        size_t alone = verb == NULL ? spelling_measure_distance(typed, h->verb) : whole;
         size_t d = part < whole ? part : whole;
         d = alone < d ? alone : d;
         if (d < least && d < strlen(typed) / 2 + 1) {

@@ -8,6 +8,7 @@
 #include "client/ctl/ctl.h"
 #include "client/ctl/dtm_import.h"
 #include "client/ctl/participant/participant.h"
+#include "client/ctl/restore.h"
 #include "common/cluster_identity.h"
 #include "common/value.h"
 #include "common/version.h"
@@ -104,6 +105,10 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
         return participant_run_check(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "dtm") == 0 && argc > 1 && strcmp(argv[1], "import") == 0)
         return dtm_run_import(ctl, argc - 2, argv + 2);
+    if (strcmp(argv[0], "clock") == 0 && argc > 1 && strcmp(argv[1], "advance") == 0)
+        return restore_advance_clocks(ctl, argc - 2, argv + 2);
+    if (strcmp(argv[0], "restore") == 0 && argc > 1 && strcmp(argv[1], "verify") == 0)
+        return restore_verify(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "faults") == 0 && argc > 1 && help_knows("faults", argv[1]))
         return faults_main(ctl, argv[1], argc - 2, argv + 2);
     if (strcmp(argv[0], "status") == 0)
@@ -187,6 +192,7 @@ int main(int argc, char **argv)
             code = usage_error("there is no option '%s' before the command", argv[at]);
         }
     }
+    ctl.endpoints_given = endpoints != NULL;
     if (ctl.ns == NULL)
         ctl.ns = "";
     if (code == EXIT_DONE) {

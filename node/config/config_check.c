@@ -11,6 +11,7 @@
 #include "node/base/address.h"
 #include "node/base/log.h"
 #include "node/config/config_private.h"
+#include "node/config/members.h"
 
 static bool check_address(const char *option, const char *text, char *err, size_t err_size)
 {
@@ -85,6 +86,14 @@ static bool parse_cluster(struct config *config, char *err, size_t err_size)
     }
     free(whole);
     return ok;
+}
+
+bool config_replace_members(struct config *config, const char *list, char *err, size_t err_size)
+{
+    free(config->cluster);
+    config->cluster = config_copy(list);
+    config->servers_n = 0;
+    return parse_cluster(config, err, err_size);
 }
 
 /* The node's own raft address, unless it has been given. */

@@ -16,10 +16,15 @@
 #include <unistd.h>
 
 #include "assent/error.h"
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
 #include "common/directory.h"
-#include "node/config/config.h"
+#include "node/config/members.h"
+#include "node/replica/restore_files.h"
+#include "node/replica/restore_report.h"
 #include "raftlog/format/entry.h"
 #include "raftlog/format/wire.h"
+#include "statemachine/restore_state.h"
 #include "statemachine/statemachine.h"
 #include "statemachine/summary.h"
 
@@ -70,13 +75,16 @@ bool backup_cover_decode(const uint8_t cover[BACKUP_COVER_BYTES], struct raftlog
 static void help(FILE *out)
 {
     fputs("assentd restore: create a data directory of a NEW cluster from a backup\n\n"
-          "  assentd restore FILE --id ID --data DIR --cluster 1=HOST:PORT,2=HOST:PORT,...\n"
-          "                  [--cluster-name NAME] [--isolated]\n"
-          "  assentd restore FILE --config FILE [--isolated]\n\n"
-          "Run it for each member, on an empty directory, with the same FILE, --cluster and\n"
-          "--cluster-name. Then start the nodes with these options. FILE comes from\n"
-          "'assentctl snapshot save' or from a lost node's DATA/snapshots. The cluster gets\n"
-          "a new id, so its nodes and those of the old cluster reject each other.\n\n"
+          "  assentd restore FILE --config FILE --backup-members [OPTION...]\n"
+          "  assentd restore FILE --id ID --data DIR --cluster 1=HOST:PORT,... [OPTION...]\n\n"
+          "Run it for each member, on an empty directory, with the same FILE, members and\n"
+          "options. Then start the nodes. FILE comes from 'assentctl snapshot save' or from\n"
+          "a lost node's DATA/snapshots. The cluster gets a new id, so its nodes and those\n"
+          "of the old cluster reject each other. It reads the options of a node, and checks\n"
+          "that --seal-key-file has the backup's keys.\n\n"
+          "--backup-members takes the voters that the backup records, instead of --cluster.\n\n"
+          "With --hold-counters, sequences and clocks refuse requests until 'assentctl\n"
+          "clock advance' has run. Otherwise they may repeat numbers until then.\n\n"
           "With --isolated the cluster is a practice copy for good: it contacts no\n"
           "participant, database, archive, registry or receiver of alerts, and refuses\n"
           "Seata's clients.\n",
@@ -185,7 +193,8 @@ static bool directory_empty(const char *path, const char *backup)
     bool empty = true;
     for (struct dirent *d; empty && (d = readdir(dir)) != NULL;)
         empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
-                strcmp(d->d_name, "lost+found") == 0 || is_same_file(dir, d->d_name, backup);
+                strcmp(d->d_name, "lost+found") == 0 || strcmp(d->d_name, RESTORE_UNFINISHED) == 0 ||
+                is_same_file(dir, d->d_name, backup);
     closedir(dir);
     return empty;
 }
@@ -237,65 +246,134 @@ static int export_checkpoint(const char *checkpoint, const char *scratch, char i
     return status;
 }
 
-/* Build the data directory from r->file, which is a backup, an image or a checkpoint. */
-static int restore_file(struct raftlog_restore *r, char *err, size_t err_size)
+struct restore_options {
+    const char *file;
+    bool isolated, backup_members, hold_counters;
+};
+
+static int choose_members(const struct restore_options *o, struct config *c, const struct sm_summary *backup,
+                          char *err, size_t err_size)
+{
+    if (o->backup_members && backup->members[0] == '\0') {
+        snprintf(
+            err, err_size,
+            "this backup is too old to record its members: replace --backup-members by --cluster with all "
+            "current members");
+        return ASSENT_INVALID;
+    }
+    if (o->backup_members && !config_replace_members(c, backup->members, err, err_size))
+        return ASSENT_INVALID;
+    for (uint32_t i = 0; i < c->servers_n; i++)
+        if (c->servers[i].id == c->id)
+            return ASSENT_OK;
+    char recorded[300];
+    text_clean(recorded, sizeof recorded, bytes_of(backup->members));
+    if (o->backup_members)
+        snprintf(
+            err, err_size,
+            "node %llu is not among the backup's members, %s: give every node --cluster with all current "
+            "members instead of --backup-members",
+            (unsigned long long)c->id, recorded);
+    else
+        snprintf(err, err_size, "--cluster must list all members of the new cluster, node %llu too%s%s",
+                 (unsigned long long)c->id,
+                 recorded[0] != '\0' ? "; or give every node --backup-members for " : "", recorded);
+    return ASSENT_INVALID;
+}
+
+/* Build the data directory from a backup, an image or a checkpoint. */
+static int restore_file(const struct restore_options *o, struct config *c, struct raftlog_restore *r,
+                        struct sm_summary *summary, char *err, size_t err_size)
 {
     char scratch[PATH_MAX], image[PATH_MAX];
     struct stat info;
-    struct sm_summary summary;
-    const char *file = r->file;
     int status = ASSENT_OK;
     snprintf(scratch, sizeof scratch, "%s/export", r->dir);
-    if (stat(file, &info) == 0 && S_ISDIR(info.st_mode)) {
-        (void)mkdir(r->dir, 0750);
-        status = export_checkpoint(file, scratch, image, err, err_size);
+    if (stat(o->file, &info) == 0 && S_ISDIR(info.st_mode)) {
+        status = export_checkpoint(o->file, scratch, image, err, err_size);
         r->file = image;
     }
     if (status == ASSENT_OK)
-        status = backup_examine(r->file, &r->snapshot, &r->offset, &summary, err, err_size);
-    if (status == ASSENT_OK && !backup_check_completeness(&summary, err, err_size))
+        status = backup_examine(r->file, &r->snapshot, &r->offset, summary, err, err_size);
+    if (status == ASSENT_OK && !backup_check_completeness(summary, err, err_size))
         fprintf(stderr, "assentd: warning: %s\n", err); /* there may be no better one */
     if (status == ASSENT_OK)
+        status = choose_members(o, c, summary, err, err_size);
+    r->servers_n = c->servers_n;
+    if (status == ASSENT_OK)
         status = raftlog_restore(r, err, err_size);
-    if (r->file != file)
+    if (r->file != o->file)
         (void)directory_remove(scratch);
-    r->file = file;
+    r->file = o->file;
     return status;
 }
 
-static int restore(const char *file, const struct config *c, bool isolated, char *err, size_t err_size)
+static int restore(const struct restore_options *o, struct config *c, char *err, size_t err_size)
 {
+    static struct sm_summary summary; /* large */
     struct raftlog_restore r = {.dir = c->data,
                                 .id = c->id,
                                 .cluster_name = c->cluster_name,
                                 .servers = c->servers,
-                                .servers_n = c->servers_n,
-                                .file = file,
-                                .isolated = isolated};
-    if (c->join || c->servers_n == 0) {
-        snprintf(err, err_size, "--cluster must list all members of the new cluster, this one too");
-        return ASSENT_INVALID;
-    }
-    if (!directory_empty(c->data, file)) {
+                                .file = o->file,
+                                .isolated = o->isolated,
+                                .flags = o->hold_counters ? SM_HOLD_COUNTERS : 0};
+    if (!directory_empty(c->data, o->file)) {
         snprintf(err, err_size, "%.300s is not an empty directory: a restored node starts with nothing else",
                  c->data);
         return ASSENT_CONFLICT;
     }
-    int status = restore_file(&r, err, err_size);
+    int status = restore_files_begin(c->data, err, err_size);
+    if (status == ASSENT_OK)
+        status = restore_file(o, c, &r, &summary, err, err_size);
+    if (status == ASSENT_OK)
+        status = restore_files_finish(c->data, &summary, err, err_size);
     if (status == ASSENT_OK)
         status = backup_give_to_owner(c->data, err, err_size);
-    if (status == ASSENT_OK)
-        printf("Node %llu of a new %scluster of %u begins behind entry %llu of term %llu, digest %016llx.\n"
-               "Restore the other members from the same file, then start all of them.\n",
-               (unsigned long long)c->id, isolated ? "isolated " : "", c->servers_n,
-               (unsigned long long)r.snapshot.index, (unsigned long long)r.snapshot.term,
-               (unsigned long long)r.snapshot.digest);
-    return status;
+    if (status != ASSENT_OK)
+        return status;
+    printf("Node %llu of a new %scluster of %u begins behind entry %llu of term %llu, digest %016llx.\n\n",
+           (unsigned long long)c->id, o->isolated ? "isolated " : "", c->servers_n,
+           (unsigned long long)r.snapshot.index, (unsigned long long)r.snapshot.term,
+           (unsigned long long)r.snapshot.digest);
+    restore_print_report(&summary, c, o->hold_counters);
+    printf("\nRestore the other members from the same file, then start all of them.\n"
+           "Finish with 'assentctl restore verify %016llx'.\n",
+           (unsigned long long)r.snapshot.digest);
+    return ASSENT_OK;
+}
+
+/* The node's own options, so that a list or a name means the same here and at its start.  Nothing is served
+ * here, so it needs neither authentication nor an address of its own. */
+static enum config_answer load_options(struct restore_options *o, struct config *config, int argc,
+                                       char **argv, char **env, char *err, size_t err_size)
+{
+    char *arguments[ARGUMENTS_MAX + 3], insecure[] = "--insecure", listen[] = "--raft-listen=127.0.0.1:1";
+    bool has_insecure = false, has_listen = false;
+    int n = 0;
+    arguments[n++] = argv[0];
+    for (int i = 2; i < argc; i++) {
+        has_insecure = has_insecure || strcmp(argv[i], insecure) == 0;
+        has_listen = has_listen || strncmp(argv[i], listen, strcspn(listen, "=")) == 0;
+        if (strcmp(argv[i], "--isolated") == 0)
+            o->isolated = true;
+        else if (strcmp(argv[i], "--backup-members") == 0)
+            o->backup_members = true;
+        else if (strcmp(argv[i], "--hold-counters") == 0)
+            o->hold_counters = true;
+        else
+            arguments[n++] = argv[i];
+    }
+    if (!has_insecure)
+        arguments[n++] = insecure;
+    if (!has_listen)
+        arguments[n++] = listen;
+    arguments[n] = NULL;
+    return config_load(config, n, arguments, env, err, err_size);
 }
 
 int backup_restore_main(int argc, char **argv, char **env)
 {
-    char *arguments[ARGUMENTS_MAX + 2], insecure[] = "--insecure";
     if (argc >= 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)) {
         help(stdout);
         return EXIT_SUCCESS;
@@ -305,30 +383,17 @@ int backup_restore_main(int argc, char **argv, char **env)
         fprintf(stderr, "\nassentd: restore needs the file first\n");
         return EXIT_USAGE;
     }
-    /* The node's own options, so that a list or a name means the same here and at its start. */
-    int n = 0;
-    bool said = false, isolated = false;
-    arguments[n++] = argv[0];
-    for (int i = 2; i < argc; i++) {
-        said = said || strcmp(argv[i], insecure) == 0;
-        if (strcmp(argv[i], "--isolated") == 0)
-            isolated = true;
-        else
-            arguments[n++] = argv[i];
-    }
-    if (!said)
-        arguments[n++] = insecure; /* nothing is served here */
-    arguments[n] = NULL;
+    struct restore_options options = {.file = argv[1]};
     struct config config;
     char err[CONFIG_ERROR_BYTES] = "";
-    enum config_answer answer = config_load(&config, n, arguments, env, err, sizeof err);
+    enum config_answer answer = load_options(&options, &config, argc, argv, env, err, sizeof err);
     int status = answer == CONFIG_HELP ? EXIT_SUCCESS : EXIT_USAGE;
     if (answer == CONFIG_HELP) {
         help(stdout);
     } else if (answer != CONFIG_RUN) {
         fprintf(stderr, "assentd: restore: %s\n", err);
     } else {
-        int code = restore(argv[1], &config, isolated, err, sizeof err);
+        int code = restore(&options, &config, err, sizeof err);
         status = code == ASSENT_OK ? EXIT_SUCCESS : EXIT_FAILURE;
         if (code != ASSENT_OK)
             fprintf(stderr, "assentd: restore failed: %s\n", err[0] != 0 ? err : assent_error_sentence(code));

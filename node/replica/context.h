@@ -75,7 +75,8 @@ struct node {
     struct log logger;
     struct raftlog *log;
     struct sm *sm;
-    int lock_fd; /* of the data directory */
+    int lock_fd;              /* of the data directory */
+    char restored_digest[17]; /* restore_files.h */
     enum node_state state;
 
     enum raftlog_role role;

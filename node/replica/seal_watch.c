@@ -2,6 +2,7 @@
 #include "node/replica/seal_watch.h"
 
 #include "node/replica/context.h"
+#include "node/replica/restore_files.h"
 #include "node/seal/seal.h"
 
 #define LOOK_MS 1000
@@ -10,6 +11,15 @@ static void tell(struct node *node)
 {
     uint32_t newest, n = seal_keys(node->seal, &newest);
     log_write(&node->logger, LOG_INFO, "seal_keys_read", "keys=%u newest=%u", n, newest);
+}
+
+/* Reads a file only while a restored backup's keys have not been seen. */
+static void check_restored_keys(struct seal_watch *w)
+{
+    w->missing_key = restore_files_check_keys(w->node->config->data, w->node->seal);
+    if (w->missing_key != 0)
+        log_write(&w->node->logger, LOG_ERROR, "seal_key_missing", "key=%u reason=%s", w->missing_key,
+                  "the restored backup needs this encryption key in seal-key-file");
 }
 
 static void read_file(uv_work_t *work)
@@ -28,6 +38,8 @@ static void on_read(uv_work_t *work, int status)
         tell(w->node);
     else if (status == 0)
         log_write(&w->node->logger, LOG_ERROR, "seal_keys_refused", "reason=%s", w->err);
+    if (status == 0 && w->good && w->missing_key != 0)
+        check_restored_keys(w);
     if (w->again && w->open)
         start(w);
 }
@@ -52,10 +64,11 @@ int seal_watch_open(struct seal_watch *w, struct node *node, char *err, size_t e
 {
     const char *path = node->config->seal_key_file;
     *w = (struct seal_watch){.node = node};
+    if (path != NULL && !seal_open(&node->seal, path, err, err_size))
+        return ASSENT_INVALID;
+    check_restored_keys(w);
     if (path == NULL)
         return ASSENT_OK;
-    if (!seal_open(&node->seal, path, err, err_size))
-        return ASSENT_INVALID;
     tell(node);
     uv_fs_poll_init(node->loop, &w->poll);
     w->poll.data = w;

@@ -6,7 +6,9 @@
 #include <string.h>
 #include <sysexits.h>
 
+#include "common/codec/bytes.h"
 #include "common/codec/level.h"
+#include "common/codec/text.h"
 #include "node/replica/backup.h"
 #include "raftlog/raftlog.h"
 #include "statemachine/summary.h"
@@ -30,6 +32,9 @@ static void print_summary(const struct raftlog_snapshot *snapshot, const struct 
     printf("%-17s%s", "encryption keys", s->keys_n == 0 ? "none" : "");
     for (uint32_t i = 0; i < s->keys_n; i++)
         printf("%s%" PRIu32, i > 0 ? ", " : "", s->keys[i]);
+    char members[sizeof s->members];
+    text_clean(members, sizeof members, bytes_of(s->members));
+    printf("\n%-17s%s", "members", members[0] != '\0' ? members : "not recorded");
     printf("\n%-17s%" PRIu64 "\n", "rows", s->rows);
     printf("%-17s%" PRIu64 "\n", "transactions", s->transactions);
     for (uint32_t i = 0; i < s->statuses_n; i++)

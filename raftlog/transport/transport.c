@@ -231,6 +231,14 @@ static const char *another_cluster(struct transport *t, const struct message *m)
 {
     const struct peer *p = peer_find(t, m->hello.from);
     const struct assent_bytes own = m->hello.address;
+    /* The id of a restored cluster also depends on the backup, so no list can make it. */
+    if (m->hello.incarnation > 1 && t->config.incarnation == 1)
+        return "it belongs to another cluster, which was restored or recovered: to enter that one, empty "
+               "this "
+               "node's directory and start it with 'join' instead of 'cluster'";
+    if (m->hello.incarnation == 1 && t->config.incarnation > 1)
+        return "it belongs to another cluster, and this one was restored or recovered: to enter, it needs an "
+               "empty directory and 'join' instead of 'cluster'";
     if (p == NULL || !p->wanted ||
         (own.size == strlen(p->address) && memcmp(own.base, p->address, own.size) == 0))
         return "it belongs to another cluster";

@@ -2,13 +2,18 @@
  * skipped and never asserted. */
 #include "statemachine/summary.h"
 
+#include <stdio.h>
+
 #include "common/codec/bytes.h"
 #include "common/codec/level.h"
 #include "statemachine/identities/identity.h"
+#include "statemachine/restore_state.h"
 #include "statemachine/shared/wall.h"
+#include "statemachine/store/row.h"
 #include "statemachine/transactions/txn_index.h"
 
-#define ANY_KIND (-1)
+#define ANY_KIND        (-1)
+#define SAMPLES_PER_KEY 3 /* other texts may look like encrypted values */
 
 /* Rows of which each is one thing.  `kind` is the first byte of their keys. */
 static const struct {
@@ -39,12 +44,77 @@ static void read_meta_row(struct reader *r, struct assent_bytes key, struct asse
 {
     struct assent_bytes name;
     uint64_t number;
+    if (bytes_equal(key, bytes_of(SM_MEMBERS_KEY)) && value.size < sizeof r->out->members)
+        memcpy(r->out->members, value.base, value.size);
     if (!key_take_u64(&value, &number))
         return;
     if (bytes_equal(key, bytes_of("feature_level")))
         r->out->level = (uint32_t)number;
     else if (key_take_text(&key, &name) && bytes_equal(name, bytes_of("wall")))
         r->apart_us = number; /* the last row is the newest */
+}
+
+static void add_name(struct sm_names *names, struct assent_bytes name, const char *suffix)
+{
+    const size_t used = strlen(names->text), left = sizeof names->text - used;
+    if (names->listed == names->n++ && name.size + strlen(suffix) + 3 <= left)
+        snprintf(names->text + used, left, "%s%.*s%s", names->listed++ > 0 ? ", " : "", (int)name.size,
+                 (const char *)name.base, suffix);
+}
+
+static void add_sequence(struct sm_summary *out, struct assent_bytes name, struct assent_bytes value)
+{
+    char last[32] = "";
+    if (value.size == sizeof(uint64_t))
+        snprintf(last, sizeof last, "=%llu", (unsigned long long)row_take_u64(&value));
+    add_name(&out->sequences, name, last);
+}
+
+static bool is_sample_character(uint8_t c)
+{
+    return (c >= '/' && c <= ':') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '+' || c == '=' ||
+           c == '-';
+}
+
+/* `xid` as stored. */
+static void add_sample(struct sm_summary *out, struct assent_bytes xid, struct assent_bytes value)
+{
+    struct assent_bytes ns;
+    uint32_t key, known = 0;
+    const uint8_t *mark = out->samples_n < SM_SUMMARY_SAMPLES_MAX ? command_find_seal(&value, &key) : NULL;
+    if (mark == NULL)
+        return;
+    for (uint32_t i = 0; i < out->samples_n; i++)
+        known += out->samples[i].key == key;
+    const uint8_t *end = mark;
+    while (known < SAMPLES_PER_KEY && end < value.base + value.size && is_sample_character(*end))
+        end++;
+    struct sm_sample *sample = &out->samples[out->samples_n];
+    (void)scoped_name(xid, &ns);
+    if (end == mark || (size_t)(end - mark) >= sizeof sample->text || ns.size >= sizeof sample->ns)
+        return;
+    sample->key = key;
+    memcpy(sample->text, mark, (size_t)(end - mark));
+    if (ns.size > 0)
+        memcpy(sample->ns, ns.base, ns.size);
+    out->samples_n++;
+}
+
+/* What a restore reports beyond the counts. */
+static void describe_row(struct sm_summary *out, enum store_table table, struct assent_bytes key,
+                         struct assent_bytes value)
+{
+    struct assent_bytes name;
+    out->lamport_clocks += table == STORE_LAMPORT;
+    out->versioned_objects += table == STORE_VERSIONS;
+    if (table == STORE_SEQUENCES)
+        add_sequence(out, key, value);
+    else if (table == STORE_IDENTITIES && key.base[0] == IDENTITY_KEY_NAME)
+        add_name(&out->identities, (struct assent_bytes){key.base + 1, key.size - 1}, "");
+    else if (table == STORE_VECTORS && key_take_text(&key, &name))
+        out->vector_clocks += key.size == 1 && key.base[0] == 0;
+    else if ((table == STORE_TXNS || table == STORE_BRANCHES) && key_take_text(&key, &name))
+        add_sample(out, name, value);
 }
 
 static void count_row(void *data, enum store_table table, struct assent_bytes key, struct assent_bytes value)
@@ -55,6 +125,7 @@ static void count_row(void *data, enum store_table table, struct assent_bytes ke
     uint64_t count;
     const uint8_t last = key.base[key.size - 1];
     out->rows++;
+    describe_row(out, table, key, value);
     for (size_t i = 0; i < THINGS_NR; i++)
         out->counts[i].n +=
             things[i].table == table && (things[i].kind == ANY_KIND || things[i].kind == key.base[0]);

@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "lib"))
 from nodes import Cluster  # noqa: E402
-from participants import KEY, FlawedParticipant, SqliteParticipant  # noqa: E402
+from participants import KEY, OVERDRAFT, FlawedParticipant, SqliteParticipant  # noqa: E402
 from processes import PATIENCE_S, free_ports, until  # noqa: E402
 
 BUILD = os.path.abspath(sys.argv.pop(1))
@@ -35,7 +35,7 @@ class ParticipantCheck(unittest.TestCase):
 
     def list_options(self, url, ops=SAGA, state=None, payload="{}", rounds=1):
         return [*(f"--{op}={url}/{op}" for op in ops), state or f"--state-url={url}/state", "--payload", payload,
-                f"--secret-file={self.key}", f"--rounds={rounds}"]
+                f"--refused-payload={OVERDRAFT}", f"--secret-file={self.key}", f"--rounds={rounds}"]
 
     def check(self, *options, **more):
         """Returns the exit status and the checks that did not pass."""
@@ -46,7 +46,7 @@ class ParticipantCheck(unittest.TestCase):
 
     def test_correct_participants_pass(self):
         with SqliteParticipant(self.folder) as sqlite, FlawedParticipant("first attempt fails") as flaky:
-            for ops, count in (SAGA, 9), (TCC, 12):
+            for ops, count in (SAGA, 10), (TCC, 13):
                 self.assertEqual(self.check(*self.list_options(sqlite.url, ops, rounds=2)), (0, {}))
                 self.assertEqual(self.report["passed"], count)
             self.assertEqual(self.check(*self.list_options(flaky.url)), (0, {}))
@@ -57,7 +57,8 @@ class ParticipantCheck(unittest.TestCase):
             ("repeats compensate", SAGA, "duplicate concurrent-duplicate", "repeated compensate"),
             ("refuses a duplicate", SAGA, "duplicate concurrent-duplicate", "was refused"),
             ("compensate takes no lock", SAGA, "concurrent-duplicate overlapping-undo?", "one compensate call"),
-            ("compensate needs no row", SAGA, "early-undo overlapping-undo?", "nothing to undo"),
+            ("compensate needs no row", SAGA, "early-undo refusal overlapping-undo?", "nothing to undo"),
+            ("keeps the row of a refusal", SAGA, "refusal", "compensate call of a refused transaction"),
             ("no tombstone", SAGA, "late-action overlapping-undo?", "arrived after"),
             ("one lock per operation", SAGA, "overlapping-undo", "overlapped"),
             ("key lacks Incarnation", SAGA, "reused-xid", "refused"),
@@ -94,20 +95,27 @@ class ParticipantCheck(unittest.TestCase):
         ]:
             with self.subTest(detail), FlawedParticipant(flaw) as participant:
                 status, found = self.check(*self.list_options(participant.url, state=state and state.format(participant.url)))
-                self.assertEqual((status, self.report["inconclusive"]), (4, 9))
+                self.assertEqual((status, self.report["inconclusive"]), (4, 10))
                 self.assertIn(detail, found["undo"]["detail"])
         nobody = f"http://127.0.0.1:{free_ports(1)[0]}"
         for state in "--state-command=echo 1", "--state-command=sleep 600":
             status, _ = self.check(*self.list_options(nobody, state=state), timeout=0.2)
-            self.assertEqual((status, self.report["inconclusive"]), (4, 9))
+            self.assertEqual((status, self.report["inconclusive"]), (4, 10))
         with FlawedParticipant("state hides confirms") as participant:
             status, found = self.check(*self.list_options(participant.url, TCC))
         self.assertEqual((status, set(found)), (4, {"duplicate-confirm", "concurrent-confirm"}))
 
+    def test_a_refusal_needs_a_payload_that_is_refused(self):
+        with FlawedParticipant("keeps the row of a refusal") as participant:
+            options = [option for option in self.list_options(participant.url) if OVERDRAFT not in option]
+            for more, status, result in ([], 0, "skipped"), (["--refused-payload={}"], 4, "inconclusive"):
+                self.assertEqual(self.check(*options, *more)[0], status)
+                self.assertEqual([check["result"] for check in self.report["checks"] if check["check"] == "refusal"], [result])
+
     def test_the_report_fits_a_terminal(self):
         with FlawedParticipant("state has a history") as participant:
             done = self.run_ctl(*self.list_options(participant.url), "--yes")
-        self.assertRegex(done.stdout, r"(?s)^FAILED +an undo.*expected: 1000 after 0.*actual: 1000 after 2.*8 inconclusive")
+        self.assertRegex(done.stdout, r"(?s)^FAILED +an undo.*expected: 1000 after 0.*actual: 1000 after 2.*9 inconclusive")
         self.assertNotIn("\x1b", done.stdout)
         self.assertLessEqual(max(map(len, (done.stderr + done.stdout).splitlines())), 80)
 
@@ -151,6 +159,7 @@ class ParticipantCheck(unittest.TestCase):
                                 "xid": "{{xid}}", "branch": "{{branch}}", "incarnation": "{{incarnation}}"})
             for urls in ({op: op for op in SAGA}, {"try": "reserve", "confirm": "confirm", "cancel": "cancel"}):
                 status, found = self.check(*(f"--{op}={bank}/{path}" for op, path in urls.items()), "--payload", debit,
+                                           "--refused-payload", debit.replace("-10", "-900000"),
                                            f"--state-url={bank}/accounts", "--rounds=3")
                 self.assertEqual((status, {name: found[name]["result"] for name in found}), (0, {"signature": "skipped"}), found)
 

@@ -21,10 +21,10 @@ STATE = "select balance, reserved from accounts"
 
 
 def run_checks(cluster, url, state_command):
-    for ops, count in (("action", "compensate"), 9), (("try", "confirm", "cancel"), 12):
+    for ops, count in (("action", "compensate"), 10), (("try", "confirm", "cancel"), 13):
         done = cluster.ctl("participant", "check", "--yes", *(f"--{op}={url}/{op}" for op in ops), "--rounds=5",
                            '--payload={"account": "alice", "amount": 10}', f"--state-command={shlex.join(state_command)}",
-                           f"--secret-file={cluster.folder}/key")
+                           '--refused-payload={"account": "alice", "amount": 900000}', f"--secret-file={cluster.folder}/key")
         assert done.returncode == 0 and f"\n{count} passed, 0 failed" in done.stdout, done.stdout + done.stderr
 
 

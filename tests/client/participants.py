@@ -15,6 +15,7 @@ SIGNED = ["Xid", "Namespace", "Encoding", "Branch", "Op", "Token", "Incarnation"
 OPERATIONS = {"action": (1, -10, 0), "compensate": (3, 10, 0), "try": (1, 0, 10), "confirm": (2, -10, -10), "cancel": (3, 0, -10)}
 VERDICTS = {None: ("run", 409, 200), 1: (200, "run", "run"), 2: (200, 200, 409), 3: (409, 409, 200), 4: (409, 409, 200)}
 RACE_WINDOW_S = 0.05
+OVERDRAFT = '"overdraft"'  # the payload whose action is refused
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -33,6 +34,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         self.server.requests.append((self.path, dict(self.headers), body))
+        self.headers["X-Overdraft"] = str(body == OVERDRAFT.encode())
         self.respond(*self.server.handle_call(self.headers) if self.verify_signature(body) else (401,))
 
     def verify_signature(self, body):
@@ -88,7 +90,7 @@ class SqliteParticipant(Participant):
             db.execute("begin immediate")
             [(state, stored, calls)] = db.execute(self.put, (*key, (-1, 6, 4)[target - 1], token)).fetchall()
             verdict = VERDICTS[None if calls == 1 else state][target - 1]
-            if verdict == 409 or token < stored:
+            if verdict == 409 or token < stored or (verdict, target, headers["X-Overdraft"]) == ("run", 1, "True"):
                 return 409,
             if verdict == "run":
                 db.execute(self.set, (*key, -target, token))
@@ -129,6 +131,10 @@ class FlawedParticipant(Participant):
                 return 200, '{"result": "FAILURE"}'
             if flaw == "one early undo fails" and (state, target) == (None, 3) and self.rows.setdefault(flaw, key) == key:
                 return 404, "no such debit"
+            if (verdict, target, headers["X-Overdraft"]) == ("run", 1, "True"):
+                if flaw == "keeps the row of a refusal":
+                    self.rows[key] = target
+                return 409,
             if verdict == "run":
                 if flaw == f"{op} takes no lock" or (flaw, target) == ("one lock per operation", 1):
                     time.sleep(RACE_WINDOW_S)

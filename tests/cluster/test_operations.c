@@ -162,6 +162,15 @@ static void damage(const char *file, const char *copy, long offset, long keep)
     fclose(out);
 }
 
+static void expect_nothing_begun(const struct cluster_node *node)
+{
+    char path[sizeof node->dir + 32];
+    snprintf(path, sizeof path, "%s/log", node->dir);
+    assert_int_not_equal(access(path, F_OK), 0);
+    snprintf(path, sizeof path, "%s/restore.unfinished", node->dir);
+    assert_int_equal(access(path, F_OK), 0);
+}
+
 static void refusals(const char *file, const char *list)
 {
     char said[CLUSTER_SAID_BYTES], bad[600];
@@ -172,22 +181,22 @@ static void refusals(const char *file, const char *list)
         damage(file, bad, flips[i], 0);
         assert_int_not_equal(restore_node(node, bad, list, said), 0);
         assert_true(strlen(said) > 20);
-        assert_int_not_equal(access(node->dir, F_OK), 0); /* nothing was begun */
+        expect_nothing_begun(node);
     }
     const long cuts[] = {10, 64, 100};
     for (size_t i = 0; i < sizeof(cuts) / sizeof(cuts[0]); i++) {
         damage(file, bad, -1, cuts[i]);
         assert_int_not_equal(restore_node(node, bad, list, said), 0);
-        assert_int_not_equal(access(node->dir, F_OK), 0);
+        expect_nothing_begun(node);
     }
     assert_int_not_equal(restore_node(node, "/no/such/file", list, said), 0);
     assert_non_null(strstr(said, "No such file"));
     assert_int_not_equal(restore_node(node, file, "1=127.0.0.1:1,1=127.0.0.1:2", said), 0);
     assert_non_null(strstr(said, "twice"));
     assert_int_not_equal(restore_node(node, file, "2=127.0.0.1:1,3=127.0.0.1:2", said), 0);
-    assert_non_null(strstr(said, "name this node"));
+    assert_non_null(strstr(said, "node 1 too"));
     assert_int_not_equal(restore_node(node, file, "one,two", said), 0);
-    assert_int_not_equal(access(node->dir, F_OK), 0);
+    expect_nothing_begun(node);
 }
 
 static void check_restored(const struct known *k)

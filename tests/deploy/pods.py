@@ -263,7 +263,8 @@ def restore_a_backup(world: World) -> None:
     for pod in world.pods:
         os.remove(f"{pod.dir}/etc/assent-replaced/hold")
     world.settles()
-    assert json.loads(world.ctl("--json", "clock", "tick"))["value"] == value + 1
+    world.ctl("clock", "advance", "--margin", "100")
+    assert json.loads(world.ctl("--json", "clock", "tick"))["value"] == value + 101
 
 
 def play_mutual(world: World) -> None:

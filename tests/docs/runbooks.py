@@ -39,7 +39,8 @@ class Page:
         if "systemctl start assentd\n" in commands:
             node.start(*options)
         words = {"/backup/lost": f"/backup/lost-{node.number}", "/var/lib/assent": str(node.data),
-                 "--id 1 ": f"--id {node.number} "} if node else {}
+                 "--id 1 ": f"--id {node.number} ",
+                 "--config /etc/assent/assent.yaml": " ".join(node.identify())} if node else {}
         words |= {f"{host}.example:9081": f"127.0.0.1:{port}" for host, port in zip(HOSTS, cluster.peers)}
         words |= {"/backup/": f"{cluster.folder}/backup/", **self.words}
         for written, real in words.items():
@@ -111,6 +112,8 @@ def restore_the_cluster(cluster, pg):
     for namespace, xid in ("shop", "order-17"), ("bank", "pay-4"):
         cluster.call("POST", "/transaction/begin", {"xid": xid, "timeoutMs": 0, "branches": [
             {"branch": "b", "confirmUrl": "", "cancelUrl": ""}]}, namespace)
+    cluster.call("POST", "/sequence/invoices", {})
+    cluster.ctl("identity", "add", "ann", "--role", "admin", check=True)
     with Page("backup-restore.md", cluster, pg) as page:
         page.run()
         page.run()
@@ -124,6 +127,8 @@ def restore_the_cluster(cluster, pg):
         page.run(*cluster.nodes)
         assert {file.stat().st_uid for file in volume.rglob("*") if file.name != "lost+found"} == {volume.stat().st_uid}
         page.run(*cluster.nodes)
+        page.run()
+        page.run()
         page.repeat()
     with Page("in-doubt.md", cluster, pg) as page:
         page.repeat()
@@ -180,6 +185,7 @@ def recover_from_a_survivor(cluster, pg):
         page.run(survivor)
         page.run(survivor)
         page.repeat()
+        page.run()
     assert len(survivor.read_view()["nodes"]) == 1
     until(lambda: "undecided" in cluster.ctl("txn", "list", "-A", "outcome=IN_DOUBT").stdout, "it is in doubt")
 

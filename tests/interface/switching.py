@@ -158,6 +158,12 @@ def main():
         credentials_are_masked(cluster, server, address)
         outcomes_are_imported(cluster, server, address)
         unresolvable_urls_are_refused(cluster)
+        cluster.nodes[0].stop()
+        cluster.nodes[0].start("--dtm-namespace", "legacy")
+        cluster.start()
+        cluster.ctl("dtm", "import", address, check=True)
+        assert cluster.call("GET", "/transaction/failed", namespace="legacy")["status"] == "COMMITTED"
+        assert "will not see" in cluster.ctl("--namespace", "shop", "dtm", "import", address, check=True).stderr
 
 
 if __name__ == "__main__":

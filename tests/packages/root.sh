@@ -148,10 +148,11 @@ before=$(ctl --json status | grep -o '"clusterId": *"[0-9a-f]*"')
 stop
 awk '/^## Restore$/ { on = 1 } /^### Limits/ { exit } /^```/ { block = on && $0 == "```sh"; next } block' \
     "$here/../../docs/how-to/backup-restore.md" |
-    sed '/^systemctl /d; /^assentctl ready/d; s,/backup/,/root/,g; s/--cluster .*/--cluster 1=localhost:9081/' >"$root/root/restore"
+    sed '/^systemctl /d; /^assentctl /d; s,/backup/,/root/,g' >"$root/root/restore"
 in_root sh -e /root/restore
 [ -z "$(in_root find /var/lib/assent ! -user assent)" ] || die 'the restore left files that the service does not own'
 start restored
+ctl restore verify /root/assent.snap >/dev/null || die 'the cluster does not hold the backup'
 ctl txn list outcome=IN_DOUBT | grep -q kept || die 'the open transaction is not in doubt'
 ctl --json status | grep -qF "$before" && die 'the old cluster runs, not a restored one'
 stop

@@ -212,7 +212,8 @@ static struct curl_slist *make_headers(const struct participant *participant, co
 
 static void attempt_call(const struct participant *participant, struct call *call)
 {
-    struct body payload = expand_payload(participant->payload, &call->branch), response = {0};
+    const char *json = call->branch.refused ? participant->refused_payload : participant->payload;
+    struct body payload = expand_payload(json, &call->branch), response = {0};
     struct curl_slist *headers = make_headers(participant, call, bytes_of(payload.text));
     CURL *curl = calls_open_transfer(participant, participant->url[call->phase], &response);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);

@@ -18,6 +18,7 @@ struct participant {
     bool tcc;
     const char *url[PHASE_NR];
     const char *payload;
+    const char *refused_payload; /* one that the action refuses; NULL: none is known */
     struct curl_slist *headers;  /* the user's */
     struct signature_keys *keys; /* NULL: calls are not signed */
     const char *state_url, *state_command;
@@ -28,6 +29,7 @@ struct branch {
     char xid[32];
     const char *name;
     struct incarnation incarnation;
+    bool refused; /* its calls have the refused payload */
 };
 
 enum forgery {

@@ -213,6 +213,37 @@ static bool check_late_action(struct run *run)
                         run->undo);
 }
 
+/* Without a refusal nothing can be concluded; the undo then only cleans up. */
+static bool provoke_refusal(struct run *run, struct branch *branch)
+{
+    *branch = calls_create_branch();
+    branch->refused = true;
+    struct call call = {.branch = *branch, .phase = PHASE_ACTION};
+    if (!send_calls(run, &call, 1, EXPECT_SETTLED))
+        return false;
+    if (call.outcome == CALL_FAILURE)
+        return expect_state(run, run->initial, "a refused %s call", run->action);
+    calls_run(run->participant, &(struct call){.branch = *branch, .phase = PHASE_UNDO}, 1);
+    return conclude(run, CHECK_INCONCLUSIVE, "The %s call accepted --refused-payload: %s", run->action,
+                    call.response);
+}
+
+/* The cluster also undoes a refused action, and repeats one whose response was lost. */
+static bool check_refusal(struct run *run)
+{
+    struct branch undone, repeated;
+    if (run->participant->refused_payload == NULL)
+        return conclude(run, CHECK_SKIPPED, "It needs --refused-payload. Hand-written guards often fail here.");
+    if (!provoke_refusal(run, &undone) || !undo_branch(run, undone, "a refused transaction") ||
+        !provoke_refusal(run, &repeated))
+        return false;
+    struct call again = {.branch = repeated, .phase = PHASE_ACTION, .attempt = 1};
+    return send_calls(run, &again, 1, EXPECT_SETTLED) &&
+           (again.outcome == CALL_FAILURE ||
+            conclude(run, CHECK_FAILED, "A refused %s call succeeded when it was repeated.", run->action)) &&
+           undo_branch(run, repeated, "a transaction that was refused twice");
+}
+
 /* Several actions run at once, so that they also wait for each other's locks.  Over the rounds, the delays
  * of their undo calls cover the duration of an action evenly. */
 static bool check_overlapping_undo(struct run *run)
@@ -373,6 +404,9 @@ static const struct check {
      "Without a guard row of the action, change nothing and respond 2xx.", check_early_undo, false},
     {"late-action", "an action after its undo has no effect",
      "Let every undo leave a guard row, and respond 409 to an action that finds it.", check_late_action,
+     false},
+    {"refusal", "a refused action leaves nothing to undo",
+     "When you refuse an action, roll back its local transaction, including the guard row.", check_refusal,
      false},
     {"overlapping-undo", "an undo during its action leaves no effect",
      "An action and its undo must lock the same row. " REMEDY_LOCK, check_overlapping_undo, false},

@@ -20,8 +20,8 @@
 
 struct options {
     struct participant participant;
-    const char *action, *compensate, *try, *confirm, *cancel, *payload, *secret_file, *rounds_text;
-    struct body payload_json;
+    const char *action, *compensate, *try, *confirm, *cancel, *payload, *refused_payload, *secret_file, *rounds_text;
+    struct body payload_json, refused_json;
     uint64_t rounds;
     bool yes;
 };
@@ -51,6 +51,7 @@ static enum exit_code parse_option(struct options *o, int argc, char **argv, int
                  {"--confirm", &o->confirm},
                  {"--cancel", &o->cancel},
                  {"--payload", &o->payload},
+                 {"--refused-payload", &o->refused_payload},
                  {"--state-url", &o->participant.state_url},
                  {"--state-command", &o->participant.state_command},
                  {"--secret-file", &o->secret_file},
@@ -139,23 +140,31 @@ static void compact_json(struct body *json)
     json->text[size] = '\0';
 }
 
-static enum exit_code load_payload(struct options *o)
+static enum exit_code load_payload(const char *option, const char *value, struct body *json)
 {
-    struct body *json = &o->payload_json;
     int error = 0;
+    if (value[0] == '@')
+        error = read_file(value + 1, json);
+    else
+        calls_append_body(json, value, strlen(value));
+    if (error != 0)
+        return usage_error("%s: %s: %s", option, value + 1, strerror(error));
+    if (!text_is_json((struct assent_bytes){(const uint8_t *)json->text, json->size}))
+        return usage_error("%s is not JSON", option);
+    compact_json(json);
+    return EXIT_DONE;
+}
+
+static enum exit_code load_payloads(struct options *o)
+{
     if (o->payload == NULL)
         return usage_error("give --payload JSON or --payload @FILE");
-    if (o->payload[0] == '@')
-        error = read_file(o->payload + 1, json);
-    else
-        calls_append_body(json, o->payload, strlen(o->payload));
-    if (error != 0)
-        return usage_error("--payload: %s: %s", o->payload + 1, strerror(error));
-    if (!text_is_json((struct assent_bytes){(const uint8_t *)json->text, json->size}))
-        return usage_error("--payload is not JSON");
-    compact_json(json);
-    o->participant.payload = json->text;
-    return EXIT_DONE;
+    enum exit_code code = load_payload("--payload", o->payload, &o->payload_json);
+    if (code == EXIT_DONE && o->refused_payload != NULL)
+        code = load_payload("--refused-payload", o->refused_payload, &o->refused_json);
+    o->participant.payload = o->payload_json.text;
+    o->participant.refused_payload = o->refused_json.text;
+    return code;
 }
 
 static enum exit_code parse_options(struct options *o, int argc, char **argv)
@@ -164,7 +173,7 @@ static enum exit_code parse_options(struct options *o, int argc, char **argv)
     char error[320];
     for (int at = 0; at < argc && code == EXIT_DONE; at++)
         code = parse_option(o, argc, argv, &at);
-    if (code != EXIT_DONE || (code = select_urls(o)) != EXIT_DONE || (code = load_payload(o)) != EXIT_DONE)
+    if (code != EXIT_DONE || (code = select_urls(o)) != EXIT_DONE || (code = load_payloads(o)) != EXIT_DONE)
         return code;
     if (o->rounds_text != NULL &&
         (!value_parse_number(o->rounds_text, NULL, &o->rounds) || o->rounds < 1 || o->rounds > ROUNDS_MAX))
@@ -292,5 +301,6 @@ enum exit_code participant_run_check(const struct ctl *ctl, int argc, char **arg
     signature_close(options.participant.keys);
     curl_slist_free_all(options.participant.headers);
     free(options.payload_json.text);
+    free(options.refused_json.text);
     return code;
 }

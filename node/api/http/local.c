@@ -15,6 +15,7 @@
 #include "node/replica/comparison.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
+#include "statemachine/restore_state.h"
 
 #define DISK_STALLED "the disk is stalled: a write of the log does not complete"
 
@@ -103,7 +104,8 @@ static void put_member(struct node *node, struct text *t, const struct raftlog_s
 
 /* What an operator should look at on this node, as sentences.  The console translates them by their text:
  * keep "warning.*" in en.js equal. */
-static void put_warnings(struct node *node, const struct raftlog_status *s, struct text *t)
+static void put_warnings(struct node *node, const struct raftlog_status *s, enum sm_counters counters,
+                         struct text *t)
 {
     static const char *const state[] = {NULL, "the state is filling up",
                                         "the state is full: new transactions are refused",
@@ -114,6 +116,9 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
     const char *const warnings[] = {
         node_is_isolated(node) ? "this cluster is an isolated copy: it contacts no participant or database"
                                : NULL,
+        node->seal_watch.missing_key != 0 ? "an encryption key of the restored backup is missing" : NULL,
+        counters == SM_COUNTERS_STALE ? "sequences and clocks may repeat: run 'clock advance'" : NULL,
+        counters == SM_COUNTERS_HELD ? "sequences and clocks are held: run 'clock advance'" : NULL,
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space && below_minimum ? "the disk has less free space than min-free-mb" : NULL,
         s->no_space && !below_minimum ? "the disk has less free space than the state's reserve" : NULL,
@@ -145,6 +150,17 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, stru
     text_char(t, ']');
 }
 
+static void put_restore(struct node *node, const struct raftlog_status *s, enum sm_counters counters,
+                        struct text *t)
+{
+    if (s->incarnation > 1 && node->restored_digest[0] != '\0')
+        text_printf(t, ",\"restoredDigest\":\"%s\"", node->restored_digest);
+    if (node->seal_watch.missing_key != 0)
+        text_cstr(t, ",\"lacksKeys\":true");
+    if (counters >= SM_COUNTERS_STALE)
+        text_cstr(t, ",\"staleCounters\":true");
+}
+
 static void cluster(struct node *node, struct text *t)
 {
     struct raftlog_status s;
@@ -162,11 +178,18 @@ static void cluster(struct node *node, struct text *t)
                 (unsigned long long)s.leader, (unsigned long long)s.last_index,
                 (unsigned long long)s.commit_index, (unsigned long long)s.applied_index,
                 (unsigned long long)s.snapshot_index, local_not_ready(node) == NULL ? "true" : "false");
+    enum sm_counters counters = SM_COUNTERS_CURRENT;
     if (node_sm_enter(node)) {
+        counters = sm_load_counter_status(node->sm);
         text_printf(t, ",\"digest\":\"%016llx\"", (unsigned long long)sm_digest(node->sm));
         node_sm_leave(node);
     }
-    put_warnings(node, &s, t);
+    put_warnings(node, &s, counters, t);
+    put_restore(node, &s, counters, t);
+    if (node->config->dtm_namespace != NULL) {
+        text_cstr(t, ",\"dtmNamespace\":");
+        json_quote_cstr(t, node->config->dtm_namespace);
+    }
     text_printf(t, ",\"insecure\":%s,\"exposed\":%s", node->config->insecure ? "true" : "false",
                 access_exposed(node->access) != NULL ? "true" : "false");
     text_printf(t, ",\"featureLevel\":%u,\"nodes\":[", node->upgrade.holds);

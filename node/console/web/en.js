@@ -722,6 +722,9 @@ export const en = {
     "log.warning": "Warning",
     "log.error": "Error",
 
+    "warning.restore.key": "an encryption key of the restored backup is missing",
+    "warning.restore.stale": "sequences and clocks may repeat: run 'clock advance'",
+    "warning.restore.held": "sequences and clocks are held: run 'clock advance'",
     "warning.disk.stalled": "the disk is stalled: a write of the log does not complete",
     "warning.disk.full": "the disk has less free space than min-free-mb",
     "warning.disk.reserve": "the disk has less free space than the state's reserve",

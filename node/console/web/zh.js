@@ -705,6 +705,9 @@ export const zh = {
     "log.warning": "警告",
     "log.error": "错误",
 
+    "warning.restore.key": "缺少所恢复备份的加密密钥",
+    "warning.restore.stale": "序列和时钟可能产生重复的编号：请运行 'clock advance'",
+    "warning.restore.held": "序列和时钟已暂停：请运行 'clock advance'",
     "warning.disk.stalled": "磁盘停滞：日志写入无法完成",
     "warning.disk.full": "磁盘剩余空间低于 min-free-mb",
     "warning.disk.reserve": "磁盘剩余空间低于状态存储所需的预留空间",

@@ -1,0 +1,19 @@
+/* `txn ACTION --all`: the preview, the question, and the action page by page. */
+#ifndef CTL_BULK_H
+#define CTL_BULK_H
+
+#include "client/ctl/fields.h"
+
+struct bulk {
+    const char *verb;
+    const char *decision; /* of settle; else NULL */
+    const char *only;     /* a file with the rows of an earlier preview; NULL: none */
+    bool dry_run, yes;
+};
+
+/* Refuse filters that filter nothing, also for clusters below feature level 16, which accept them. */
+enum exit_code bulk_check_filter(const struct bulk *bulk, const struct fields *filter);
+/* `body` has the filter and the action's other fields, and is changed. */
+enum exit_code bulk_run(const struct ctl *ctl, const struct bulk *bulk, struct fields *body);
+
+#endif /* CTL_BULK_H */

@@ -1,0 +1,14 @@
+/* What `assentd restore` tells the operator about the backup. */
+#ifndef NODE_RESTORE_REPORT_H
+#define NODE_RESTORE_REPORT_H
+
+#include <stdbool.h>
+
+struct config;
+struct sm_summary;
+
+/* Print what the backup needs and what it brings back.  `config` has the new members and the key file.
+ * `held`: the counters refuse requests until they are advanced. */
+void restore_print_report(const struct sm_summary *backup, const struct config *config, bool held);
+
+#endif /* NODE_RESTORE_REPORT_H */
