@@ -1,10 +1,10 @@
 # The Java libraries, built by Maven and used from outside the checkout.
 if(TARGET assentd)
-    foreach(part tutorial suite chain)
+    foreach(part tutorial suite chain steps)
         add_test(NAME java_${part}
             COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/java.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/java ${part})
     endforeach()
     # RESOURCE_LOCK: they install into the same Maven repository
-    set_tests_properties(java_tutorial java_suite java_chain PROPERTIES TIMEOUT 1200 COST 150 PROCESSORS 2 LABELS integration
-        SKIP_RETURN_CODE 77 RESOURCE_LOCK java_client)
+    set_tests_properties(java_tutorial java_suite java_chain java_steps PROPERTIES TIMEOUT 1200 COST 150 PROCESSORS 2
+        LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK java_client)
 endif()

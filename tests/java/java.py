@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Tests and measures the Java libraries against private servers.
 
-    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, then services.md
+    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, then services.md and steps-spring.md
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
+    java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
 
@@ -102,14 +103,14 @@ def describe(servers):
             "TEST_MARIADB": f"jdbc:mariadb://127.0.0.1:{servers.mariadb.port}/bank"}
 
 
-def run_suite(build, cache, folder, classes):
+def run_suite(build, cache, folder, classes, project=HERE):
     boot, _, jdk = os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")
-    path = compile_tests(cache, folder, boot)
+    path = compile_tests(cache, folder, boot, project)
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()
-        servers.start_cluster(3)
-        environment = {**describe(servers), "TEST_SECURE_NODE": servers.start_secure_node()}
+        servers.start_cluster(3 if project == HERE else 1)
+        environment = {**describe(servers), "TEST_SECURE_NODE": servers.start_secure_node() if project == HERE else ""}
         if mysqld := os.getenv("ASSENT_MYSQLD"):
             environment |= {"TEST_POOLER_PORT": str(servers.start_pooler()), "TEST_MYSQL_PORT": str(servers.start_mysql(mysqld))}
         else:
@@ -119,6 +120,10 @@ def run_suite(build, cache, folder, classes):
                         "org.junit.platform.console.ConsoleLauncher", *(["execute"] if is_at_least(boot, "3.2") else []),
                         f"--scan-classpath={path.split(':')[0]}", *selection, "--fail-if-no-tests", "--disable-banner",
                         "--disable-ansi-colors", "--details-theme=ascii"], check=True, cwd=folder, env=environment)
+
+
+def run_steps(build, cache, folder, classes):
+    run_suite(build, cache, folder, classes, HERE / "steps")
 
 
 def start_chain(build, cache, folder, _):
@@ -135,7 +140,8 @@ def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
     assert combinations, "name at least one version of Spring Boot"
     failed = [combination for combination in combinations
-              if subprocess.run([sys.executable, __file__, build, cache, "suite", r"spring\..*Test.*", "PoolTest"], check=False,
+              for part in (["suite", r"spring\..*Test.*", "PoolTest"], ["steps"])
+              if subprocess.run([sys.executable, __file__, build, cache, *part], check=False,
                                 env={**os.environ, "ASSENT_SPRING_BOOT": combination}).returncode != 0]
     assert not failed, f"failed with Spring Boot {', '.join(failed)}"
 
@@ -209,12 +215,16 @@ def run_tutorial(build, cache, folder, _):
         for resource in "bank-a", "bank-b":  # as the next page requires
             servers.cluster.ctl("resource", "test", resource, check=True)
         assert follow_page("services.md", servers, project, replacements, environment) == ("5000", "15000")
+        (folder / "steps").mkdir()
+        replacements |= {"git clone -q": "true", "mvn -q -f assent/client/java install": "true",  # as the first page has done
+                         "9003": str(free_ports(1)[0])}
+        follow_page("steps-spring.md", servers, folder / "steps", replacements, environment)
     (cache / "installed").write_text(digest_library())
 
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "benchmark": run_benchmark}
+             "steps": run_steps, "benchmark": run_benchmark}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

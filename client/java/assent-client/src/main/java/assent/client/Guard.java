@@ -93,8 +93,7 @@ public final class Guard {
      */
     public int handle(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
             throws SQLException {
-        long now = System.currentTimeMillis();
-        if (!keys.isEmpty() && keys.stream().noneMatch(k -> Signature.isValid(k, method, target, headers, body, now))) {
+        if (!keys.isEmpty() && keys.stream().noneMatch(key -> isSigned(key, method, target, headers, body))) {
             LOG.log(Level.WARNING, "Rejected a call whose Assent-Signature is missing, wrong or expired");
             return 401;
         }
@@ -118,6 +117,11 @@ public final class Guard {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
             return 409;
         }
+    }
+
+    /** Whether the cluster has recently signed this request with the key, for code that uses {@link #enter}. */
+    public static boolean isSigned(byte[] key, String method, String target, UnaryOperator<String> headers, byte[] body) {
+        return Signature.isValid(key, method, target, headers, body, System.currentTimeMillis());
     }
 
     /**

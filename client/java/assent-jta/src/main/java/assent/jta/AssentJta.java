@@ -5,7 +5,6 @@ import assent.client.internal.GuardBegin;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
 import assent.jta.internal.OpenManagers;
-import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
@@ -65,6 +64,7 @@ public final class AssentJta
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
     private volatile Framework framework = Framework.NONE;
+    private volatile boolean hasSteps;
 
     /** Transactions time out after 60 seconds, and recovery runs every 10. */
     public AssentJta(AssentClient client) {
@@ -173,7 +173,14 @@ public final class AssentJta
 
     /** Not part of the API. Whether the thread's transaction forbids a write that it does not cover. */
     public boolean refusesOutsideWrites() {
-        return isStrict();
+        Completion completion = requireTransaction().completion;
+        return isStrict() || completion.step() != null || completion.isNested() && completion.nesting().defers;
+    }
+
+    /** Not part of the API. Within a step, the xid of the outermost transaction; otherwise null. */
+    public String findStepOwner() {
+        GlobalTransaction transaction = activeTransaction();
+        return transaction == null || transaction.completion.step() == null ? null : transaction.completion.step().owner();
     }
 
     /** Not part of the API. A write has been committed outside the thread's transaction, so a rollback is flagged. */
@@ -209,15 +216,15 @@ public final class AssentJta
         begin(Objects.requireNonNullElse(threadTimeout.get(), defaultTimeout), null);
     }
 
-    /** {@code nestedBegin} is the cluster's response to the begin of a nested transaction, or null for any other. */
-    void begin(Duration timeout, JsonNode nestedBegin) throws NotSupportedException, SystemException {
+    /** {@code nesting} is null unless it is the transaction of a joined request. */
+    void begin(Duration timeout, Nesting nesting) throws NotSupportedException, SystemException {
         if (timers.isShutdown()) {
             throw new SystemException("the transaction manager is closed");
         }
         GuardedCall guarded = GuardBegin.isRunning() && !isStrict() ? new GuardedCall() : null;
         TransactionImpl delegate = (TransactionImpl) geronimo.begin(
                 guarded != null ? Long.MAX_VALUE / 2 : timeout.toMillis() + GERONIMO_SLACK_MS);
-        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nestedBegin, guarded));
+        delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nesting, guarded));
     }
 
     @Override
@@ -316,6 +323,24 @@ public final class AssentJta
     GlobalTransaction activeTransaction() {
         GlobalTransaction transaction = currentTransaction();
         return transaction != null && transaction.isActive() ? transaction : null;
+    }
+
+    /** The transaction in which a step or a request of this thread takes part, or null. */
+    GlobalTransaction callingTransaction() {
+        GlobalTransaction transaction = activeTransaction();
+        if (transaction != null && transaction.completion.step() != null) {
+            return transaction.completion.step().caller();
+        }
+        return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod()) ? transaction : null;
+    }
+
+    void noteSteps() {
+        hasSteps = true;
+    }
+
+    /** Whether the application has steps, and no resource that could be prepared. */
+    boolean hasOnlySteps() {
+        return hasSteps && resources.values().stream().allMatch(Resource::seemsUnregistered);
     }
 
     AssentClient client() {

@@ -1,9 +1,7 @@
 package assent.jta;
 
-import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
-import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -34,6 +32,7 @@ public final class AssentPropagation {
     public static final String CLUSTER_HEADER = "Assent-Cluster";
     public static final String VOTE_HEADER = "Assent-Vote";
     public static final String REFUSAL_HEADER = "Assent-Refusal";
+    public static final String OUTSIDE_WRITE_HEADER = "Assent-Outside-Write";
     private static final int KEY_BYTES_MIN = 32;
 
     private final AssentJta jta;
@@ -42,17 +41,22 @@ public final class AssentPropagation {
     /** {@code keys} are secrets that the services share. The first one signs, and all verify. */
     public AssentPropagation(AssentJta jta, List<String> keys) {
         this.jta = jta;
-        this.keys = keys.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
-        if (keys.isEmpty() || this.keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
+        this.keys = parseKeys(keys);
+    }
+
+    static List<byte[]> parseKeys(List<String> texts) {
+        List<byte[]> keys = texts.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
+        if (keys.isEmpty() || keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
             throw new IllegalArgumentException("assent.propagation.key: set it to a secret of at least " + KEY_BYTES_MIN
                     + " characters that the services share, such as the output of: openssl rand -hex 32");
         }
+        return keys;
     }
 
     /** Whether a request of this thread would belong to a transaction. */
     public boolean hasTransaction() {
-        GlobalTransaction transaction = jta.activeTransaction();
-        return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod());
+        GlobalTransaction transaction = jta.callingTransaction();
+        return transaction != null && transaction.completion.simulation() == null;
     }
 
     /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
@@ -62,7 +66,7 @@ public final class AssentPropagation {
 
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
     public boolean isCalling(String header) {
-        GlobalTransaction transaction = jta.activeTransaction();
+        GlobalTransaction transaction = jta.callingTransaction();
         return header != null && transaction != null && !transaction.delegate.getRollbackOnly()
                 && transaction.completion.children().awaitsVote(header);
     }
@@ -105,12 +109,14 @@ public final class AssentPropagation {
         Duration timeout = Duration.ofMillis(Math.min(invitation.timeoutMs(), jta.defaultTimeout().toMillis()));
         try {
             verifyCluster(cluster);
-            jta.begin(timeout, beginNested(invitation, timeout));
+            Nesting nesting = new Nesting(jta.client(), invitation, jta.hasOnlySteps());
+            if (!nesting.defers) {
+                nesting.begin(timeout.toMillis());
+            }
+            jta.begin(timeout, nesting);
             return new Joined(requireTransaction());
         } catch (AssentException e) {
-            String hint = e.code().equals("TXN_NOT_FOUND") ? "; both services must use the same cluster and namespace" : "";
-            int status = e.code().equals("UNREACHABLE") || e instanceof OutcomeUnknownException ? 503 : 409;
-            throw new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
+            throw explainRefusal(e);
         } catch (NotSupportedException | SystemException e) {
             throw new JoinException(500, "cannot join the transaction: " + e, e);
         }
@@ -126,24 +132,16 @@ public final class AssentPropagation {
         }
     }
 
-    private JsonNode beginNested(Invitation invitation, Duration timeout) {
-        AssentClient client = jta.client();
-        // An xid with an incarnation can recur: after its retention, and in another namespace or cluster.
-        if (!invitation.incarnation().isEmpty() && !invitation.incarnation().equals(
-                client.get("/transaction/status/" + BranchId.encode(invitation.parent())).path("incarnation").asText())) {
-            throw new AssentException("TXN_NOT_FOUND", "another transaction has the caller's xid", null);
-        }
-        JsonNode begun = client.post("/transaction/begin", Map.of("xid", invitation.xid(), "parent", invitation.parent(),
-                "mode", "XA", "timeoutMs", timeout.toMillis()));
-        if (!begun.path("created").asBoolean()) {
-            throw new AssentException("EXISTS", "transaction " + invitation.xid() + " exists and is "
-                    + begun.path("status").asText(), null);
-        }
-        return begun;
+    private static JoinException explainRefusal(AssentException e) {
+        String hint = e.code().equals("TXN_NOT_FOUND") ? "; both services must use the same cluster and namespace"
+                : e.code().equals("BRANCH_EXISTS") ? "; the request has been delivered before" : "";
+        int status = e.code().equals("UNREACHABLE") || e instanceof OutcomeUnknownException ? 503 : 409;
+        return new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
     }
 
     private GlobalTransaction requireTransaction() {
         GlobalTransaction transaction = jta.activeTransaction();
+        transaction = transaction != null && transaction.completion.step() != null ? jta.callingTransaction() : transaction;
         if (transaction == null) {
             throw new IllegalStateException("the thread has no transaction");
         }
@@ -192,6 +190,10 @@ public final class AssentPropagation {
             String vote = responseHeaders.apply(VOTE_HEADER);
             if (successful && (xid + "=commit").equals(vote)) {
                 transaction.completion.children().recordVote(header);
+                String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
+                if (outside != null) {
+                    transaction.completion.children().recordOutsideWrite(name + ": " + outside);
+                }
                 return;
             }
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
@@ -248,8 +250,14 @@ public final class AssentPropagation {
             transaction.markForRollback(new AssentException("UNSUPPORTED", reason, null));
         }
 
-        /** Throws if the handler has waited for a lock of an earlier request. Its own response would not name that cause. */
+        /**
+         * Throws if the handler has waited for a lock of an earlier request, or if the cluster has refused the request at its
+         * first step. The handler's own response would not name that cause.
+         */
         public void checkDeadlock() throws JoinException {
+            if (transaction.completion.nesting().refusal() != null) {
+                throw explainRefusal(transaction.completion.nesting().refusal());
+            }
             AssentException deadlock = transaction.deadlock();
             if (deadlock != null) {
                 throw new JoinException(409, "cannot vote for the commit: " + deadlock.getMessage(), deadlock);
@@ -259,6 +267,11 @@ public final class AssentPropagation {
         /** The value of {@link #VOTE_HEADER}, or null if the response has none. */
         public String voteHeader() {
             return vote == null ? null : transaction + "=" + vote;
+        }
+
+        /** The text for {@link #OUTSIDE_WRITE_HEADER}, by which the caller flags its rollback; or null. */
+        public String outsideWrite() {
+            return "commit".equals(vote) ? transaction.completion.children().outsideWrite() : null;
         }
 
         /** The text of any exception but ours may contain business data. */

@@ -4,25 +4,30 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * The requests that a transaction has sent to other services, each of which begins a nested transaction. The cluster lets
- * a parent commit without a child that has rolled back or never began, so this class must prevent that.
+ * The steps of a transaction, and the requests that it has sent to other services. The cluster lets a parent commit with a
+ * step that has failed, and without a child that has rolled back or never began, so this class must prevent that.
  */
 final class Children {
+    /** Makes the response to a decision wait for the end of the transaction, for less than the timeout of an attempt. */
+    static final String WAIT = "?waitMs=2500";
+    private static final Set<String> PENDING = Set.of("COMMITTING", "ROLLING_BACK");
     private static final long AWAIT_NS = TimeUnit.SECONDS.toNanos(10);
     private static final long FIRST_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(5);
     private static final long PAUSE_NS_MAX = TimeUnit.MILLISECONDS.toNanos(500);
 
     private final AssentClient client;
     private final String xid;
-    /** The headers of the requests that have not returned a vote for the commit. */
+    /** The headers of the requests that have not returned a vote for the commit, and the branches of unfinished steps. */
     private final Set<String> unvoted = ConcurrentHashMap.newKeySet();
-    private volatile boolean empty = true;
+    private volatile boolean hasCalls;
+    private volatile boolean hasSteps;
     private volatile String escape;
     private volatile String outsideWrite;
 
@@ -32,11 +37,20 @@ final class Children {
     }
 
     boolean isEmpty() {
-        return empty;
+        return !hasCalls && !hasSteps;
+    }
+
+    boolean hasCalls() {
+        return hasCalls;
+    }
+
+    void addStep(String branch) {
+        hasSteps = true;
+        unvoted.add(branch);
     }
 
     void add(String header) {
-        empty = false;
+        hasCalls = true;
         unvoted.add(header);
     }
 
@@ -50,7 +64,7 @@ final class Children {
 
     void requireVotes() {
         if (!unvoted.isEmpty()) {
-            throw new IllegalStateException("a request to another service has not returned a vote");
+            throw new IllegalStateException("a request to another service has not returned a vote, or a step has not ended");
         }
     }
 
@@ -72,9 +86,36 @@ final class Children {
         outsideWrite = reason;
     }
 
+    /**
+     * Repeats the decision at {@code path} to wait, for a limited time, until the callbacks of all steps have succeeded.
+     *
+     * @param state the cluster's latest response
+     * @return the transaction's {@code outcome}
+     */
+    String awaitSteps(String path, JsonNode state, long startNanos) {
+        JsonNode latest = state;
+        try {
+            while (PENDING.contains(latest.path("status").asText()) && System.nanoTime() - startNanos < AWAIT_NS) {
+                latest = client.post(path + WAIT, Map.of("xid", xid), null);
+            }
+        } catch (AssentException e) { // the decision stands
+            AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the steps of " + xid, e);
+        }
+        return latest.path("outcome").asText();
+    }
+
+    /** Whether the requests have begun any nested transaction. Those that only ran steps have not. */
+    boolean mayHaveDescendants() {
+        try {
+            return client.get("/transaction/" + xid + "/tree").path("nodes").size() != 1;
+        } catch (AssentException e) {
+            return true;
+        }
+    }
+
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */
-    String awaitCommit() {
-        long deadline = System.nanoTime() + AWAIT_NS;
+    String awaitCommit(long startNanos) {
+        long deadline = startNanos + AWAIT_NS;
         try {
             for (long pause = FIRST_PAUSE_NS; System.nanoTime() - deadline < 0; pause = Math.min(2 * pause, PAUSE_NS_MAX)) {
                 LockSupport.parkNanos(pause);

@@ -6,6 +6,7 @@ import assent.client.OutcomeUnknownException;
 import assent.jta.Branch.Ending;
 import assent.jta.internal.EscapeLog;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
 import java.security.SecureRandom;
@@ -34,6 +35,7 @@ import javax.transaction.xa.XAResource;
  * several wrote, or another
  * service was called:        register, prepare, the cluster decides, commit, report
  * it is nested:              register, prepare, vote; the leader finishes the branches
+ * it is nested and deferred: nothing; see {@link Nesting}
  * </pre>
  *
  * <p>Before the cluster is asked to commit, any error rolls back. Afterwards only its answer does.
@@ -51,6 +53,8 @@ final class Completion {
     /** The cluster gives an xid of this form no incarnation, so branches can be named before it knows them. */
     private final String xid;
     private final boolean nested;
+    /** Null unless it is nested. */
+    private final Nesting nesting;
     private final Children children;
     private final Duration timeout;
     private final long deadline;
@@ -62,16 +66,22 @@ final class Completion {
     private boolean begun;
     /** The cluster has confirmed the begin. */
     private boolean known;
+    /** The cluster's response to the decision, or a missing node. */
+    private JsonNode decided = MissingNode.getInstance();
+    /** Null unless it is the local transaction of a step. */
+    private volatile LocalStep step;
+    /** Null unless a test stands in for the cluster. */
+    private StepTransactions.Cluster simulation;
 
-    /** {@code nestedBegin} is the cluster's response to the begin of a nested transaction, or null for any other. */
-    Completion(AssentJta jta, Duration timeout, JsonNode nestedBegin, GuardedCall guarded) {
+    Completion(AssentJta jta, Duration timeout, Nesting nesting, GuardedCall guarded) {
         this.jta = jta;
         this.client = jta.client();
-        this.nested = nestedBegin != null;
-        this.xid = nested ? nestedBegin.path("xid").asText() : makeXid();
-        this.incarnation = nested ? nestedBegin.path("incarnation").asText() : "";
-        this.begun = nested;
-        this.known = nested;
+        this.nesting = nesting;
+        this.nested = nesting != null;
+        this.xid = nested ? nesting.invitation.xid() : makeXid();
+        this.known = nested && nesting.begun() != null;
+        this.begun = known;
+        this.incarnation = known ? nesting.begun().path("incarnation").asText() : "";
         this.children = new Children(client, xid);
         this.timeout = timeout;
         this.deadline = System.nanoTime() + timeout.toNanos();
@@ -92,6 +102,31 @@ final class Completion {
 
     boolean isNested() {
         return nested;
+    }
+
+    Nesting nesting() {
+        return nesting;
+    }
+
+    /** Whether it is nested, but has not needed a transaction at the cluster. */
+    boolean isDeferred() {
+        return nested && !known;
+    }
+
+    LocalStep step() {
+        return step;
+    }
+
+    void setStep(LocalStep mark) {
+        step = mark;
+    }
+
+    StepTransactions.Cluster simulation() {
+        return simulation;
+    }
+
+    void simulate(StepTransactions.Cluster cluster) {
+        simulation = cluster;
     }
 
     Children children() {
@@ -116,10 +151,11 @@ final class Completion {
     }
 
     Branch enlist(Resource resource, XAResource xa, Pool.Lease lease) throws XAException {
-        boolean mayAsk = guarded == null || !branches.isEmpty() && guarded.mayBeInMethod();
+        boolean mayAsk = step == null && simulation == null
+                && (guarded == null || !branches.isEmpty() && guarded.mayBeInMethod());
         JsonNode registration = mayAsk ? resource.awaitRegistration() : resource.peekRegistration();
-        boolean needsBegin = !known && BranchId.needsIncarnation(client.namespace(), xid);
-        boolean local = registration.isMissingNode() || needsBegin && !mayAsk;
+        boolean needsBegin = !known && (nested || BranchId.needsIncarnation(client.namespace(), xid));
+        boolean local = step != null || registration.isMissingNode() || needsBegin && !mayAsk;
         if (!local && needsBegin) {
             ensureBegun();
         }
@@ -144,7 +180,7 @@ final class Completion {
         try {
             children.requireVotes();
             vote(writers, readers, late);
-            if (needsTwoPhases(writers)) {
+            if (needsTwoPhases(writers) && !isDeferred()) {
                 register(writers);
                 for (Branch branch : writers) {
                     branch.prepare();
@@ -157,10 +193,13 @@ final class Completion {
             throw rollBack(e);
         }
         boolean committed = false;
+        long decisionTime = System.nanoTime();
         List<Exception> refusals = new ArrayList<>();
         try {
             if (nested) {
-                decide();
+                if (known) {
+                    decide();
+                }
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
@@ -184,9 +223,18 @@ final class Completion {
         if (!refusals.isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource that seemed read-only refused", refusals.get(0));
         }
-        if (!nested && !children.isEmpty() && !children.awaitCommit().isEmpty()) {
+        if (ownsSteps() && !children.awaitSteps("/transaction/commit", decided, decisionTime).isEmpty()) {
+            throw error(XAException.XA_HEURMIX, "was committed, but the cluster reports that a branch may not have been", null);
+        }
+        if (!nested && children.hasCalls() && (!ownsSteps() || children.mayHaveDescendants())
+                && !children.awaitCommit(decisionTime).isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource of another service may have rolled back", null);
         }
+    }
+
+    /** After the decision: whether the cluster has branches that this process has not registered as its resources. */
+    private boolean ownsSteps() {
+        return !nested && decided.path("branchCount").asInt() > registered.size();
     }
 
     boolean spansServices() {
@@ -230,7 +278,7 @@ final class Completion {
                 : children.escape() != null ? "work outside it may have been committed: " + children.escape() : null;
         String flag = escape != null ? escape : flagOutsideWrite();
         Runnable tell = () -> {
-            postRollback(flag);
+            decided = postRollback(flag);
             report(endings);
         };
         // Other services hold locks, or may still receive a request.
@@ -243,6 +291,12 @@ final class Completion {
             branch.forgetAfter(recorded ? branch.error() : null);
             branch.release(branch.error() == null);
         });
+        if (nested && nesting.hasParentSteps()) {
+            attempt(() -> client.post("/transaction/rollback", Map.of("xid", nesting.invitation.parent(),
+                    "reason", "a request to another service ran steps and failed"), null));
+        } else if (urgent && ownsSteps()) {
+            children.awaitSteps("/transaction/rollback", decided, System.nanoTime());
+        }
         if (escape != null) {
             return error(XAException.XA_HEURMIX, "was rolled back, but " + escape, cause);
         }
@@ -259,19 +313,16 @@ final class Completion {
     }
 
     /** {@code escape} says why part of the work may have been committed, and makes the outcome heuristic; or it is null. */
-    private void postRollback(String escape) {
-        if (escape != null) {
-            EscapeLog.postHeuristicRollback(client, xid, escape);
-        } else {
-            client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
-        }
+    private JsonNode postRollback(String escape) {
+        return escape != null ? EscapeLog.postHeuristicRollback(client, xid, escape)
+                : client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
     }
 
     /** Returns the reason that the rollback is to report, or null. */
     private String flagOutsideWrite() {
         String reason = children.outsideWrite();
         if (reason != null && !begun) {
-            jta.escapeLog().report(xid, reason);
+            jta.escapeLog().report(nested ? null : xid, reason);
         }
         return reason != null && begun && jta.escapeLog().log(xid, reason) ? reason : null;
     }
@@ -297,8 +348,8 @@ final class Completion {
         }
         for (Branch branch : writers) {
             if (needsTwoPhases(writers) && branch.id.isLocal()) {
-                throw new IllegalStateException(branch.resource.name() + " cannot commit together with another resource, because "
-                        + branch.resource.explainMissingRegistration());
+                String reason = explainLocalWriter(branch, writers);
+                throw nested ? new AssentException("UNSUPPORTED", reason, null) : new IllegalStateException(reason);
             }
             if (needsTwoPhases(writers) && branch.lease != null && !branch.application) {
                 branch.lease.verifyDatabase();
@@ -314,8 +365,24 @@ final class Completion {
         }
     }
 
+    private String explainLocalWriter(Branch branch, List<Branch> writers) {
+        if (step != null) {
+            return "a step and its callbacks write only to the database of their guard rows, but this one has written to "
+                    + writers.stream().map(writer -> writer.resource.name()).toList() + ". Give each database its own step, and "
+                    + "name its bean in the annotation's dataSource";
+        }
+        return branch.resource.name() + " cannot commit together with another resource, because "
+                + branch.resource.explainMissingRegistration() + (!spansServices() ? ""
+                : " Alternatively, move the write into a step, or give it Propagation.REQUIRES_NEW if it is to commit by itself");
+    }
+
     private JsonNode begin(List<Map<String, Object>> plans) {
         long timeoutMs = Math.max(1, remainingNanos() / 1_000_000);
+        if (nested) { // after a failure, the xid may be that of an earlier delivery of the request
+            JsonNode response = nesting.begin(timeoutMs);
+            begun = true;
+            return response;
+        }
         begun = true;
         return client.post("/transaction/begin",
                 Map.of("xid", xid, "mode", "XA", "timeoutMs", timeoutMs, "branches", plans), null);
@@ -357,7 +424,9 @@ final class Completion {
     private void decide() throws XAException {
         AssentException failure;
         try {
-            client.post("/transaction/commit", Map.of("xid", xid, "prepared", true, "finishMs", nested ? 0 : FINISH_MS), null);
+            boolean finishes = !nested && !registered.isEmpty();
+            decided = client.post("/transaction/commit" + (nested || finishes ? "" : Children.WAIT),
+                    Map.of("xid", xid, "prepared", true, "finishMs", finishes ? FINISH_MS : 0), null);
             return;
         } catch (AssentException e) {
             failure = e;
@@ -396,7 +465,11 @@ final class Completion {
         }
         if (cause == null) {
             registered.forEach(branch -> branch.release(true));
-            jta.sendLater(() -> client.post("/transaction/finished", Map.of("xid", xid), null));
+            if (!registered.isEmpty() && ownsSteps()) { // the wait for the steps ends only with the transaction
+                attempt(() -> decided = client.post("/transaction/finished", Map.of("xid", xid), null));
+            } else if (!registered.isEmpty()) {
+                jta.sendLater(() -> client.post("/transaction/finished", Map.of("xid", xid), null));
+            }
             return;
         }
         boolean recorded = attempt(() -> report(endings));
@@ -424,7 +497,7 @@ final class Completion {
     /** Waits briefly for the leader, so that the effects are usually visible; returns the {@code outcome}. */
     private String awaitOutcome() {
         try {
-            return client.post("/transaction/commit?waitMs=2500", Map.of("xid", xid), null).path("outcome").asText();
+            return client.post("/transaction/commit" + Children.WAIT, Map.of("xid", xid), null).path("outcome").asText();
         } catch (AssentException e) {
             return "";
         }

@@ -2,7 +2,6 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.jta.Statistics.Outcome;
-import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.RollbackException;
@@ -44,12 +43,12 @@ final class GlobalTransaction implements Transaction {
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
 
-    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, JsonNode nestedBegin, GuardedCall guarded)
+    GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, Nesting nesting, GuardedCall guarded)
             throws SystemException {
         this.jta = jta;
         this.delegate = delegate;
         this.guarded = guarded;
-        this.completion = new Completion(jta, timeout, nestedBegin, guarded);
+        this.completion = new Completion(jta, timeout, nesting, guarded);
         try {
             delegate.enlistResource(new OnlyResource());
         } catch (RollbackException e) {
@@ -210,7 +209,8 @@ final class GlobalTransaction implements Transaction {
         AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}", this, timeout);
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
-                AssentJta.daemons("abort").newThread(branch.lease::interrupt).start();
+                AssentJta.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt
+                        : branch.lease::stopStatements).start();
             }
         }
         try {

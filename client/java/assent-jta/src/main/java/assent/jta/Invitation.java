@@ -47,11 +47,18 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs)
 
     /** The target is decoded, because clients, proxies and servers encode it differently. */
     private static String sign(byte[] key, String fields, String method, String target) {
+        return computeHmac(key, ("assent-join\n" + fields + "\n" + method + "\n").getBytes(StandardCharsets.UTF_8),
+                decode(target.replaceFirst("\\?$", "")));
+    }
+
+    static String computeHmac(byte[] key, byte[]... parts) {
         try {
             Mac mac = Mac.getInstance("HmacSHA256");
             mac.init(new SecretKeySpec(key, "HmacSHA256"));
-            mac.update(("assent-join\n" + fields + "\n" + method + "\n").getBytes(StandardCharsets.UTF_8));
-            return HexFormat.of().formatHex(mac.doFinal(decode(target.replaceFirst("\\?$", ""))));
+            for (byte[] part : parts) {
+                mac.update(part);
+            }
+            return HexFormat.of().formatHex(mac.doFinal());
         } catch (GeneralSecurityException e) {
             throw new IllegalStateException(e);
         }

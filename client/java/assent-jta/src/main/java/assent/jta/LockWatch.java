@@ -20,7 +20,8 @@ import javax.sql.XADataSource;
 
 /**
  * Detects a deadlock that no database can see: a statement waits for a lock of a branch that an earlier request of the same
- * transaction has prepared, and that branch ends only after the statement. Each instance watches one statement.
+ * transaction has prepared, and that branch ends only after the statement; or a step waits for a lock of the transaction that
+ * it has suspended. Each instance watches one statement.
  */
 final class LockWatch implements AutoCloseable {
     private static final Duration FIRST_POLL = Duration.ofMillis(250);
@@ -42,10 +43,19 @@ final class LockWatch implements AutoCloseable {
             + "join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id "
             + "where waiter.trx_mysql_thread_id = ? and holder.trx_mysql_thread_id = 0";
 
+    private static final String POSTGRESQL_SESSIONS = "with recursive waiter (pid) as (select ?::int union "
+            + "select unnest(pg_catalog.pg_blocking_pids(pid)) from waiter where pid <> 0) select pid from waiter";
+    private static final String MARIADB_SESSIONS = "select holder.trx_mysql_thread_id from information_schema.innodb_lock_waits "
+            + "join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id "
+            + "join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id where waiter.trx_mysql_thread_id = ?";
+
     private final AssentClient client;
     private final XADataSource database;
     private final Pool.Lease lease;
+    /** A transaction of the tree at the cluster, or null if there is none to ask about. */
     private final String xid;
+    /** The sessions that wait for this one within the process. */
+    private final Set<Long> suspended;
     private final CountDownLatch ended = new CountDownLatch(1);
     private final Future<?> timer;
     private XAConnection link;
@@ -54,11 +64,14 @@ final class LockWatch implements AutoCloseable {
     private Set<String> blockers = Set.of();
     private Set<String> candidates = Set.of();
 
-    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, String xid) {
+    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, Completion completion) {
+        LocalStep step = completion.step();
         this.client = jta.client();
         this.database = database;
         this.lease = lease;
-        this.xid = xid;
+        this.xid = step != null ? (step.caller().completion.simulation() == null ? step.owner() : null)
+                : completion.isDeferred() ? completion.nesting().invitation.parent() : completion.xid();
+        this.suspended = step == null ? Set.of() : step.listSuspendedSessions(lease.resource());
         this.timer = jta.schedule(() -> AssentJta.daemons("locks").newThread(this::watch).start(), FIRST_POLL);
     }
 
@@ -71,9 +84,11 @@ final class LockWatch implements AutoCloseable {
 
     private void watch() {
         try {
+            String cause = null;
             try {
-                for (long pause = FIRST_POLL.toMillis(); !isBlockedByRelative(); pause = Math.min(2 * pause, PAUSE_MS_MAX)) {
-                    if (ended.await(pause, TimeUnit.MILLISECONDS)) {
+                for (long pause = FIRST_POLL.toMillis(); cause == null; pause = Math.min(2 * pause, PAUSE_MS_MAX)) {
+                    cause = findDeadlock();
+                    if (cause == null && ended.await(pause, TimeUnit.MILLISECONDS)) {
                         return;
                     }
                 }
@@ -83,21 +98,28 @@ final class LockWatch implements AutoCloseable {
                 }
             }
             if (ended.getCount() > 0) {
-                lease.endDeadlock();
+                lease.endDeadlock(cause);
             }
         } catch (SQLException | InterruptedException | RuntimeException e) { // the timeout still ends the wait
             AssentJta.LOG.log(Level.DEBUG, "Cannot find out what a statement of " + xid + " waits for", e);
         }
     }
 
+    /** Returns its cause, or null. */
+    private String findDeadlock() throws SQLException {
+        if (!suspended.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS : MARIADB_SESSIONS).stream()
+                .map(Long::valueOf).anyMatch(suspended::contains)) {
+            return "a step needs a lock that its caller holds. A step runs in its own database transaction, so its caller must "
+                    + "not lock or change the same rows";
+        }
+        return !isBlockedByRelative() ? null : "a statement needs a lock that an earlier request of the same transaction holds "
+                + "until the end. Change a row in one request only";
+    }
+
     private boolean isBlockedByRelative() throws SQLException {
-        Set<String> relatives = listRelatives();
+        Set<String> relatives = xid == null ? Set.of() : listRelatives();
         if (relatives.isEmpty()) {
             return false;
-        }
-        if (link == null) {
-            link = database.getXAConnection();
-            probe = link.getConnection();
         }
         if (lease.isPostgresql()) {
             return listBlockers(POSTGRESQL_BLOCKERS).stream().map(LockWatch::decodeGid).anyMatch(relatives::contains);
@@ -136,6 +158,10 @@ final class LockWatch implements AutoCloseable {
     }
 
     private Set<String> listBlockers(String sql) throws SQLException {
+        if (link == null) {
+            link = database.getXAConnection();
+            probe = link.getConnection();
+        }
         Set<String> found = new HashSet<>();
         try (PreparedStatement statement = probe.prepareStatement(sql)) {
             statement.setLong(1, lease.serverId());

@@ -121,6 +121,8 @@ final class Pool {
         private final Fence fence;
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
+        /** Null unless the branch is at MariaDB or MySQL and cannot be prepared. */
+        private WriteWatch writeWatch;
         private String role;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
@@ -146,6 +148,7 @@ final class Pool {
             handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
             session.join(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
+            writeWatch = session.isMysql() && branch.id.isLocal() ? new WriteWatch(session) : null;
             if (isolation != null && session.isPostgresql()) {
                 session.execute(composeIsolationSql(isolation));
             }
@@ -169,10 +172,18 @@ final class Pool {
         Object execute(String sql, Session.Execution<Object, Throwable> execution) throws Throwable {
             protect(sql);
             Completion completion = transaction.completion;
-            LockWatch watch = completion.spansServices() && (session.isPostgresql() || session.isMysql())
-                    ? new LockWatch(jta, target, this, completion.xid()) : null;
+            boolean mayDeadlock = completion.spansServices() || completion.step() != null && completion.step().caller() != null;
+            LockWatch watch = mayDeadlock && (session.isPostgresql() || session.isMysql())
+                    ? new LockWatch(jta, target, this, completion) : null;
             try (watch) {
-                return execution.run();
+                if (writeWatch != null && needsReadOnlyVote()) {
+                    writeWatch.startCounting();
+                }
+                Object result = execution.run();
+                if (writeWatch != null) {
+                    writeWatch.noteResult(sql, result);
+                }
+                return result;
             } catch (SQLException e) {
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
@@ -185,6 +196,12 @@ final class Pool {
                 }
                 throw deadlock != null ? deadlock : e;
             }
+        }
+
+        /** Whether the transaction could commit only if this branch, which cannot be prepared, has not written. */
+        private boolean needsReadOnlyVote() {
+            Completion completion = transaction.completion;
+            return completion.spansServices() || completion.step() != null && completion.branches().get(0) != branch;
         }
 
         /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
@@ -200,9 +217,8 @@ final class Pool {
         }
 
         /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */
-        void endDeadlock() {
-            String reason = "deadlock at " + resource.name() + ": a statement needs a lock that an earlier request of the same "
-                    + "transaction holds until the end. Change a row in one request only";
+        void endDeadlock(String cause) {
+            String reason = "deadlock at " + resource.name() + ": " + cause;
             deadlock = new SQLException(reason, "40000");
             transaction.recordDeadlock(new AssentException("CONFLICT", reason, null));
             interrupt();
@@ -237,8 +253,12 @@ final class Pool {
             return session.isPostgresql();
         }
 
+        Resource resource() {
+            return resource;
+        }
+
         boolean belongsToGuard() {
-            return transaction.guarded != null;
+            return transaction.guarded != null || transaction.completion.step() != null;
         }
 
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */
@@ -257,7 +277,7 @@ final class Pool {
             handler.transactionBeforeCompletion(true);
             voting = true;
             if (countsAsWriter()) {
-                return Vote.WROTE;
+                return writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead() ? Vote.READ : Vote.WROTE;
             }
             String table = guard && !metReadOnly ? findGuardTable() : null;
             if (table != null) {
@@ -351,6 +371,13 @@ final class Pool {
             if (!released) {
                 session.cancel();
                 release(false);
+            }
+        }
+
+        /** From another thread. A step that is busy elsewhere keeps its guard row locked, so that its compensation waits. */
+        synchronized void stopStatements() {
+            if (!released && session.refuseStatements()) {
+                interrupt();
             }
         }
 

@@ -95,6 +95,10 @@ final class Resource {
         return Objects.requireNonNullElse(registration, MissingNode.getInstance());
     }
 
+    boolean seemsUnregistered() {
+        return optional && peekRegistration().isMissingNode();
+    }
+
     /** Asks in the background until the cluster responds, unless that is happening already. */
     synchronized CompletableFuture<JsonNode> startLookup() {
         if (lookup == null) {

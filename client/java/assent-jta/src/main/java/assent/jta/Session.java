@@ -162,7 +162,7 @@ final class Session implements InvocationHandler {
 
     /** Rolls back unfinished work, which restoring auto-commit would commit, and undoes the borrower's settings. */
     void reset() throws SQLException {
-        if (broken) {
+        if (broken || cancelled) {
             throw new SQLException("a statement was interrupted");
         }
         if (lease == null && used) {
@@ -177,6 +177,12 @@ final class Session implements InvocationHandler {
         changedBySql = false;
         used = false;
         opaque = false;
+    }
+
+    /** Refuses all further statements. Returns whether one is still running. */
+    boolean refuseStatements() {
+        cancelled = true;
+        return running != null;
     }
 
     /** Ends the running statement at the server, which does not notice a closed socket while it waits for a lock. */

@@ -5,6 +5,7 @@ import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
 import assent.spring.health.HealthConfiguration;
+import assent.spring.steps.StepConfiguration;
 import assent.spring.web.PropagationConfiguration;
 import java.nio.file.Path;
 import javax.sql.DataSource;
@@ -29,12 +30,13 @@ import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 
 /**
- * An {@link AssentClient}; with {@code assent.datasources} or {@code assent.datasource-resource}, also the transaction
- * manager and the pools.
+ * An {@link AssentClient}; with registered databases, steps or calls to other services, also the transaction manager and the
+ * pools.
  */
 @AutoConfiguration(beforeName = {BootClasses.JTA_3, BootClasses.JTA_4, BootClasses.XA_3, BootClasses.XA_4,
     BootClasses.DATA_SOURCE_3, BootClasses.DATA_SOURCE_4, BootClasses.LOCAL_MANAGER_3, BootClasses.LOCAL_MANAGER_4})
-@Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class, PropagationConfiguration.class})
+@Import({HealthConfiguration.Boot3.class, HealthConfiguration.Boot4.class, PropagationConfiguration.class,
+    StepConfiguration.class})
 public class AssentAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
@@ -75,7 +77,9 @@ public class AssentAutoConfiguration {
     static final class UsesJta implements Condition {
         @Override
         public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
-            return AssentProperties.bind(context.getEnvironment()).datasourceResource() != null
+            AssentProperties properties = AssentProperties.bind(context.getEnvironment());
+            return properties.datasourceResource() != null || !properties.propagation().services().isEmpty()
+                    || !StepConfiguration.findUrl(context.getEnvironment()).isEmpty()
                     || !AssentProperties.bindDatabases(context.getEnvironment()).isEmpty();
         }
     }

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.spring.steps.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
 import java.util.Comparator;
@@ -43,6 +44,7 @@ record AssentProperties(
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,
         @DefaultValue Propagation propagation,
+        @DefaultValue Steps steps,
         @DefaultValue Map<String, Database> datasources) {
 
     private static final String DATASOURCES = "assent.datasources";

@@ -3,6 +3,7 @@ package assent.spring;
 import assent.jta.AssentJta;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.SystemException;
+import java.util.Map;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -19,6 +20,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     private final transient AssentJta jta;
     private transient ListableBeanFactory beans;
+
+    private record Suspended(Object transaction, Map<Object, Object> views) {
+    }
 
     public AssentTransactionManager(AssentJta jta) {
         super(jta, jta);
@@ -44,6 +48,19 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setTransactionIsolation(definition.getIsolationLevel());
         }
+    }
+
+    /** In a joined request, the entity manager of open-in-view has joined by itself, so Spring would not suspend it. */
+    @Override
+    protected Object doSuspend(Object transaction) {
+        Map<Object, Object> views = BootClasses.HAS_JPA && jta.isJoined() ? EntityManagers.unbindViews() : Map.of();
+        return new Suspended(super.doSuspend(transaction), views);
+    }
+
+    @Override
+    protected void doResume(Object transaction, Object suspended) {
+        ((Suspended) suspended).views.forEach(TransactionSynchronizationManager::bindResource);
+        super.doResume(transaction, ((Suspended) suspended).transaction);
     }
 
     /** Spring ignores the level of a method that takes part in a transaction, as all do in a joined request. */

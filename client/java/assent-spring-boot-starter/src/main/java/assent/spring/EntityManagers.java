@@ -3,6 +3,7 @@ package assent.spring;
 import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.util.HashMap;
 import java.util.Map;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
@@ -12,8 +13,8 @@ import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.JpaDialect;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** The entity managers of the current transaction. This class is loaded only if JPA is present. */
-final class EntityManagers {
+/** Not part of the API. The entity managers of the current transaction. This class is loaded only if JPA is present. */
+public final class EntityManagers {
     private EntityManagers() {
     }
 
@@ -31,6 +32,14 @@ final class EntityManagers {
                 join(factory);
             }
         });
+    }
+
+    /** Unbinds and returns the entity managers that Spring would not suspend with the transaction, as that of open-in-view. */
+    public static Map<Object, Object> unbindViews() {
+        Map<Object, Object> views = new HashMap<>(TransactionSynchronizationManager.getResourceMap());
+        views.values().removeIf(each -> !(each instanceof EntityManagerHolder holder) || holder.isSynchronizedWithTransaction());
+        views.keySet().forEach(TransactionSynchronizationManager::unbindResource);
+        return views;
     }
 
     /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */

@@ -2,6 +2,7 @@ package assent.jta.internal;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
+import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Map;
@@ -54,16 +55,16 @@ public final class EscapeLog {
         }
     }
 
-    public static void postHeuristicRollback(AssentClient client, String xid, String cause) {
+    public static JsonNode postHeuristicRollback(AssentClient client, String xid, String cause) {
         String text = cause.replaceAll("[^ -~]", "?");
         String reason = text.substring(0, Math.min(text.length(), REASON_BYTES_MAX));
         try {
-            client.post("/transaction/rollback", Map.of("xid", xid, "reason", reason, "outcome", "HEURISTIC"), null);
+            return client.post("/transaction/rollback", Map.of("xid", xid, "reason", reason, "outcome", "HEURISTIC"), null);
         } catch (AssentException e) { // a cluster below feature level 15 cannot record the outcome
             if (!e.code().equals("INVALID") && !e.code().equals("UPGRADE_PENDING")) {
                 throw e;
             }
-            client.post("/transaction/rollback", Map.of("xid", xid, "reason", reason), null);
+            return client.post("/transaction/rollback", Map.of("xid", xid, "reason", reason), null);
         }
     }
 }

@@ -107,12 +107,19 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         if (joined != null && joined.voteHeader() != null) {
             response.setHeader(AssentPropagation.VOTE_HEADER, joined.voteHeader());
         }
+        if (joined != null && joined.outsideWrite() != null) {
+            response.setHeader(AssentPropagation.OUTSIDE_WRITE_HEADER, formatHeader(joined.outsideWrite()));
+        }
+    }
+
+    private static String formatHeader(String message) {
+        String text = message.replaceAll("[^ -~]", "?");
+        return text.substring(0, Math.min(text.length(), REFUSAL_CHARACTERS_MAX));
     }
 
     private static void refuse(JoinException refusal, HttpServletResponse response) throws IOException {
-        String text = refusal.getMessage().replaceAll("[^ -~]", "?");
         response.setStatus(refusal.status());
-        response.setHeader(AssentPropagation.REFUSAL_HEADER, text.substring(0, Math.min(text.length(), REFUSAL_CHARACTERS_MAX)));
+        response.setHeader(AssentPropagation.REFUSAL_HEADER, formatHeader(refusal.getMessage()));
         response.setContentType("text/plain;charset=UTF-8");
         response.getOutputStream().write(refusal.getMessage().getBytes(StandardCharsets.UTF_8));
     }

@@ -33,7 +33,7 @@ public class PropagationConfiguration {
     private static AssentPropagation createPropagation(ObjectProvider<AssentJta> jta, Environment environment) {
         return new AssentPropagation(jta.getIfAvailable(() -> {
             throw new IllegalStateException("assent.propagation needs assent's transaction manager: set "
-                    + "assent.datasource-resource to the name under which the database is registered");
+                    + "assent.datasource-resource to the name under which the database is registered, or assent.steps.url");
         }), bind(environment).key());
     }
 

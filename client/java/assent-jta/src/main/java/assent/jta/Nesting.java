@@ -1,0 +1,94 @@
+package assent.jta;
+
+import assent.client.AssentClient;
+import assent.client.AssentException;
+import assent.client.OutcomeUnknownException;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.HashMap;
+import java.util.Map;
+
+/**
+ * The link between a joined request and its caller's transaction.
+ *
+ * <p>A service that only has steps defers the begin of the nested transaction, and registers them at the caller's. The
+ * cluster must still refuse a repeated request, so the request first claims its xid as the name of a branch.
+ */
+final class Nesting {
+    final Invitation invitation;
+    final boolean defers;
+    private final AssentClient client;
+    /** The cluster's response to the begin, or null before it. */
+    private JsonNode begun;
+    private boolean claimed;
+    private boolean hasParentSteps;
+    private AssentException refusal;
+
+    Nesting(AssentClient client, Invitation invitation, boolean defers) {
+        this.client = client;
+        this.invitation = invitation;
+        this.defers = defers;
+    }
+
+    JsonNode begun() {
+        return begun;
+    }
+
+    boolean needsClaim() {
+        return defers && !claimed;
+    }
+
+    /** Why the cluster has refused the claim, or null. */
+    AssentException refusal() {
+        return refusal;
+    }
+
+    /** Whether only the caller's transaction can undo a step of this request. */
+    boolean hasParentSteps() {
+        return hasParentSteps;
+    }
+
+    JsonNode begin(long timeoutMs) {
+        if (needsClaim()) {
+            register(Map.of("branch", invitation.xid()));
+        } else if (!defers && !invitation.incarnation().isEmpty() && !invitation.incarnation().equals(
+                client.get("/transaction/status/" + BranchId.encode(invitation.parent())).path("incarnation").asText())) {
+            // An xid with an incarnation can recur: after its retention, and in another namespace or cluster.
+            throw new AssentException("TXN_NOT_FOUND", "another transaction has the caller's xid", null);
+        }
+        JsonNode response = client.post("/transaction/begin", Map.of("xid", invitation.xid(), "parent", invitation.parent(),
+                "mode", "XA", "timeoutMs", timeoutMs));
+        if (!response.path("created").asBoolean()) {
+            throw new AssentException("EXISTS", "transaction " + invitation.xid() + " exists and is "
+                    + response.path("status").asText(), null);
+        }
+        begun = response;
+        return response;
+    }
+
+    JsonNode registerStep(Map<String, Object> step) {
+        try {
+            JsonNode response = register(step);
+            hasParentSteps = true;
+            return response;
+        } catch (OutcomeUnknownException e) {
+            hasParentSteps = true;
+            throw e;
+        }
+    }
+
+    private JsonNode register(Map<String, Object> branch) {
+        Map<String, Object> fields = new HashMap<>(branch);
+        fields.put("xid", invitation.parent());
+        if (!invitation.incarnation().isEmpty()) {
+            fields.put("incarnation", invitation.incarnation());
+        }
+        try {
+            JsonNode response = client.post("/transaction/step", fields);
+            claimed = true;
+            return response;
+        } catch (AssentException e) {
+            refusal = claimed ? null : e;
+            throw e;
+        }
+    }
+}

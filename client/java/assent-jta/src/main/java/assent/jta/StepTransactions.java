@@ -1,0 +1,154 @@
+package assent.jta;
+
+import assent.client.AssentException;
+import assent.client.OutcomeUnknownException;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.nio.charset.StandardCharsets;
+import java.security.SecureRandom;
+import java.sql.SQLException;
+import java.util.HashMap;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import javax.sql.DataSource;
+
+/** Not part of the API. Connects the starter's declared steps to JTA transactions; docs/reference/steps.md has the protocol. */
+public final class StepTransactions {
+    private static final SecureRandom RANDOM = new SecureRandom();
+
+    private final AssentJta jta;
+    private final List<byte[]> keys;
+
+    /** The requests that a step sends. */
+    @FunctionalInterface
+    public interface Cluster {
+        JsonNode post(String path, Map<String, Object> fields);
+    }
+
+    /** {@code keys} are those of {@link AssentPropagation}. */
+    public StepTransactions(AssentJta jta, List<String> keys) {
+        this.jta = jta;
+        this.keys = AssentPropagation.parseKeys(keys);
+    }
+
+    /** The application has a step, so joined requests may do without a nested transaction. */
+    public void noteStep() {
+        jta.noteSteps();
+    }
+
+    public static String makeBranch() {
+        return "step-" + HexFormat.of().toHexDigits(RANDOM.nextLong());
+    }
+
+    /** The keys with which a step's callbacks may be signed. A new step uses the first. */
+    public List<String> deriveKeys(String step, String branch) {
+        byte[] text = ("assent-step\n" + step + "\n" + branch).getBytes(StandardCharsets.UTF_8);
+        return keys.stream().map(key -> Invitation.computeHmac(key, text)).toList();
+    }
+
+    /** The resource name of the pool to which {@code source} now leads, or null if that is not one of this manager. */
+    public String findResource(DataSource source) throws SQLException {
+        return source.isWrapperFor(PoolDataSource.class) && source.unwrap(AssentJta.class) == jta
+                ? source.unwrap(PoolDataSource.class).name() : null;
+    }
+
+    /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
+    public Attempt begin(String step) {
+        GlobalTransaction transaction = jta.callingTransaction();
+        if (transaction != null && transaction.delegate.getRollbackOnly()) {
+            throw new AssentException("CONFLICT", "transaction " + transaction + " can only roll back, so the step " + step
+                    + " does not run: repeat the entire transaction", null);
+        }
+        return transaction == null ? null : new Attempt(transaction, step);
+    }
+
+    /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
+    public void enter(Attempt attempt) {
+        jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null)
+                : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner));
+    }
+
+    /** The steps of the thread's transaction send their requests to {@code cluster}, and no other service takes part. */
+    public void simulate(Cluster cluster) {
+        jta.activeTransaction().completion.simulate(cluster);
+    }
+
+    /** One call of a step. The transaction cannot commit unless it ends with {@link #succeed}. */
+    public final class Attempt {
+        private final GlobalTransaction transaction;
+        /** The thread's transaction: {@link #transaction}, or the local one of an enclosing step. */
+        private final GlobalTransaction enclosing = jta.activeTransaction();
+        private final Completion completion;
+        private final String step;
+        private final String branch;
+        private String owner;
+
+        private Attempt(GlobalTransaction transaction, String step) {
+            this.transaction = transaction;
+            this.completion = transaction.completion;
+            this.step = step;
+            this.branch = completion.nesting() != null && completion.nesting().needsClaim() ? completion.xid() : makeBranch();
+            if (completion.simulation() == null) {
+                completion.children().addStep(branch);
+            }
+        }
+
+        public String branch() {
+            return branch;
+        }
+
+        /** The remaining time of the transaction, rounded up. */
+        public int countRemainingSeconds() {
+            long seconds = TimeUnit.NANOSECONDS.toSeconds(completion.remainingNanos()) + 1;
+            return (int) Math.max(1, Math.min(Integer.MAX_VALUE, seconds));
+        }
+
+        /** {@code plan} has the URLs and the payload. Returns the cluster's response, which names the step's owner. */
+        public JsonNode register(Map<String, Object> plan) {
+            Map<String, Object> fields = new HashMap<>(plan);
+            fields.putAll(Map.of("xid", completion.xid(), "branch", branch, "step", step,
+                    "signingKey", deriveKeys(step, branch).get(0)));
+            try {
+                if (!completion.isDeferred() && completion.simulation() == null) {
+                    completion.ensureBegun();
+                }
+                JsonNode response = completion.isDeferred() ? completion.nesting().registerStep(fields)
+                        : post("/transaction/step", fields);
+                owner = response.path("xid").asText();
+                return response;
+            } catch (AssentException e) {
+                throw explain("register", e);
+            }
+        }
+
+        public void keepResult(JsonNode result) {
+            try {
+                post("/transaction/branch/change", Map.of("xid", owner, "branch", branch, "result", result));
+            } catch (AssentException e) {
+                throw explain("store the result of", e);
+            }
+        }
+
+        public void succeed() {
+            completion.children().recordVote(branch);
+        }
+
+        /** {@code cause} may be null. */
+        public void fail(Throwable cause) {
+            transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed", cause));
+        }
+
+        private JsonNode post(String path, Map<String, Object> fields) {
+            return completion.simulation() != null ? completion.simulation().post(path, fields) : jta.client().post(path, fields);
+        }
+
+        /** The transaction rolls back, so no outcome is unknown. */
+        private AssentException explain(String action, AssentException e) {
+            boolean old = e.code().equals("NO_ROUTE") || e.code().equals("UPGRADE_PENDING");
+            return new AssentException(old ? "UPGRADE_PENDING" : e instanceof OutcomeUnknownException ? "UNREACHABLE" : e.code(),
+                    "cannot " + action + " the step " + step + ": "
+                    + (old ? "steps need a cluster at feature level 16" : e.getMessage()), null);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+package assent.spring.steps;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.IdentityHashMap;
+import java.util.Iterator;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
+import org.springframework.util.ReflectionUtils;
+
+/** Compares a value with its copy field by field, because the application's {@code equals} may be missing or use only an id. */
+final class Comparison {
+    private final Consumer<Object> visitor;
+    /** The pairs whose comparison is running, which ends a cycle. */
+    private final Map<Object, Object> open = new IdentityHashMap<>();
+
+    Comparison(Consumer<Object> visitor) {
+        this.visitor = visitor;
+    }
+
+    /** Returns the path and kind of the first difference, without the values; or null. */
+    String findDifference(Object value, Object copy) {
+        if (value == copy) {
+            return null;
+        } else if (value == null || copy == null) {
+            return value == null ? " is no longer null" : " is lost";
+        } else if (value instanceof Map<?, ?> entries && copy instanceof Map<?, ?> others) {
+            return !entries.keySet().equals(others.keySet()) ? " has other keys" : entries.entrySet().stream()
+                    .map(entry -> prefix("[key]", findDifference(entry.getValue(), others.get(entry.getKey()))))
+                    .filter(Objects::nonNull).findFirst().orElse(null);
+        } else if (value instanceof Collection<?> elements && copy instanceof Collection<?> others) {
+            return compareElements(elements, others);
+        } else if (value instanceof JsonNode) {
+            return value.toString().equals(copy.toString()) ? null : " changes";
+        } else if (value.getClass() != copy.getClass()) {
+            return " changes from " + value.getClass().getName() + " to " + copy.getClass().getName();
+        } else if (value instanceof Object[] elements) {
+            return compareElements(Arrays.asList(elements), Arrays.asList((Object[]) copy));
+        } else if (value instanceof Optional<?> optional) {
+            return findDifference(optional.orElse(null), ((Optional<?>) copy).orElse(null));
+        } else if (value instanceof Double || value instanceof Float) { // -0.0 loses its sign
+            return value.equals(copy) || ((Number) value).doubleValue() == ((Number) copy).doubleValue() ? null : " changes";
+        } else if (value instanceof Enum || value.getClass().isArray() || isPlatformClass(value.getClass())) {
+            return Objects.deepEquals(value, copy) ? null : " changes";
+        }
+        return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    private String compareElements(Collection<?> elements, Collection<?> others) {
+        if (elements.size() != others.size()) {
+            return " changes its size";
+        }
+        Iterator<?> inOrder = others.iterator();
+        for (Object element : elements) {
+            String difference = findDifference(element, inOrder.next());
+            if (difference != null && !(others instanceof Set<?> set
+                    && (element == null || isPlatformClass(element.getClass()) ? set.contains(element)
+                            : set.stream().anyMatch(other -> findDifference(element, other) == null)))) {
+                return "[element]" + difference;
+            }
+        }
+        return null;
+    }
+
+    private String compareFields(Object value, Object copy) {
+        visitor.accept(value);
+        open.put(value, copy);
+        try {
+            for (Class<?> type = value.getClass(); !isPlatformClass(type); type = type.getSuperclass()) {
+                for (Field field : type.getDeclaredFields()) {
+                    String difference = (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) != 0
+                            || !field.trySetAccessible() ? null
+                            : findDifference(ReflectionUtils.getField(field, value), ReflectionUtils.getField(field, copy));
+                    if (difference != null) {
+                        return "." + field.getName() + difference;
+                    }
+                }
+            }
+            return null;
+        } finally {
+            open.remove(value);
+        }
+    }
+
+    private static boolean isPlatformClass(Class<?> type) {
+        return type.getClassLoader() == null || type.getClassLoader() == ClassLoader.getPlatformClassLoader();
+    }
+
+    private static String prefix(String path, String difference) {
+        return difference == null ? null : path + difference;
+    }
+}

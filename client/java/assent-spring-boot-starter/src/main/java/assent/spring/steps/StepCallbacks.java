@@ -1,0 +1,79 @@
+package assent.spring.steps;
+
+import assent.client.Call;
+import assent.client.Guard;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.Map;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
+
+/** Runs the confirms and compensations. The caller has verified that the request is the cluster's. */
+final class StepCallbacks {
+    private final StepRunner runner;
+    private final StepPostProcessor steps;
+
+    StepCallbacks(StepRunner runner, StepPostProcessor steps) {
+        this.runner = runner;
+        this.steps = steps;
+    }
+
+    /** Returns the guard's verdict. After an exception nothing has been committed, and the call is to be repeated. */
+    Guard.Verdict run(String name, Call call, JsonNode body) throws Throwable {
+        BoundStep step = steps.findStep(name);
+        if (step == null) {
+            throw new IllegalArgumentException("this service has no step " + name + ". If it was renamed, add that name to "
+                    + "the formerNames of its annotation");
+        }
+        runner.prepare(step);
+        if (!call.op().equals("cancel") && (!call.op().equals("confirm") || step.method.confirm == null)) {
+            throw new IllegalArgumentException("the step " + name + " has no " + call.op());
+        }
+        JsonNode payload = body.has("resultKind") ? body.path("payload") : body;
+        Map<String, StepContext> contexts = runner.settings().contexts();
+        try {
+            payload.path("context").properties().forEach(stored -> {
+                if (!contexts.containsKey(stored.getKey())) {
+                    throw new IllegalArgumentException("the step " + name + " has stored a value for the StepContext bean '"
+                            + stored.getKey() + "', which no longer exists");
+                }
+                contexts.get(stored.getKey()).setter().accept(stored.getValue().textValue());
+            });
+            String resource = runner.scope.prepareDatabase(step);
+            if (payload.has("database") && !payload.path("database").asText().equals(resource)) {
+                throw new IllegalStateException("the step " + name + " ran at " + payload.path("database").asText() + ", but its "
+                        + "routing data source now chooses " + resource + ". Declare the router's key as a StepContext bean");
+            }
+            return runGuarded(step, call, payload.path("arguments"), body.path("result"));
+        } finally {
+            contexts.values().forEach(context -> context.setter().accept(null));
+        }
+    }
+
+    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode stored, JsonNode result) throws Throwable {
+        StepMethod method = step.method;
+        StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
+        return runner.scope.run(null, callback.isolation(), () -> {
+            Guard.Verdict verdict = StepScope.enterGuard(step, call);
+            boolean committed = verdict == Guard.Verdict.RUN;
+            if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
+                return verdict;
+            }
+            CurrentStep current = new CurrentStep(call.branch(), committed);
+            Object[] arguments = runner.json.decodeArguments(method, stored, callback.method().getParameterCount());
+            if (callback.takesResult() && committed) {
+                arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, result);
+            }
+            if (callback.takesStep()) {
+                arguments[arguments.length - 1] = current;
+            }
+            CurrentStep.CURRENT.set(current);
+            Object returned = step.invoke(callback, arguments, runner::observeFailure);
+            if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
+                throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
+            }
+            if (!runner.jta.getRollbackOnly()) {
+                TransactionSynchronizationUtils.triggerFlush();
+            }
+            return verdict;
+        });
+    }
+}

@@ -1,0 +1,166 @@
+package assent.spring.steps;
+
+import assent.client.AssentException;
+import assent.client.Call;
+import assent.client.Guard;
+import assent.jta.AssentJta;
+import assent.jta.StepTransactions;
+import assent.spring.DescribedDataSource;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import io.agroal.api.AgroalDataSource;
+import java.util.HashMap;
+import java.util.Map;
+import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.http.ProblemDetail;
+import org.springframework.http.ResponseEntity;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
+import org.springframework.util.ClassUtils;
+import org.springframework.web.ErrorResponse;
+
+/** Runs a call of a step: it registers the step, and then commits the method's work with its guard row. */
+final class StepRunner {
+    static final String PATH = "/assent/steps/";
+    private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
+
+    final AssentJta jta;
+    final StepTransactions transactions;
+    final StepScope scope;
+    final StepJson json;
+    private final StepSettings settings;
+
+    /** Rolls the local transaction back, although the method has returned. */
+    private static final class ErrorResult extends RuntimeException {
+        private final transient Object result;
+
+        ErrorResult(Object result) {
+            super("it has returned an error response", null, true, false);
+            this.result = result;
+        }
+    }
+
+    StepRunner(AssentJta jta, StepSettings settings) {
+        this.jta = jta;
+        this.settings = settings;
+        this.transactions = new StepTransactions(jta, settings.keys());
+        this.scope = new StepScope(jta, transactions, settings.findManager());
+        this.json = new StepJson(settings.listModules());
+    }
+
+    StepSettings settings() {
+        return settings;
+    }
+
+    /** Refuses a step that the application's other beans do not support. */
+    void prepare(BoundStep step) {
+        if (step.dataSource == null) {
+            settings.checkApplication(step.method);
+            json.checkTypes(step.method);
+            step.dataSource = settings.findDataSource(step.method);
+            transactions.noteStep();
+        }
+    }
+
+    Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
+        StepMethod method = step.method;
+        StepTransactions.Attempt attempt = transactions.begin(method.name);
+        try {
+            prepare(step);
+            if (attempt == null) {
+                return runAlone(step, call);
+            }
+            Call guardCall = register(step, attempt, call.getArguments());
+            Object result = scope.run(attempt, method.isolation, () -> {
+                if (StepScope.enterGuard(step, guardCall) != Guard.Verdict.RUN) {
+                    throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
+                            + guardCall.xid() + " has been rolled back", null);
+                }
+                Object value = runMethod(attempt.branch(), call);
+                if (method.keepsResult() && !jta.getRollbackOnly()) {
+                    attempt.keepResult(json.encodeResult(method, value));
+                }
+                return value;
+            });
+            attempt.succeed();
+            return result;
+        } catch (Throwable e) {
+            if (attempt != null) {
+                attempt.fail(e);
+            }
+            if (e instanceof ErrorResult error) {
+                return error.result;
+            }
+            throw e;
+        }
+    }
+
+    /** Makes the local transaction rollback-only if the method throws, whatever an aspect makes of that. */
+    Object observeFailure(MethodInvocation call) throws Throwable {
+        try {
+            return call.proceed();
+        } catch (Throwable e) {
+            if (jta.isActive()) {
+                jta.markForRollback(e);
+            }
+            throw e;
+        }
+    }
+
+    /** Within a callback, or within another step without a transaction, it is part of that one's work. */
+    private Object runAlone(BoundStep step, MethodInvocation call) throws Throwable {
+        if (step.method.requiresTransaction) {
+            throw new IllegalTransactionStateException("the step " + step.method.name + " requires a transaction, but this "
+                    + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
+                    + "has joined its caller's transaction; or declare requiresTransaction = false");
+        }
+        return jta.isActive() ? call.proceed()
+                : scope.run(null, step.method.isolation, () -> runMethod(StepTransactions.makeBranch(), call));
+    }
+
+    private Object runMethod(String id, MethodInvocation call) throws Throwable {
+        CurrentStep.CURRENT.set(new CurrentStep(id, false));
+        Object result = call.proceed();
+        if (HAS_WEB && Responses.isError(result)) {
+            throw new ErrorResult(result);
+        }
+        if (!jta.getRollbackOnly()) {
+            TransactionSynchronizationUtils.triggerFlush();
+        }
+        return result;
+    }
+
+    /** Returns the identity of the try for the guard. */
+    private Call register(BoundStep step, StepTransactions.Attempt attempt, Object[] arguments) {
+        StepMethod method = step.method;
+        ObjectNode payload = json.createObject();
+        payload.set("arguments", json.encodeArguments(method, arguments, argument -> {
+            if (StepScope.HAS_JPA) {
+                StepEntities.refuseManaged(method, argument);
+            }
+        }));
+        settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
+        String resource = scope.prepareDatabase(step);
+        if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
+            payload.put("database", resource); // a router must choose it again for the callbacks
+        }
+        String url = settings.url() + PATH + method.name;
+        Map<String, Object> plan = new HashMap<>(
+                Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));
+        if (method.confirm != null) {
+            plan.put("confirmUrl", url);
+        }
+        JsonNode owner = attempt.register(plan);
+        return Call.of(Map.of("Assent-Namespace", settings.namespace(), "Assent-Xid", owner.path("xid").asText(),
+                "Assent-Incarnation", owner.path("incarnation").asText(), "Assent-Branch", attempt.branch(),
+                "Assent-Op", "try")::get);
+    }
+
+    /** A handler that is itself a step reports a failure by its response. This class is loaded only with spring-web. */
+    private static final class Responses {
+        static boolean isError(Object result) {
+            return result instanceof ResponseEntity<?> entity && !entity.getStatusCode().is2xxSuccessful()
+                    || result instanceof ErrorResponse || result instanceof ProblemDetail;
+        }
+    }
+}

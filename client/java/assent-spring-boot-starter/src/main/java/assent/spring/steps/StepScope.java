@@ -1,0 +1,144 @@
+package assent.spring.steps;
+
+import assent.client.Call;
+import assent.client.Guard;
+import assent.jta.AssentJta;
+import assent.jta.StepTransactions;
+import assent.spring.EntityManagers;
+import jakarta.transaction.InvalidTransactionException;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import javax.sql.DataSource;
+import org.springframework.jdbc.CannotGetJdbcConnectionException;
+import org.springframework.jdbc.core.ConnectionCallback;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
+
+/** The local transactions in which steps and their callbacks commit with their guard rows. */
+final class StepScope {
+    static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
+            && ClassUtils.isPresent("jakarta.persistence.Entity", null);
+    private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
+
+    private final AssentJta jta;
+    private final StepTransactions transactions;
+    private final PlatformTransactionManager manager;
+    /** The resources that are known to have the guard's table. */
+    private final Set<String> ready = ConcurrentHashMap.newKeySet();
+
+    @FunctionalInterface
+    interface Work<T> {
+        T run() throws Throwable;
+    }
+
+    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager) {
+        this.jta = jta;
+        this.transactions = transactions;
+        this.manager = manager;
+    }
+
+    /** Returns the resource name of the pool to which the step's data source now leads, and creates the guard's table there. */
+    String prepareDatabase(BoundStep step) {
+        try {
+            String resource = transactions.findResource(step.dataSource);
+            step.method.require(resource != null, "its data source does not lead to a pool of assent");
+            if (!ready.contains(resource)) {
+                createTable(step.dataSource);
+                ready.add(resource);
+            }
+            return resource;
+        } catch (SQLException e) {
+            throw new CannotGetJdbcConnectionException("the step " + step.method.name + " can neither find nor create the table "
+                    + "assent_branch: " + e.getMessage(), e);
+        }
+    }
+
+    /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null for a callback. */
+    <T> T run(StepTransactions.Attempt attempt, int isolation, Work<T> work) throws Throwable {
+        DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
+        definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        definition.setIsolationLevel(isolation);
+        definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
+        // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
+        Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
+        CurrentStep enclosing = CurrentStep.CURRENT.get();
+        try {
+            TransactionStatus status = manager.getTransaction(definition);
+            T result;
+            try {
+                transactions.enter(attempt);
+                result = work.run();
+            } catch (Throwable e) {
+                rollBack(status, e);
+                throw e;
+            }
+            manager.commit(status);
+            return result;
+        } finally {
+            CurrentStep.CURRENT.set(enclosing);
+            views.forEach(TransactionSynchronizationManager::bindResource);
+        }
+    }
+
+    /** Writes the guard rows, as the first work of {@link #run}. */
+    static Guard.Verdict enterGuard(BoundStep step, Call call) {
+        JdbcTemplate jdbc = new JdbcTemplate(step.dataSource);
+        jdbc.setExceptionTranslator(TRANSLATOR);
+        return jdbc.execute((ConnectionCallback<Guard.Verdict>) connection -> Guard.enter(connection, call));
+    }
+
+    /** A rollback fails only if the application has ended the transaction by itself, and so may have committed work. */
+    private void rollBack(TransactionStatus status, Throwable cause) {
+        try {
+            manager.rollback(status);
+        } catch (RuntimeException e) {
+            e.addSuppressed(cause);
+            throw e;
+        }
+    }
+
+    /** Creating it needs a privilege even if it exists, and may collide with another instance. */
+    private void createTable(DataSource source) throws SQLException {
+        try {
+            Transaction suspended = jta.suspend();
+            try {
+                if (!hasTable(source)) {
+                    Guard.unsigned(source).createTable();
+                }
+            } catch (SQLException e) {
+                if (!hasTable(source)) {
+                    throw e;
+                }
+            } finally {
+                if (suspended != null) {
+                    jta.resume(suspended);
+                }
+            }
+        } catch (SystemException | InvalidTransactionException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static boolean hasTable(DataSource source) throws SQLException {
+        try (Connection connection = source.getConnection(); Statement statement = connection.createStatement()) {
+            return statement.execute("select 1 from assent_branch where 1 = 0");
+        } catch (SQLException e) {
+            if (!String.valueOf(e.getSQLState()).matches("42P01|42S0.")) {
+                throw e;
+            }
+            return false;
+        }
+    }
+}

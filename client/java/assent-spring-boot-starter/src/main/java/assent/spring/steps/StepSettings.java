@@ -1,0 +1,103 @@
+package assent.spring.steps;
+
+import assent.client.AssentClient;
+import assent.jta.internal.OpenManagers;
+import assent.spring.web.PropagationConfiguration.Propagation;
+import com.fasterxml.jackson.databind.Module;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Map;
+import javax.sql.DataSource;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.core.env.Environment;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.jta.JtaTransactionManager;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.function.SingletonSupplier;
+
+/** The properties and beans on which steps depend. */
+final class StepSettings {
+    private static final String TENANT_RESOLVER = "org.hibernate.context.spi.CurrentTenantIdentifierResolver";
+
+    private final ListableBeanFactory beans;
+    private final Environment environment;
+    private final String url;
+    private final String namespace;
+    private final SingletonSupplier<Map<String, StepContext>> contexts;
+
+    StepSettings(ListableBeanFactory beans, Environment environment) {
+        this.beans = beans;
+        this.environment = environment;
+        this.url = StepConfiguration.findUrl(environment).replaceFirst("/+$", "");
+        this.namespace = beans.getBean(AssentClient.class).namespace();
+        this.contexts = SingletonSupplier.of(() -> beans.getBeansOfType(StepContext.class));
+        if (!url.matches("https?://[^\\s/?#@]+(/[A-Za-z0-9._~%/-]*)?") || url.matches(".*://(0\\.0\\.0\\.0|\\[::]).*|.*:0")) {
+            throw new IllegalArgumentException("assent.steps.url: '" + url + "' is not a URL at which the cluster can reach this "
+                    + "service, such as https://stock:8443");
+        }
+    }
+
+    /** Without a final slash. */
+    String url() {
+        return url;
+    }
+
+    String namespace() {
+        return namespace;
+    }
+
+    List<String> keys() {
+        return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class).key();
+    }
+
+    Map<String, StepContext> contexts() {
+        return contexts.obtain();
+    }
+
+    List<Module> listModules() {
+        return beans.getBeanProvider(Module.class).orderedStream().toList();
+    }
+
+    PlatformTransactionManager findManager() {
+        if (beans.getBeanProvider(PlatformTransactionManager.class).getIfUnique() instanceof JtaTransactionManager manager) {
+            return manager;
+        }
+        throw new IllegalStateException("steps need assent's transaction manager, but the application has its own. Remove that "
+                + "bean, or add a @Primary bean new AssentTransactionManager(jta)");
+    }
+
+    void checkApplication(StepMethod step) {
+        step.require(beans.containsBean(StepConfiguration.FILTER) || hasBean(StepTester.class)
+                || StepConfiguration.bind(environment).servedElsewhere(), "this is no servlet application, so it cannot serve "
+                + "the callbacks. Add spring-boot-starter-web, or set assent.steps.served-elsewhere=true if other instances do");
+        step.require(!contexts().isEmpty() || !ClassUtils.isPresent(TENANT_RESOLVER, null)
+                || !hasBean(ClassUtils.resolveClassName(TENANT_RESOLVER, null)),
+                "Hibernate has tenants, but the callbacks would run without one. Declare the tenant as a StepContext bean");
+    }
+
+    DataSource findDataSource(StepMethod step) {
+        DataSource source = step.dataSource.isEmpty() ? beans.getBeanProvider(DataSource.class).getIfUnique()
+                : beans.containsBean(step.dataSource) ? beans.getBean(step.dataSource, DataSource.class) : null;
+        step.require(source != null, step.dataSource.isEmpty() ? "its guard rows need a database. Set spring.datasource.url, or "
+                + "name one of several DataSource beans in the annotation's dataSource"
+                : "there is no DataSource bean '" + step.dataSource + "'");
+        step.require(OpenManagers.findOwner(source) != null || isRouter(source), "its DataSource bean is no pool of assent. "
+                + "Remove the bean and set spring.datasource.url, or create it with AssentJta.optionalDataSource()");
+        return source;
+    }
+
+    private boolean hasBean(Class<?> type) {
+        return beans.getBeanNamesForType(type, true, false).length > 0;
+    }
+
+    /** A router without a current target may be unable to say what it wraps. */
+    private static boolean isRouter(DataSource source) {
+        try {
+            return source.isWrapperFor(AbstractRoutingDataSource.class);
+        } catch (SQLException | RuntimeException e) {
+            return true;
+        }
+    }
+}

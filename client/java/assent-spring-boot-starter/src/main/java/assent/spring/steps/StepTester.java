@@ -1,0 +1,116 @@
+package assent.spring.steps;
+
+import assent.client.Call;
+import assent.client.Guard;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/**
+ * Tests steps and their callbacks against the application's database, without a cluster. Add it to a test with
+ * {@code @Import(StepTester.class)}.
+ *
+ * <p>Each method runs the work in a new transaction, and returns the names of the steps that it has called. Every callback is
+ * delivered twice, from its stored JSON and on another thread. One that fails causes an {@link AssertionError}. If the work
+ * throws, its steps are compensated and the exception is passed on.
+ */
+public final class StepTester {
+    private final StepRunner runner;
+    private final StepCallbacks callbacks;
+
+    /** What the cluster stores of a step. */
+    private record Branch(String xid, String name, String step, boolean confirms, ObjectNode body) {
+    }
+
+    StepTester(StepRunner runner, StepCallbacks callbacks) {
+        this.runner = runner;
+        this.callbacks = callbacks;
+    }
+
+    /** Commits, and delivers the confirms. */
+    public List<String> commit(Runnable work) {
+        return run(work, true, false);
+    }
+
+    /** Rolls back, and delivers the compensations in reverse order. */
+    public List<String> rollBack(Runnable work) {
+        return run(work, false, false);
+    }
+
+    /** Delivers the compensation of the first step before that step begins, as after a timeout. The step is then refused. */
+    public List<String> cancelEarly(Runnable work) {
+        return run(work, false, true);
+    }
+
+    private List<String> run(Runnable work, boolean commits, boolean early) {
+        List<Branch> branches = new ArrayList<>();
+        String xid = "test-" + UUID.randomUUID();
+        TransactionTemplate template = new TransactionTemplate(runner.settings().findManager());
+        template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        boolean committed = false;
+        try {
+            template.executeWithoutResult(status -> {
+                runner.transactions.simulate((path, fields) -> store(xid, branches, fields, early));
+                work.run();
+                if (!commits) {
+                    status.setRollbackOnly();
+                }
+            });
+            committed = commits;
+        } catch (RuntimeException e) {
+            if (!early || branches.isEmpty()) {
+                throw e;
+            }
+        } finally {
+            for (int i = branches.size() - 1; i >= 0; i--) {
+                if (!committed || branches.get(i).confirms) {
+                    deliver(branches.get(i), committed ? "confirm" : "cancel");
+                }
+            }
+        }
+        return branches.stream().map(Branch::step).toList();
+    }
+
+    private JsonNode store(String xid, List<Branch> branches, Map<String, Object> fields, boolean early) {
+        String name = (String) fields.get("branch");
+        if (fields.get("result") instanceof JsonNode result) {
+            branches.stream().filter(branch -> branch.name.equals(name))
+                    .forEach(branch -> branch.body.put("resultKind", "JSON").set("result", result));
+        } else {
+            Branch branch = new Branch(xid, name, (String) fields.get("step"), fields.containsKey("confirmUrl"),
+                    runner.json.createObject().put("resultKind", "UNKNOWN").set("payload", (JsonNode) fields.get("payload")));
+            branches.add(branch);
+            if (early) {
+                deliver(branch, "cancel");
+            }
+        }
+        return runner.json.createObject().put("xid", xid);
+    }
+
+    private void deliver(Branch branch, String op) {
+        Call call = Call.of(Map.of("Assent-Xid", branch.xid, "Assent-Branch", branch.name, "Assent-Op", op)::get);
+        try {
+            CompletableFuture.runAsync(() -> {
+                try {
+                    for (int i = 0; i < 2; i++) {
+                        Guard.Verdict verdict = callbacks.run(branch.step, call, branch.body);
+                        if (!verdict.isSuccess()) {
+                            throw new IllegalStateException("the guard's verdict is " + verdict);
+                        }
+                    }
+                } catch (Throwable e) {
+                    throw new CompletionException(e);
+                }
+            }, task -> new Thread(task, "assent-step-tester").start()).join();
+        } catch (CompletionException e) {
+            throw new AssertionError("the " + op + " of the step " + branch.step + " has failed: " + e.getCause(), e.getCause());
+        }
+    }
+}

@@ -1,0 +1,284 @@
+package assent.steps;
+
+import assent.spring.steps.CurrentStep;
+import assent.spring.steps.SagaStep;
+import assent.spring.steps.StepContext;
+import assent.spring.steps.StepTester;
+import assent.spring.steps.TccStep;
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.Id;
+import jakarta.persistence.PersistenceContext;
+import jakarta.persistence.Table;
+import java.math.BigDecimal;
+import java.time.OffsetDateTime;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.aspectj.lang.ProceedingJoinPoint;
+import org.aspectj.lang.annotation.Around;
+import org.aspectj.lang.annotation.Aspect;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Import;
+import org.springframework.http.ResponseEntity;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.security.access.prepost.PreAuthorize;
+import org.springframework.security.config.Customizer;
+import org.springframework.security.config.annotation.method.configuration.EnableMethodSecurity;
+import org.springframework.security.config.annotation.web.builders.HttpSecurity;
+import org.springframework.security.web.SecurityFilterChain;
+import org.springframework.transaction.annotation.Isolation;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.web.bind.annotation.ExceptionHandler;
+import org.springframework.web.bind.annotation.PathVariable;
+import org.springframework.web.bind.annotation.PostMapping;
+import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.client.RestTemplate;
+
+/** A service with steps, JPA and Spring Security. The tests run in its process, and pass it code by number. */
+@EnableAutoConfiguration
+@EnableMethodSecurity
+@Import({Shop.Stock.class, Shop.Handler.class, Shop.Fallback.class, StepTester.class})
+class Shop {
+    static final ThreadLocal<String> TENANT = new ThreadLocal<>();
+    /** What the callbacks have done, by account. */
+    static final Map<Integer, List<Object>> EVENTS = new ConcurrentHashMap<>();
+    private static final Map<Integer, Code> SCRIPTS = new ConcurrentHashMap<>();
+    private static final AtomicInteger NUMBERS = new AtomicInteger();
+
+    @FunctionalInterface
+    interface Code {
+        void run() throws Exception;
+    }
+
+    enum Way { JDBC, JPA }
+
+    record Receipt(long count, String id) {
+    }
+
+    record Order(BigDecimal price, long serial, OffsetDateTime time, Set<String> tags, Map<Integer, List<Note>> notes) {
+    }
+
+    /** It has neither getters nor {@code equals}. */
+    static class Note {
+        private String text;
+
+        static Note of(String text) {
+            Note note = new Note();
+            note.text = text;
+            return note;
+        }
+
+        @Override
+        public String toString() {
+            return text;
+        }
+    }
+
+    @Entity
+    @Table(name = "account")
+    static class Account {
+        @Id
+        int id;
+        long balance;
+    }
+
+    static int store(Code code) {
+        int number = NUMBERS.incrementAndGet();
+        SCRIPTS.put(number, code);
+        return number;
+    }
+
+    static List<Object> listEvents(int account) {
+        return EVENTS.computeIfAbsent(account, same -> new CopyOnWriteArrayList<>());
+    }
+
+    static <T> T call(Callable<T> work) {
+        try {
+            return work.call();
+        } catch (RuntimeException e) {
+            throw e;
+        } catch (Exception e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    static void run(Code code) {
+        call(() -> {
+            code.run();
+            return null;
+        });
+    }
+
+    private static void runScript(int number) {
+        run(SCRIPTS.getOrDefault(number, () -> { }));
+    }
+
+    @Bean
+    SecurityFilterChain security(HttpSecurity http) throws Exception {
+        return http.authorizeHttpRequests(paths -> paths.requestMatchers("/run/*", "/error").permitAll().anyRequest().denyAll())
+                .csrf(csrf -> csrf.ignoringRequestMatchers("/run/*")).formLogin(Customizer.withDefaults()).build();
+    }
+
+    @Bean
+    StepContext tenant() {
+        return StepContext.of(TENANT);
+    }
+
+    @Bean
+    RestTemplate http() {
+        return new RestTemplate();
+    }
+
+    interface Declared {
+        @SagaStep(compensate = "undoInherited")
+        void inherit(int account);
+    }
+
+    /** Each step takes from an account. */
+    @Transactional
+    static class Stock implements Declared {
+        @Autowired
+        private JdbcTemplate jdbc;
+        @PersistenceContext
+        private EntityManager entities;
+
+        public Account load(int account) {
+            return entities.find(Account.class, account);
+        }
+
+        public void add(int account, long count, Way way) {
+            if (way == Way.JPA) {
+                load(account).balance += count;
+            } else {
+                jdbc.update("update account set balance = balance + ? where id = ?", count, account);
+            }
+        }
+
+        @SagaStep(name = "take", compensate = "give", formerNames = "remove")
+        public Receipt take(int account, long count, Way way) {
+            add(account, -count, way);
+            return new Receipt(count, CurrentStep.get().id());
+        }
+
+        @PreAuthorize("denyAll")
+        void give(int account, long count, Way way, Receipt made, CurrentStep step) {
+            add(account, made.count, way);
+            listEvents(account).add("give " + count + (made.id.equals(step.id()) ? "" : " for another id")
+                    + (TENANT.get() == null ? "" : " of " + TENANT.get()));
+        }
+
+        @TccStep(confirm = "keep", cancel = "free")
+        public void hold(int account, Way way) {
+            add(account, -10, way);
+        }
+
+        private void keep(int account, Way way) {
+            add(account, 3, way);
+            listEvents(account).add("keep");
+        }
+
+        private void free(int account, Way way) {
+            add(account, 10, way);
+            listEvents(account).add("free");
+        }
+
+        @SagaStep(compensate = "undoScripted")
+        public void runScripted(int account, int script, int undoScript) {
+            add(account, -1, Way.JDBC);
+            runScript(script);
+        }
+
+        public boolean undoScripted(int account, int script, int undoScript) {
+            add(account, 1, Way.JDBC);
+            try {
+                runScript(undoScript);
+            } catch (ArithmeticException e) {
+                return false;
+            }
+            return listEvents(account).add("undo");
+        }
+
+        @SagaStep(compensate = "refund", alwaysCompensate = true)
+        public Long pay(int account, int script) {
+            runScript(script);
+            return null;
+        }
+
+        void refund(int account, int script, Long result, CurrentStep step) {
+            listEvents(account).add("refund " + result + " " + step.hasCommitted());
+        }
+
+        @SagaStep(compensate = "undoInherited")
+        public ResponseEntity<String> respond(int account) {
+            add(account, -1, Way.JDBC);
+            return ResponseEntity.status(409).build();
+        }
+
+        @SagaStep(compensate = "undoInherited")
+        public void swallow(int account) {
+            add(account, -1, Way.JDBC);
+            throw new ArithmeticException();
+        }
+
+        @Override
+        public void inherit(int account) {
+            add(account, -1, Way.JPA);
+        }
+
+        @SagaStep(compensate = "inherit", requiresTransaction = false)
+        @Transactional(isolation = Isolation.SERIALIZABLE)
+        public void undoInherited(int account) {
+            add(account, 1, Way.JPA);
+        }
+
+        @SagaStep(compensate = "noteValues")
+        public void pass(int account, Order order, Object any) {
+        }
+
+        void noteValues(int account, Order order, Object any) {
+            listEvents(account).add(order.toString());
+        }
+
+        @SagaStep(compensate = "undoChange")
+        public void change(Account account) {
+            account.balance -= 1;
+        }
+
+        void undoChange(Account account) {
+        }
+    }
+
+    /** It runs within Spring's transaction interceptor. */
+    @Aspect
+    static class Fallback {
+        @Around("execution(* swallow(..))")
+        Object swallow(ProceedingJoinPoint call) throws Throwable {
+            try {
+                return call.proceed();
+            } catch (ArithmeticException e) {
+                return null;
+            }
+        }
+    }
+
+    @RestController
+    static class Handler {
+        @PostMapping("/run/{script}")
+        void handle(@PathVariable("script") int script) {
+            runScript(script);
+        }
+
+        /** As the services that report errors only in the body do. */
+        @ExceptionHandler
+        String respond(RuntimeException e) {
+            return "failed: " + e;
+        }
+    }
+}

@@ -1,0 +1,458 @@
+package assent.steps;
+
+import static assent.steps.Service.CLIENT;
+import static assent.steps.Service.MARIADB;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.awaitEnd;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.Shop.listEvents;
+import static assent.steps.Shop.store;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.DynamicTest.dynamicTest;
+
+import assent.client.AssentException;
+import assent.jta.AssentPropagation;
+import assent.spring.steps.StepTester;
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import com.fasterxml.jackson.databind.JsonNode;
+import java.math.BigDecimal;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.sql.Connection;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.api.function.Executable;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.interceptor.TransactionAspectSupport;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Whatever an application does with its steps, the rows match the outcome that it sees. */
+class StepsTest {
+    private static final HttpClient HTTP = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+    /** The xid of the running test's transaction. */
+    private static final AtomicReference<String> ROOT = new AtomicReference<>();
+    /** One on each database. They have only steps. */
+    private static final List<Service> SERVICES = new ArrayList<>();
+    /** Its steps run on PostgreSQL, and its bank-b joins as an XA branch. */
+    private static Service mixed;
+    private static int[] ports;
+
+    @FunctionalInterface
+    private interface Action {
+        void run(Service service, int account, int other) throws Exception;
+    }
+
+    /**
+     * What a transaction does with two accounts. If it works, {@code committed} is the first balance after a commit, and the
+     * events are those of that account. Otherwise {@code refusal} is part of the error, and it rolls back.
+     */
+    private record Situation(String name, Action action, long committed, String confirms, String cancels, String refusal) {
+    }
+
+    private static Situation works(String name, long committed, String confirms, String cancels, Action action) {
+        return new Situation(name, action, committed, confirms, cancels, null);
+    }
+
+    private static Situation fails(String name, String refusal, String cancels, Action action) {
+        return new Situation(name, action, 0, cancels, cancels, refusal);
+    }
+
+    private static final List<Situation> SITUATIONS = List.of(
+            works("JdbcTemplate", -2, "", "give 2", (s, a, b) -> s.stock.take(a, 2, Way.JDBC)),
+            works("JPA", -2, "", "give 2", (s, a, b) -> s.stock.take(a, 2, Way.JPA)),
+            works("TCC with JdbcTemplate", -7, "keep", "free", (s, a, b) -> s.stock.hold(a, Way.JDBC)),
+            works("TCC with JPA", -7, "keep", "free", (s, a, b) -> s.stock.hold(a, Way.JPA)),
+            works("one row again and again", -13, "keep", "give 3, give 2, free, give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JPA);
+                s.stock.hold(a, Way.JPA);
+                s.stock.take(a, 2, Way.JDBC);
+                s.stock.take(a, 3, Way.JPA);
+            }),
+            works("a read by the caller", -3, "", "give 2, give 1", (s, a, b) -> {
+                s.stock.load(a);
+                s.stock.take(a, 1, Way.JDBC);
+                s.stock.take(a, 2, Way.JPA);
+                s.jdbc().queryForList("select count(*) from account group by balance");
+            }),
+            works("a step within a step", -2, "", "give 2",
+                    (s, a, b) -> s.stock.runScripted(b, store(() -> s.stock.take(a, 2, Way.JPA)), 0)),
+            works("a request within a step", -2, "", "give 2",
+                    (s, a, b) -> s.stock.runScripted(b, store(() -> s.call(s, () -> s.stock.take(a, 2, Way.JPA))), 0)),
+            works("a request before a step", -3, "", "give 2, give 1", (s, a, b) -> {
+                s.call(s, () -> s.stock.take(a, 1, Way.JDBC));
+                s.stock.take(a, 2, Way.JDBC);
+            }),
+            works("a direct connection", -3, "", "undo", (s, a, b) -> s.stock.runScripted(a,
+                    store(() -> addDirectly(s, a, -2)), store(() -> addDirectly(s, a, 2)))),
+            works("an annotation on an interface", -1, "", "", (s, a, b) -> s.stock.inherit(a)),
+            works("a tenant", -1, "", "give 1 of acme", (s, a, b) -> {
+                Shop.TENANT.set("acme");
+                s.stock.take(a, 1, Way.JDBC);
+                Shop.TENANT.remove();
+            }),
+            works("a null result", 0, "", "refund null true", (s, a, b) -> s.stock.pay(a, 0)),
+            fails("a caught exception", "has failed", "give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                assertThrows(ArithmeticException.class, () -> s.stock.runScripted(a, store(StepsTest::divideByZero), 0));
+                assertThrows(AssentException.class, () -> s.stock.take(a, 2, Way.JDBC));
+            }),
+            fails("an exception", "ArithmeticException|has failed", "",
+                    (s, a, b) -> s.stock.runScripted(a, store(StepsTest::divideByZero), 0)),
+            fails("an aspect that swallows it", "UnexpectedRollback|has failed", "", (s, a, b) -> s.stock.swallow(a)),
+            fails("setRollbackOnly", "UnexpectedRollback|has failed", "", (s, a, b) -> s.stock.runScripted(a,
+                    store(() -> TransactionAspectSupport.currentTransactionStatus().setRollbackOnly()), 0)),
+            fails("an error response", "has failed", "",
+                    (s, a, b) -> assertEquals(409, s.stock.respond(a).getStatusCode().value())),
+            fails("a commit by the step", "only its transaction manager|has failed", "",
+                    (s, a, b) -> s.stock.runScripted(a, store(() -> s.jdbc().execute("commit")), 0)),
+            fails("a failed effect elsewhere", "ArithmeticException|has failed", "refund null false",
+                    (s, a, b) -> s.stock.pay(a, store(StepsTest::divideByZero))),
+            fails("a write outside the steps", "move the write into a step", "give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                s.stock.add(b, 5, Way.JPA);
+            }),
+            fails("a write by a function", "move the write into a step", "give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                s.jdbc().queryForList("select credit(?)", b);
+            }),
+            fails("a write before the steps", "move the write into a step", "give 1", (s, a, b) -> {
+                s.stock.add(b, 5, Way.JDBC);
+                s.stock.take(a, 1, Way.JDBC);
+            }),
+            fails("a lock of the caller", "a lock that its caller holds|has failed", "", (s, a, b) -> {
+                s.stock.add(a, 5, Way.JDBC);
+                s.stock.take(a, 1, Way.JDBC);
+            }),
+            fails("the caller's entity", "Pass the id|has failed", "", (s, a, b) -> s.stock.change(s.stock.load(a))),
+            fails("an argument that changes its type", "from java.lang.Long to java.lang.Integer|has failed", "give 1",
+                    (s, a, b) -> {
+                        s.stock.take(a, 1, Way.JDBC);
+                        s.stock.pass(a, null, 5L);
+                    }),
+            fails("a cancel before the try", "TXN_DECIDED|has failed", "give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                CLIENT.post("/transaction/rollback", Map.of("xid", ROOT.get()));
+                s.stock.take(a, 2, Way.JDBC);
+            }),
+            fails("a cancel during the try", "TXN_DECIDED|is ROLL", "undo", (s, a, b) -> s.stock.runScripted(a, store(() -> {
+                CLIENT.post("/transaction/rollback?waitMs=200", Map.of("xid", ROOT.get()));
+                assertEquals(List.of(), listEvents(a));
+            }), 0)));
+
+    @BeforeAll
+    static void start() throws Exception {
+        List<String> databases = new ArrayList<>(List.of(POSTGRESQL, MARIADB));
+        if (System.getenv("TEST_MYSQL_PORT") != null) {
+            databases.add("jdbc:mysql://127.0.0.1:" + System.getenv("TEST_MYSQL_PORT") + "/bank" + Service.LOGIN);
+        }
+        ports = new int[databases.size() + 2];
+        for (int i = 0; i < ports.length; i++) {
+            ports[i] = Service.findFreePort();
+        }
+        for (int i = 0; i < databases.size(); i++) {
+            String database = databases.get(i);
+            openAccount(database);
+            Service.connect(database).execute(database.equals(POSTGRESQL)
+                    ? "create function credit(a int) returns int language sql as "
+                            + "'update account set balance = balance + 1 where id = a returning 1'"
+                    : "create function credit(a int) returns int deterministic begin "
+                            + "update account set balance = balance + 1 where id = a; return 1; end");
+            SERVICES.add(new Service(database, rotatePorts(i)));
+        }
+        CLIENT.post("/resource/bank-b/test", Map.of());
+        mixed = new Service(POSTGRESQL, rotatePorts(databases.size()), "assent.datasources.bank-b.url=" + MARIADB);
+    }
+
+    @AfterAll
+    static void stop() {
+        SERVICES.forEach(Service::close);
+        mixed.close();
+    }
+
+    private static int[] rotatePorts(int first) {
+        return IntStream.range(0, ports.length).map(i -> ports[(first + i) % ports.length]).toArray();
+    }
+
+    private static void divideByZero() {
+        throw new ArithmeticException();
+    }
+
+    private static void addDirectly(Service service, int account, long count) throws Exception {
+        try (Connection connection = service.context.getBean(DataSource.class).getConnection()) {
+            connection.createStatement().execute("update account set balance = balance + " + count + " where id = " + account);
+        }
+    }
+
+    private static void assertRefused(String pattern, Executable action) {
+        String found = Service.describe(assertThrows(Throwable.class, action));
+        assertTrue(found.matches("(?s).*(" + pattern + ").*"), found);
+    }
+
+    @TestFactory
+    Stream<DynamicTest> theRowsMatchTheOutcome() {
+        List<DynamicTest> rows = new ArrayList<>();
+        for (Service service : SERVICES) {
+            for (Situation situation : SITUATIONS) {
+                if (situation.name.equals("a lock of the caller") && service.database.startsWith("jdbc:mysql")) {
+                    continue; // MySQL's wait ends at the timeout
+                }
+                for (boolean joined : List.of(false, true)) {
+                    for (boolean commits : situation.refusal == null ? List.of(true, false) : List.of(true)) {
+                        rows.add(dynamicTest(service.database.split(":")[1] + (joined ? ", joined: " : ": ") + situation.name
+                                + (commits ? "" : ", rollback"), () -> check(service, situation, joined, commits)));
+                    }
+                }
+            }
+        }
+        return rows.stream();
+    }
+
+    private static void check(Service service, Situation situation, boolean joined, boolean commits) throws Exception {
+        int account = openAccount(service.database);
+        int other = openAccount(service.database);
+        Code work = () -> situation.action.run(service, account, other);
+        Service caller = joined ? mixed : service;
+        Executable transaction = () -> caller.run(commits, () -> {
+            ROOT.set(caller.jta.getTransactionKey());
+            Shop.run(joined ? () -> caller.call(service, work) : work);
+        });
+        if (situation.refusal == null) {
+            assertDoesNotThrow(transaction);
+        } else {
+            assertRefused(situation.refusal, transaction);
+        }
+        if (isKnown(ROOT.get())) {
+            awaitEnd(ROOT.get());
+        }
+        assertEquals("[" + (commits ? situation.confirms : situation.cancels) + "]", listEvents(account).toString());
+        assertEquals(commits ? situation.committed : 0, readBalance(service.database, account));
+        if (!commits || situation.refusal != null) {
+            assertEquals(0, readBalance(service.database, other));
+        }
+        assertNull(caller.jta.getTransaction());
+    }
+
+    private static boolean isKnown(String xid) {
+        try {
+            return CLIENT.status(xid) != null;
+        } catch (AssentException e) {
+            return !e.code().equals("TXN_NOT_FOUND");
+        }
+    }
+
+    @TestFactory
+    Stream<DynamicTest> stepsAndXaBranchesMixAcrossServices() {
+        return Stream.of(true, false).map(commits -> dynamicTest("commits " + commits, () -> {
+            int account = openAccount(POSTGRESQL, MARIADB);
+            int own = openAccount(MARIADB);
+            int remote = openAccount(MARIADB);
+            JdbcTemplate xa = new JdbcTemplate(mixed.context.getBean("bank-b", DataSource.class));
+            Service first = SERVICES.get(0);
+            Service second = SERVICES.get(1);
+            String xid = mixed.run(commits, () -> {
+                xa.update("update account set balance = 1 where id = ?", own);
+                mixed.call(first, () -> {
+                    first.stock.take(account, 1, Way.JPA);
+                    first.call(mixed, () -> {
+                        mixed.stock.take(account, 2, Way.JDBC);
+                        xa.update("update account set balance = 1 where id = ?", remote);
+                    });
+                });
+                mixed.call(second, () -> second.stock.hold(account, Way.JPA));
+                mixed.stock.take(account, 3, Way.JDBC);
+            });
+            // The end of the transaction has waited for its callbacks.
+            assertEquals(commits ? "[keep]" : "[give 3, free, give 2, give 1]", listEvents(account).toString());
+            awaitEnd(xid);
+            assertEquals("", CLIENT.status(xid).outcome());
+            Service.await("no branch is prepared", () -> Service.connect(MARIADB).queryForList("xa recover").isEmpty());
+            assertEquals(commits ? List.of(-6L, -7L, 1L, 1L) : List.of(0L, 0L, 0L, 0L), List.of(readBalance(POSTGRESQL, account),
+                    readBalance(MARIADB, account), readBalance(MARIADB, own), readBalance(MARIADB, remote)));
+        }));
+    }
+
+    @Test
+    void aWriteOutsideAVotedRequestFlagsTheRollback() {
+        String xid = mixed.run(false, () -> mixed.call(mixed, () -> mixed.jta.noteOutsideWrite("an audit row")));
+        assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
+    }
+
+    @Test
+    void aStepWritesToOneDatabase() {
+        int account = openAccount(POSTGRESQL, MARIADB);
+        JdbcTemplate second = new JdbcTemplate(mixed.context.getBean("bank-b", DataSource.class));
+        assertRefused("its own step", () -> mixed.run(true, () -> mixed.stock.runScripted(account,
+                store(() -> second.update("update account set balance = 1 where id = ?", account)), 0)));
+        mixed.run(true, () -> mixed.stock.runScripted(account, store(() -> second.queryForList("select * from account")), 0));
+        assertEquals(List.of(-1L, 0L), List.of(readBalance(POSTGRESQL, account), readBalance(MARIADB, account)));
+    }
+
+    @Test
+    void aStepRequiresATransactionUnlessItSaysOtherwise() {
+        Service service = SERVICES.get(0);
+        int account = openAccount(POSTGRESQL);
+        assertRefused("requires a transaction", () -> service.stock.take(account, 1, Way.JDBC));
+        assertRefused("requires a transaction", () -> service.run(true,
+                () -> CompletableFuture.runAsync(() -> service.stock.take(account, 1, Way.JDBC)).join()));
+        service.stock.undoInherited(account);
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aDeliberateWriteOfAJoinedRequestCommitsByItself() {
+        Service service = SERVICES.get(1);
+        int account = openAccount(MARIADB);
+        TransactionTemplate own = new TransactionTemplate(service.context.getBean(PlatformTransactionManager.class));
+        own.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        mixed.run(false, () -> mixed.call(service, () -> {
+            own.executeWithoutResult(status -> service.stock.add(account, 5, Way.JPA));
+            service.stock.take(account, 1, Way.JPA);
+        }));
+        assertEquals(5, readBalance(MARIADB, account));
+    }
+
+    @Test
+    void argumentsReachTheCompensationUnchanged() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        Shop.Order order = new Shop.Order(new BigDecimal("12345678901234567890.10"), Long.MAX_VALUE,
+                OffsetDateTime.parse("2026-03-29T02:30:00.000000001+05:45"), Set.of("a"),
+                Map.of(7, List.of(Shop.Note.of("\u0000\"\n\u00e9\ud83d\ude00"))));
+        awaitEnd(mixed.run(false, () -> mixed.stock.pass(account, order, "text")));
+        assertEquals(List.of(order.toString()), listEvents(account));
+    }
+
+    @Test
+    void aFailedCompensationIsRolledBackAndRepeated() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        AtomicInteger calls = new AtomicInteger();
+        List<String> errors = new ArrayList<>();
+        awaitEnd(mixed.run(false, () -> {
+            String xid = mixed.jta.getTransactionKey();
+            mixed.stock.runScripted(account, 0, store(() -> {
+                errors.add(CLIENT.get("/transaction/" + xid).path("lastError").asText());
+                switch (calls.incrementAndGet()) {
+                    case 1 -> divideByZero();
+                    case 2 -> mixed.stock.take(account, 1, Way.JDBC);
+                    default -> { }
+                }
+            }));
+        }));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+        assertTrue(errors.get(1).contains("undoScripted() has returned false"), errors.toString());
+        assertTrue(errors.get(2).contains("requires a transaction"), errors.toString());
+    }
+
+    @Test
+    void aSlowStepIsCompensatedOnlyAfterItHasEnded() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        TransactionTemplate brief = new TransactionTemplate(mixed.context.getBean(PlatformTransactionManager.class));
+        brief.setTimeout(2);
+        assertThrows(RuntimeException.class, () -> brief.executeWithoutResult(status -> {
+            ROOT.set(mixed.jta.getTransactionKey());
+            mixed.stock.pay(account, store(() -> {
+                Service.await("the step has timed out", mixed.jta::getRollbackOnly);
+                Service.await("its cancel waits", () -> !Service.connect(POSTGRESQL).queryForList(
+                        "select pid from pg_locks where not granted").isEmpty());
+                listEvents(account).add("paid");
+            }));
+        }));
+        awaitEnd(ROOT.get());
+        assertEquals(List.of("paid", "refund null false"), listEvents(account));
+    }
+
+    private static HttpResponse<String> post(String url, Map<String, String> headers) throws Exception {
+        HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(url)).POST(HttpRequest.BodyPublishers.ofString("{}"));
+        headers.forEach(request::header);
+        return HTTP.send(request.build(), HttpResponse.BodyHandlers.ofString());
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aRepeatedRequestIsRefusedAndHarmless() {
+        Service service = SERVICES.get(0);
+        return Stream.of(true, false).map(direct -> dynamicTest(direct ? "a step first" : "a request first", () -> {
+            int account = openAccount(POSTGRESQL);
+            Code step = () -> service.stock.take(account, 1, Way.JDBC);
+            String url = service.url + "/run/" + store(direct ? step : () -> service.call(service, step));
+            String xid = mixed.run(true, () -> {
+                AssentPropagation.Call call =
+                        new AssentPropagation(mixed.jta, List.of(Service.KEY)).beginCall("POST", URI.create(url));
+                HttpResponse<String> first = post(url, call.headers());
+                HttpResponse<String> second = post(url, call.headers());
+                assertEquals(409, second.statusCode());
+                assertTrue(second.body().contains("delivered before"), second.body());
+                call.end(first.statusCode(), name -> first.headers().firstValue(name).orElse(null));
+            });
+            assertEquals(-1, readBalance(POSTGRESQL, account));
+            assertEquals(direct ? 1 : 2, CLIENT.get("/transaction/" + xid + "/tree").path("nodes").size());
+        }));
+    }
+
+    @Test
+    void onlyTheClusterCanCallBack() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        mixed.run(true, () -> {
+            String branch = mixed.stock.take(account, 1, Way.JDBC).id();
+            for (String name : List.of("take", "unknown")) {
+                assertEquals(401, post(mixed.url + "/assent/steps/" + name, Map.of("Assent-Xid", mixed.jta.getTransactionKey(),
+                        "Assent-Branch", branch, "Assent-Op", "cancel",
+                        "Assent-Signature", "t=" + System.currentTimeMillis() + ",v3=" + "0".repeat(64))).statusCode());
+            }
+        });
+        assertEquals(-1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void theTesterDeliversEveryCallbackWithoutTheCluster() throws Exception {
+        try (Service offline = new Service(MARIADB, new int[] {Service.findFreePort()},
+                "assent.nodes=127.0.0.1:" + Service.findFreePort())) {
+            StepTester tester = offline.context.getBean(StepTester.class);
+            int account = openAccount(MARIADB);
+            Runnable work = () -> {
+                offline.stock.take(account, 2, Way.JPA);
+                offline.stock.hold(account, Way.JDBC);
+            };
+            assertEquals(List.of("take", "Stock.hold"), tester.rollBack(work));
+            assertEquals(List.of("take"), tester.cancelEarly(work));
+            assertEquals(0, readBalance(MARIADB, account));
+            tester.commit(work);
+            assertEquals(List.of("free", "give 2", "keep"), listEvents(account));
+            assertEquals(-9, readBalance(MARIADB, account));
+            assertRefused("has returned false",
+                    () -> tester.rollBack(() -> offline.stock.runScripted(account, 0, store(StepsTest::divideByZero))));
+        }
+    }
+
+    @Test
+    void theClusterShowsAStepByName() {
+        int account = openAccount(POSTGRESQL);
+        JsonNode branch = CLIENT.get("/transaction/" + mixed.run(true, () -> mixed.stock.take(account, 1, Way.JDBC)))
+                .path("branches").path(0);
+        assertEquals("take", branch.path("step").asText());
+        assertFalse(branch.path("payload").path("arguments").path("count").isMissingNode(), branch.toString());
+    }
+}
