@@ -6,8 +6,10 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import os
 import secrets
 import threading
+import time
 import wsgiref.simple_server
 
 import django.conf
@@ -43,6 +45,9 @@ tenant = contextvars.ContextVar("tenant")
 
 
 def for_kinds(kinds):
+    """Without ASSENT_ALL_STACKS=1, the long lists are cut to one service for each database."""
+    if len(kinds) > len(MAIN) and not os.environ.get("ASSENT_ALL_STACKS"):
+        kinds = [kind for kind in kinds if kind in ("fastapi-sqlite3-sqlite", *MAIN[1:])]
     return pytest.mark.parametrize("shop", kinds, indirect=True)
 
 
@@ -446,6 +451,16 @@ def test_a_step_is_not_part_of_the_callers_branch(shop, client, resources):
         raise KeyError
     shop.check(tx, "ROLLED_BACK", 100)
     assert shop.server.balance(other) == 0
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_step_that_waits_for_its_own_transaction_ends_at_the_deadline(shop, client, resources):
+    with pytest.raises(django.db.OperationalError, match="that its transaction has locked"), client.transaction() as tx:
+        tx.join("postgresql", "steps")
+        finish(shop.add(None, 1))
+        tx._deadline = time.monotonic()  # a short timeout could expire before the step on a busy machine
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
 
 
 @for_kinds(KINDS)

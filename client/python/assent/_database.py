@@ -97,6 +97,7 @@ class Database:
         "insert into {table} as b (xid, branch, state, token) values (?, ?, ?, ?) "
         "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
     )
+    HAS_RETURNING: ClassVar[bool] = True
     FOR_UPDATE: ClassVar[str] = " for update"
     NOW: ClassVar[str]
     MARK: ClassVar[str] = "savepoint assent_work"
@@ -509,6 +510,7 @@ class MySql(Database):
     UPSERT = (
         "insert into {table} (xid, branch, state, token) values (?, ?, ?, ?) on duplicate key update calls = calls + 1"
     )
+    HAS_RETURNING = False
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
     SAVE_WAIT = "@assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout"

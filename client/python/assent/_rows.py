@@ -96,6 +96,15 @@ class Rows:
     async def finish(self) -> bool:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
         key = self._call.xid if self._is_shared else self._key
+        if self._state < 0 and self._database.HAS_RETURNING:  # saves a round trip
+            sql = (
+                f"update {self._table} set state = -state, update_time = {self._database.NOW} "
+                "where xid = ? and branch = ? and state = ? returning state"
+            )
+            if await self._database.execute(sql, key, self._call.branch, self._state) is None:
+                return False
+            self._state = -self._state
+            return True
         found = await self._select(key)
         if found is None or found[0] != self._state:
             return False

@@ -83,10 +83,10 @@ def listen_to_statements(name: str) -> None:
         if context is None or not (connection := context.root_connection).in_transaction():  # it is being set up
             return False
         check_abandoned(lambda: connection)
-        engine = connection.engine
-        scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
         if id(connection.connection.driver_connection) in members:
             return False
+        engine = connection.engine
+        scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
         commit_held_blocks(engine)
         if scope is None and watch is None:
             return False

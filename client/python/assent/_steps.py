@@ -34,6 +34,7 @@ T = TypeVar("T")
 
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
+LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
 BODY_BYTES_MAX = 8 << 20
 
 
@@ -320,7 +321,11 @@ class Steps:
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
         except BaseException as error:
-            tx._fail(f"the step {declaration.name} has failed with {describe_failure(error)}")
+            failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
+            if tx._get_remaining_ms() == 1 and isinstance(error, Exception):
+                failure += f" {LATE}"
+                error.add_note(f"the step {declaration.name} has failed {LATE}")
+            tx._fail(failure)
             raise
         finally:
             tx._accept_vote(token)

@@ -405,7 +405,8 @@ class Transport:
     ) -> httpx.Response:
         timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
         try:
-            sent = self._get_pool().request(method, node.join(target), headers=headers, content=body, timeout=timeout)
+            url = str(node).rstrip("/") + target  # URL.join() would cost a tenth of the request
+            sent = self._get_pool().request(method, url, headers=headers, content=body, timeout=timeout)
             response: httpx.Response = await resolve(sent)
         except httpx.RequestError as error:
             connected = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
