@@ -17,7 +17,6 @@ import time
 import types
 import wsgiref.simple_server
 
-import assent
 from assent._database import Database
 from assent._transport import Transport
 

@@ -1,10 +1,12 @@
 """What a step refuses at its declaration, at the service's start and before it runs, and what a deployment may change."""
 import asyncio
 import contextlib
+import contextvars
 import dataclasses
 import datetime
 import enum
 import functools
+import inspect
 import secrets
 import sqlite3
 import typing
@@ -18,6 +20,7 @@ import pydantic
 import pytest
 import sqlalchemy
 import stacks
+from processes import until
 from sqlalchemy import orm
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
@@ -135,8 +138,9 @@ FAITHFUL = [(None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID))]
-CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int), ({1: 2}, dict),
-            (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes), (object(), typing.Any),
+CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
+            ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
+            (object(), typing.Any),
             (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
             (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]
 
@@ -209,3 +213,37 @@ def test_the_helper_finds_an_effect_that_a_failed_step_leaves(sqlite):
     charges.clear()
     step = steps.saga_step(compensate=refund, always_compensate=True, name=secrets.token_hex(4))(charge)
     assert len(assent.testing.check_steps(step, lambda: charges)) == 1
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_a_compensation_in_another_tenants_database_does_not_count(assent_client, tmp_path, is_listed):
+    tenant, app, undone = contextvars.ContextVar("tenant", default="public"), fastapi.FastAPI(), []
+    engines = {name: sqlalchemy.create_engine(f"sqlite:///{tmp_path}/{name}") for name in ("public", "acme")}
+    with serve_asgi(app) as url:
+        steps = assent.Steps(lambda: orm.Session(engines[tenant.get()]), url=url, key=KEY, context=[tenant] * is_listed)
+        step = steps.saga_step(compensate=lambda session: undone.append(tenant.get()))(undo)
+        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
+        tenant.set("acme")
+        with pytest.raises(KeyError), assent_client.transaction(wait=0) as tx:
+            step()
+            raise KeyError
+        if is_listed:
+            assert (assent_client.state(tx.xid, wait=90).status, undone) == ("ROLLED_BACK", ["acme"])
+        else:
+            until(lambda: "ran in the database acme, but this callback uses public" in
+                  str(assent_client.request("GET", f"transaction/{tx.xid}")), "the error is visible")
+
+
+def test_an_async_step_is_a_route(assent_client, postgresql):
+    engine, app = stacks.create_async_engine(postgresql.url, poolclass=sqlalchemy.NullPool), fastapi.FastAPI()
+    with serve_asgi(app) as url, create_http(url) as http:
+        steps = assent.Steps(engine, url=url, key=KEY)
+
+        @app.post("/")
+        @steps.saga_step(compensate=work_async)
+        async def double(session, number: int):
+            return await session.scalar(sqlalchemy.text(f"select 2 * {number}"))
+
+        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
+        with assent_client.transaction():
+            assert http.post("/?number=21").json() == 42 and inspect.iscoroutinefunction(double)

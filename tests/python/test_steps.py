@@ -379,6 +379,9 @@ def test_concurrent_steps_of_a_repeated_request_do_not_run(shop, client):
     async def gather():
         await asyncio.gather(*(shop.call(shop.saga, 1) for _ in range(3)), return_exceptions=True)
 
+    async def forget():
+        shop.saga(1, account=shop.account).close()
+
     async def leave_running():
         shop.inside["saga"] = lambda _: entered.set() or asyncio.to_thread(ended.wait, 120)
         shop.task = asyncio.create_task(shop.call(shop.saga, 1))
@@ -388,6 +391,8 @@ def test_concurrent_steps_of_a_repeated_request_do_not_run(shop, client):
         shop.send(gather)
         assert send_plainly(shop.sent).status_code == 409
     shop.check(tx, "COMMITTED", 103)
+    with pytest.raises(assent.Error, match="not awaited"), client.transaction() as tx:
+        shop.send(forget)
     entered, ended = threading.Event(), threading.Event()
     with pytest.raises(assent.Error, match="still running"), client.transaction(wait=0) as tx:
         shop.send(leave_running)
@@ -460,6 +465,14 @@ def test_a_step_that_waits_for_its_own_transaction_ends_at_the_deadline(shop, cl
         finish(shop.add(None, 1))
         tx._deadline = time.monotonic()  # a short timeout could expire before the step on a busy machine
         shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_an_atomic_that_rolls_back_silently_fails_its_step(shop, client):
+    shop.inside["saga"] = transaction.atomic("steps")(lambda _: transaction.set_rollback(True, "steps"))
+    with pytest.raises(assent.Error, match="rolled back without an exception"), client.transaction() as tx:
+        shop.send((shop.saga, 10))
     shop.check(tx, "ROLLED_BACK", 100)
 
 

@@ -51,7 +51,7 @@ class DjangoLocal(Local):
         atomic = transaction.atomic(self.handle.alias)
         async with DiscardOnInterruption(self.database):
             atomic.__enter__()
-        self._atomic = atomic
+        self._atomic = self._usage.atomic = atomic
         if is_fenced:
             await super().begin(is_fenced, prepared_id)
 

@@ -27,6 +27,7 @@ COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 class Usage:
     """What the application has done with the connection of a block."""
 
+    atomic: object = None  # the block's own
     has_statements = False
     has_rollback = False  # which Django has refused
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
@@ -187,18 +188,19 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
 
 
 def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
-    """Without an exception, Django rolls back silently.  In a joined request, the vote would not say so."""
-    if kind is None and (scope := current.get()) is not None and scope.is_joined and scope.step is None:
+    """Without an exception, Django rolls back silently.  A step or a joined request would still report success."""
+    if kind is None and (scope := current.get()) is not None and (scope.is_joined or scope.step is not None):
         wrapper = transaction.get_connection(atomic.using)
-        if wrapper.needs_rollback and wrapper in blocks and wrapper.atomic_blocks[1:] == [atomic]:
+        usage = blocks.get(wrapper)
+        if wrapper.needs_rollback and usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic]:
             message = (
-                f"the outermost atomic() of {wrapper.alias!r} in a joined request has rolled back without an "
-                "exception, after set_rollback() or a caught database error"
+                f"the outermost atomic() of {wrapper.alias!r} has rolled back without an exception, after "
+                "set_rollback() or a caught database error"
             )
             if wrapper.settings_dict["ATOMIC_REQUESTS"] or scope.has_strict_setting:
                 scope.fail(message)
             else:
-                warn_once(f"{message}, and the request may still commit: ASSENT_STRICT makes this an error")
+                warn_once(f"{message}, and the joined request may still commit: ASSENT_STRICT makes this an error")
     original(atomic, kind, *details)
 
 

@@ -1,12 +1,14 @@
 """Gives each call of a step a connection of its own, which is never that of an enclosing block."""
 
 import contextlib
+import os
 from collections.abc import AsyncIterator
 from typing import Any
 
 from ._blocking import is_blocking, resolve, shield
 from ._database import list_classes
 from ._foreign import read_error_code
+from ._local import open_owned
 
 MISSING_TABLE = ("42P01", 1146)
 
@@ -55,6 +57,23 @@ def open_session(database: Any) -> Any:
     return database(expire_on_commit=False) if names else database()
 
 
+def name_database(database: object, handle: Any) -> str | None:
+    """What all instances of a service agree on, although they may reach the server by different addresses."""
+    if isinstance(database, DjangoAlias):
+        from django.db import connections
+
+        name = os.path.basename(connections[handle].settings_dict["NAME"] or "")
+        return f"{name} ({handle})" if callable(database.alias) else name
+    with contextlib.suppress(Exception):  # a driver's connection, or a session that `open_local()` will refuse
+        engine = handle.get_bind().engine
+        name = os.path.basename(engine.url.database or "")
+        if list_class_names(database):
+            return name
+        schemas = engine.get_execution_options().get("schema_translate_map") or {}
+        return " ".join([name, *sorted(map(str, schemas.values()))])
+    return None
+
+
 @contextlib.asynccontextmanager
 async def open_handle(database: Any) -> AsyncIterator[Any]:
     """Yield something that `open_local()` takes."""
@@ -68,7 +87,12 @@ async def open_handle(database: Any) -> AsyncIterator[Any]:
     opened = open_session(database)
     if not (names := list_class_names(opened)):
         unused = [opened]
-        yield lambda: unused.pop() if unused else database()
+        try:
+            yield lambda: unused.pop() if unused else database()
+        finally:
+            if unused:
+                with shield(), contextlib.suppress(Exception):
+                    await (await open_owned(unused.pop)).release()
         return
     if ("AsyncSession" in names) == is_blocking.get() or not names & {"Session", "AsyncSession"}:
         raise TypeError("a step's database must open a Session for a def, and an AsyncSession for an async def")

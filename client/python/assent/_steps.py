@@ -25,8 +25,8 @@ from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
-from ._scope import Block, Spawned, StepScope, current, enter_scope, log
-from ._step_databases import DjangoAlias, check_database, is_missing_table, open_handle
+from ._scope import Block, Spawned, StepScope, current, enter_scope, get_transaction, log
+from ._step_databases import DjangoAlias, check_database, is_missing_table, name_database, open_handle
 from ._transaction import BaseTransaction
 
 P = ParamSpec("P")
@@ -77,7 +77,7 @@ class Execution:
         self.declaration = declaration
         self.call: Call | None = None  # once it is registered
         self._steps = steps
-        self._payload = {
+        self._payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
             "context": steps._store_context(declaration),
         }
@@ -103,6 +103,27 @@ class Execution:
         if op in self.declaration.callbacks:
             body = json.dumps({"payload": self._payload, "resultKind": "JSON", "result": self.kept}).encode()
             await self._steps._run_callback(self.declaration, dataclasses.replace(self.call, op=op, body=body))
+
+
+class AsyncStep:
+    """A coroutine function that notices its call, so the transaction cannot commit if nothing awaits the result."""
+
+    def __init__(self, name: str, function: Callable[..., Awaitable[Any]]) -> None:
+        self._name, self._function = name, function
+        # With these, `inspect.iscoroutinefunction()` accepts the object.
+        self.__code__, self.__defaults__, self.__kwdefaults__ = function.__code__, None, None
+
+    def __call__(self, *args: Any, **options: Any) -> Any:
+        if (tx := get_transaction()) is None:
+            return self._function(*args, **options)
+
+        async def run_expected() -> Any:
+            if get_transaction() is tx:  # the step now reports for itself
+                tx._accept_vote(token)
+            return await self._function(*args, **options)
+
+        tx._expect_vote(token := object(), f"the step {self._name} was called, but not awaited in its transaction")
+        return run_expected()
 
 
 class Steps:
@@ -215,7 +236,9 @@ class Steps:
                 work.result = await original(*work.handles, *args, **options)
             return work.result
 
-        step = functools.wraps(original)(call_async if function.is_async else call)
+        step = functools.update_wrapper(
+            AsyncStep(declaration.name, call_async) if function.is_async else call, original
+        )
         vars(step).update({MARK: declaration, "__signature__": function.signature})
         return step
 
@@ -260,16 +283,10 @@ class Steps:
             yield
 
     @contextlib.asynccontextmanager
-    async def _open(self, declaration: Declaration, deadline: float | None = None) -> AsyncIterator[tuple[Local, Work]]:
-        async with open_handle(declaration.database) as handle:
-            local = await open_local(handle, deadline)
-            given = local.database.connection if is_connector(handle) else handle
-            yield local, Work("RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
-
-    @contextlib.asynccontextmanager
     async def _guard(
         self,
         declaration: Declaration,
+        handle: object,
         call: Call,
         deadline: float | None = None,
         before_commit: Callable[[], Awaitable[object]] | None = None,
@@ -279,7 +296,7 @@ class Steps:
             for may_create in True, False:
                 try:
                     async with contextlib.AsyncExitStack() as attempt:
-                        local, work = await attempt.enter_async_context(self._open(declaration, deadline))
+                        local, work = await open_work(declaration, handle, deadline)
                         block = GuardedBlock(local, self._table, call, before_commit=before_commit)
                         block.keeps_empty_work = declaration.always_compensates
                         work.verdict = await attempt.enter_async_context(block.run(None, True, None))
@@ -288,7 +305,7 @@ class Steps:
                 except Exception as error:
                     if not may_create or not is_missing_table(error):
                         raise
-                async with self._open(declaration) as (local, _), run_transaction(local):
+                async with run_transaction(local := await open_local(handle)):
                     await local.database.create_guard_table(self._table)
             yield work
 
@@ -312,12 +329,14 @@ class Steps:
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             execution = Execution(self, declaration, bind_arguments(declaration, args, options))
-            call = await tx._register_step(execution)
-            with enter_scope(StepScope(scope, call)):
-                async with self._guard(declaration, call, tx._deadline, keep_result) as work:
-                    if work.verdict == "RUN":
-                        yield work
-                        declaration.check_outcome(declaration.function, work.result)
+            async with open_handle(declaration.database) as handle:
+                execution._payload["database"] = name_database(declaration.database, handle)
+                call = await tx._register_step(execution)
+                with enter_scope(StepScope(scope, call)):
+                    async with self._guard(declaration, handle, call, tx._deadline, keep_result) as work:
+                        if work.verdict == "RUN":
+                            yield work
+                            declaration.check_outcome(declaration.function, work.result)
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
         except BaseException as error:
@@ -350,7 +369,9 @@ class Steps:
         execution = Execution(self, declaration, bind_arguments(declaration, args, options))
         call = Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try")
         with enter_scope(StepScope(scope, call)):
-            async with self._open(declaration) as (local, work), run_transaction(local):
+            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
+                local, work = await open_work(declaration, handle)
+                await stack.enter_async_context(run_transaction(local))
                 with (block := Block(None, is_strict=True, is_joined=False)):
                     yield work
                     declaration.check_outcome(declaration.function, work.result)
@@ -373,7 +394,19 @@ class Steps:
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         with self._restore_context(context), enter_scope(StepScope(None, call)):
-            async with self._guard(declaration, call) as work:
+            async with open_handle(declaration.database) as handle, self._guard(declaration, handle, call) as work:
+                # Without its guard row, the step has either not committed, or has done so elsewhere.
+                theirs = payload.get("database")
+                if (
+                    work.verdict == "EMPTY"
+                    and theirs
+                    and theirs != (ours := name_database(declaration.database, handle))
+                ):
+                    raise Error(
+                        "FOREIGN",
+                        f"the step ran in the database {theirs}, but this callback uses {ours}: "
+                        "check the service's URL, and that the tenant is listed as context",
+                    )
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" or (work.verdict == "EMPTY" and declaration.always_compensates):
@@ -416,6 +449,12 @@ class Steps:
             log.error("%r, for %r", message, call.xid, exc_info=None if isinstance(error, Error) else error)
             return 500, message.encode()
         return 200, DONE
+
+
+async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> tuple[Local, Work]:
+    local = await open_local(handle, deadline)
+    given = local.database.connection if is_connector(handle) else handle
+    return local, Work("RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
