@@ -272,8 +272,9 @@ def parse_key(key: str | bytes) -> bytes:
 
 
 def parse_delivery(headers: Headers, consumer: str) -> Call:
-    """A broker's message counts as an action whose xid is the header `id`."""
-    found = dict(headers or {}).get("id")
+    """A broker's message counts as an action whose xid is the header `Assent-Message-Id`, or else `id`."""
+    named = dict(headers or {})
+    found = named.get("Assent-Message-Id", named.get("id"))
     text = found.decode() if isinstance(found, bytes) else found
     if not isinstance(text, str):
         raise ValueError("the message has no header `id`, so a repetition cannot be recognized")

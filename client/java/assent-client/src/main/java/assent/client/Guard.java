@@ -7,6 +7,7 @@ import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
 
@@ -19,6 +20,8 @@ import javax.sql.DataSource;
  */
 public final class Guard {
     private static final System.Logger LOG = System.getLogger("assent.client");
+    private static final AtomicBoolean WARNED_OF_ID = new AtomicBoolean();
+    private static final int UUID_LENGTH = 36;
     private static final int KEY_BYTES_MIN = 16;
     private static final int QUERY_WAIT_SECONDS = 2;
 
@@ -137,7 +140,7 @@ public final class Guard {
 
     /**
      * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with this
-     * header {@code id}. Acknowledge the message afterwards.
+     * id, which is the value of the header {@code Assent-Message-Id}. Acknowledge the message afterwards.
      *
      * @return whether the effect has run
      */
@@ -153,6 +156,10 @@ public final class Guard {
     private static boolean isFirst(Verdict verdict, String id) throws SQLException {
         if (!verdict.isSuccess()) {
             throw new SQLException("the guard row of the message " + id + " is not that of a delivery");
+        }
+        if (verdict != Verdict.RUN && id.length() != UUID_LENGTH && !WARNED_OF_ID.getAndSet(true)) {
+            LOG.log(Level.WARNING, "A message is ignored because its id has been handled before, but that id is no UUID. "
+                    + "If distinct events can share it, pass the header Assent-Message-Id to consume().");
         }
         return verdict == Verdict.RUN;
     }
