@@ -132,6 +132,12 @@ test-alerts: build ## cause the incident of each alert, and see it fire and clea
 	@deploy/setup.sh integration
 	@tests/deploy/live_alerts.py $(RELEASE)
 
+.PHONY: test-brokers
+test-brokers: build ## deliver to three Kafka brokers that fail in turn, with client certificates and SCRAM (minutes; PLUGINS=FOLDER adds RabbitMQ's delayed exchange)
+	@deploy/setup.sh integration
+	@tests/brokers/kafka_cluster.py $(RELEASE)
+	@$(if $(PLUGINS),tests/brokers/delayed_exchange.py $(RELEASE) $(PLUGINS))
+
 test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 

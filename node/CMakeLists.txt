@@ -130,6 +130,7 @@ add_library(assent_node STATIC
     metrics.c
     node.c
     node_app.c
+    node_brokers.c
     node_stop.c
     notify.c
     reload.c

@@ -136,6 +136,8 @@ static void tell_role(struct node *node)
             executor_start(node->executor);
         else
             executor_stop(node->executor);
+        if (!calls)
+            brokers_stop_publishing(node->brokers);
     }
     orphans_role(node->orphans, calls && node->state == NODE_RUNNING);
     archive_writer_set_role(node->archive_writer, calls && node->state == NODE_RUNNING);
@@ -339,8 +341,7 @@ static int open_executor(struct node *node, char *err, size_t err_size)
         !networks_set_proxy(node->networks, c->call_proxy, c->call_proxy_bypass.item, c->call_proxy_bypass.n,
                             err, err_size))
         return ASSENT_INVALID;
-    node->brokers = brokers_open(&(struct brokers_config){node->loop, c->tls_ca_file, c->tls_call_cert_file,
-                                                          c->tls_call_key_file, node->networks});
+    node->brokers = node_open_brokers(node);
     struct executor_config config = node_app_executor(node);
     if (!signature_open(&config.keys, c->branch_secret.item, c->branch_secret.n, err, err_size))
         return ASSENT_INVALID;

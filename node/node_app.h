@@ -10,6 +10,8 @@
 /* The callbacks for raftlog_open(), executor_open() and databases_open(). */
 struct raftlog_app node_app(struct node *node);
 struct executor_config node_app_executor(struct node *node);
+/* In node_brokers.c; needs `node->networks`. */
+struct brokers *node_open_brokers(struct node *node);
 struct databases_config node_app_databases(struct node *node);
 /* How the node posts what it tells by itself: alerts, spans. */
 struct caller_config node_app_caller(const struct node *node);

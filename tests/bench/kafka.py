@@ -24,7 +24,7 @@ def main(build, *options):
         with contextlib.closing(open_kafka_client(confluent_kafka.Consumer, kafka.port, **{"group.id": "bench"})) as consumer:
             ends = [consumer.get_watermark_offsets(confluent_kafka.TopicPartition("bench", number), PATIENCE_S)[1]
                     for number in range(PARTITIONS)]
-    print(f"Kafka holds {sum(ends)} records", file=sys.stderr)
+    print(f"Kafka holds {sum(ends)} records and commit markers", file=sys.stderr)
     return done.returncode
 
 

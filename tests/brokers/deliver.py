@@ -2,17 +2,23 @@
 """Messages to a real broker, from a cluster that encrypts its payloads.
 
     deliver.py BUILD kafka|rabbitmq [CASE...]"""
+import base64
+import contextlib
 import glob
 import hashlib
+import http.server
 import json
 import os
+import pathlib
 import signal
 import subprocess
 import sys
+import threading
+import urllib.parse
 import uuid
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from brokers import PASSWORD, Kafka, RabbitMq, confluent_kafka  # noqa: E402
+from brokers import PASSWORD, Kafka, RabbitMq, confluent_kafka, read_kafka_topic  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import free_ports, until  # noqa: E402
@@ -20,6 +26,16 @@ from processes import free_ports, until  # noqa: E402
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 DENIED = "127.0.0.9"
 SIZE_LIMIT = 100000
+
+
+def list_threads(process):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return [file.read_text() for file in pathlib.Path(f"/proc/{process.pid}/task").glob("*/comm")]
+    return ["rdk: one has just ended"]
+
+
+def encode(data):
+    return base64.b64encode(data).decode()
 
 
 class Cases:
@@ -95,6 +111,64 @@ class Cases:
                 2, first.headers["id"], "application/json"), first
         journal = b"".join(file.read_bytes() for file in self.cluster.find_leader().data.glob("log/journal*"))
         assert self.locate("content").encode() in journal and b"confidential" not in journal
+
+    def send_steps(self, xid, url, *steps):
+        self.cluster.call("POST", "/transaction/message", {
+            "xid": xid, "orderingKey": "o", "steps": [{"actionUrl": url, **step} for step in steps]})
+        self.await_delivery(xid)
+
+    def case_bytes(self):
+        key, value = b"\0\xffsecret key", b"assent-sealed:1:" + bytes(range(256))
+        steps = [{"keyBase64": encode(key), "payloadBase64": encode(value)},
+                 {"keyBase64": encode(key), "payloadBase64": encode(b'{ "a": 1 }'), "headers": {"Content-Type": "text/json"}},
+                 {"keyBase64": encode(key), "payloadBase64": ""}, {"keyBase64": encode(key), "tombstone": True}]
+        self.create("bytes")
+        self.send_steps("b", self.locate("bytes"), *steps)
+        messages = self.broker.read("bytes")
+        assert {m.key.encode(errors="surrogateescape") for m in messages} == {key}, messages
+        assert [m.value for m in messages] == [value, b'{ "a": 1 }', b"", self.NO_VALUE], messages
+        assert [m.headers.get("Assent-Tombstone") for m in messages] == [None, None, None, "true"], messages
+        assert [m.headers["Content-Type"] for m in messages[:2]] == ["application/octet-stream", "text/json"], messages
+        for step, shown in zip(steps, self.show("b")["branches"], strict=True):
+            assert shown.items() >= step.items() and shown["payload"] is None, shown
+        self.send_steps("b", self.locate("bytes"), *steps)  # a repeated request
+        journal = b"".join(file.read_bytes() for file in self.cluster.find_leader().data.glob("log/journal*"))
+        assert encode(key).encode() not in journal and encode(value).encode() not in journal
+        for text in "A", "AB==", "AA==\n", "A-_A", "====", "assent-sealed:1:":
+            status, response = self.cluster.send("POST", "/api/v1/transaction/message", {
+                "steps": [{"actionUrl": self.locate("bytes"), "payloadBase64": text}]})
+            assert status == 400 and ("base64" in response or "sealed" in response), (text, response)
+
+    def case_ids(self):
+        """The first two are one event, and each other differs from it in one respect."""
+        self.create("ids")
+        event = {"payload": 1, "headers": {"id": "7", "type": "paid"}}
+        self.send_steps("i1", self.locate("ids"), event)
+        self.send_steps("i2", self.locate("ids"), event | {"headers": {"type": "paid", "id": "7"}}, event | {"payload": 2},
+                        event | {"headers": {"id": "8", "type": "paid"}}, event | {"headers": {"id": "7", "type": "sent"}},
+                        event | {"keyBase64": ""}, {"payload": 1})
+        headers = [m.headers for m in sorted(self.broker.read("ids"),
+                                             key=lambda m: (m.headers["Assent-Xid"], m.headers["Assent-Branch"]))]
+        ids = [found["Assent-Message-Id"] for found in headers]
+        assert ids[0] == ids[1] and len(set(ids)) == 6 and ids[-1] == headers[-1]["id"] and headers[0]["id"] == "7", headers
+        assert ids[0] == self.EVENT_ID, "consumers store these ids, so the derivation must not change: " + ids[0]
+
+    def case_slow_attempt(self):
+        """Retries adopt the attempt that has timed out, and a correction cannot overtake it."""
+        self.create("slow")
+        self.send("w0", self.locate("slow"), 0)
+        self.await_delivery("w0")
+        self.broker.send_signal(signal.SIGSTOP)
+        try:
+            self.send("w1", self.locate("slow"), 1, callTimeoutMs=200)
+            until(lambda: self.show("w1")["branches"][0]["attempts"] >= 3, "three attempts time out")
+            self.cluster.call("POST", "/transaction/w1/correct", {"branch": "01", "payload": 2, "by": "me", "reason": "test"})
+            self.await_error("w1", "an earlier attempt")
+        finally:
+            self.broker.send_signal(signal.SIGCONT)
+        self.await_delivery("w1")
+        values = [m.value for m in self.broker.read("slow")]
+        assert values.count(b"1") == 1 and b"2" in values, values
 
     def case_topic(self):
         for name in "first", "second":
@@ -214,6 +288,7 @@ class Cases:
 
 class KafkaCases(Cases):
     PRODUCT, WRONG_PASSWORD = "Kafka, 1 broker", "Authentication failed"
+    NO_VALUE, EVENT_ID = None, "0feab606-d56b-80bc-8abc-957d10ac8aa8"
     UNKNOWN, OVERSIZED = "the topic later does not exist", "too large for max.message.bytes of the topic small"
 
     def create(self, name):
@@ -221,6 +296,77 @@ class KafkaCases(Cases):
 
     def locate(self, name, resource="events"):
         return f"kafka://{resource}/{name}"
+
+    def case_refused_batch(self):
+        """A pause of the calls makes the records share a batch."""
+        self.broker.create_topic("batch", 1, ["max.message.bytes=5000"])
+        rule = {"prefix": self.locate("batch"), "by": "me", "reason": "test"}
+        for keyed in False, True:
+            xids = [f"batch-{keyed}-{number}" for number in range(12)]
+            self.cluster.call("POST", "/calls/pause", rule)
+            for xid in xids:
+                self.send(xid, self.locate("batch"), "x" * 6000 if xid == xids[5] else 1,
+                          **({"orderingKey": xid} if keyed else {}))
+            self.cluster.call("POST", "/calls/resume", rule)
+            self.await_error(large := xids.pop(5), "too large")
+            self.await_delivery(*xids)
+            assert not any("too large" in self.show(xid)["lastError"] for xid in xids)
+            assert {m.headers["Assent-Xid"] for m in self.broker.read("batch")} >= set(xids)
+            self.cluster.call("POST", f"/transaction/{large}/skip", {"branch": "01", "by": "me", "reason": "test"})
+
+    def case_unknown_topic_with_key(self):
+        self.create("present")
+        self.send("k1", self.locate("absent"), orderingKey="k1")
+        self.await_error("k1", "the topic absent does not exist")
+        self.send("k2", self.locate("present"), orderingKey="k2")
+        self.await_delivery("k2")
+        self.create("absent")
+        self.await_delivery("k1")
+
+    def case_paused_leader(self):
+        """The producer of the former leader holds first versions while its successor publishes the second."""
+        keys = [f"price-{number}" for number in range(20)]
+        self.create("prices")
+        self.send("price", self.locate("prices"), 2, orderingKey="price")
+        self.await_delivery("price")
+        former = self.cluster.find_leader()
+        self.broker.send_signal(signal.SIGSTOP)
+        for key in keys:
+            self.send(f"{key}-1", self.locate("prices"), 1, orderingKey=key)
+        process, former.process = former.process, None
+        self.cluster.nodes.remove(former)
+        process.send_signal(signal.SIGSTOP)
+        try:
+            self.broker.send_signal(signal.SIGCONT)
+            for key in keys:
+                self.send(f"{key}-2", self.locate("prices"), 2, orderingKey=key)
+            self.await_delivery(*(f"{key}-2" for key in keys))
+        finally:
+            process.send_signal(signal.SIGCONT)
+            former.process = process
+            self.cluster.nodes.insert(former.number - 1, former)
+        until(lambda: not any(name.startswith("rdk:") for name in list_threads(process)), "its producers have ended")
+        last = {m.key: m.value for m in read_kafka_topic(self.broker.port, "prices", "read_uncommitted")}
+        assert last == dict.fromkeys(["price", *keys], b"2"), last
+
+    def case_without_transactions(self):
+        self.create("unfenced")
+        self.broker.allow_transactions("another")
+        self.register("unfenced", **self.secure)
+        self.await_test("unfenced", 200, "allow the user Write on the transactional ids")
+        self.send("x1", self.locate("unfenced", "unfenced"), 1, orderingKey="x")
+        self.await_delivery("x1")
+        until(lambda: any("broker_delivery_weakened" in node.read_log() for node in self.cluster.nodes), "a node warns")
+        self.register("unfenced", **self.secure, fencing="disable")
+        self.send("x2", self.locate("unfenced", "unfenced"), 2, orderingKey="x")
+        self.await_delivery("x2")
+        self.register("unfenced", **self.secure, fencing="require")
+        self.await_test("unfenced", 409, "cannot be fenced")
+        self.send("x3", self.locate("unfenced", "unfenced"), 3, orderingKey="x")
+        self.await_error("x3", "cannot be fenced")
+        assert {m.value for m in self.broker.read("unfenced")} == {b"1", b"2"}
+        self.broker.allow_transactions("assent")
+        self.await_delivery("x3")
 
     def case_scram(self):
         self.register("scram", **self.secure, sasl="scram-sha-512")
@@ -237,6 +383,7 @@ class KafkaCases(Cases):
 class RabbitMqCases(Cases):
     INSTALLED = glob.glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*")
     PRODUCT, WRONG_PASSWORD = "RabbitMQ " + "".join(INSTALLED).rpartition("-")[2], "ACCESS_REFUSED"
+    NO_VALUE, EVENT_ID = b"", "9a4dd85c-6fd8-8efb-8c7f-5164b7292262"
     UNKNOWN, OVERSIZED = "no exchange 'later'", "larger than configured max size"
 
     def create(self, name):
@@ -255,6 +402,52 @@ class RabbitMqCases(Cases):
         self.broker.create_queue("picky", "picky", "invoice sent")
         self.await_delivery("n1")
         assert {message.value for message in self.broker.read("picky")} == {b"1", b"2"}
+
+    def case_properties(self):
+        self.create("properties")
+        query = "?type=Order%20created&correlation_id=c%267&reply_to=replies&priority=5&expiration=600000"
+        self.send("q", self.locate("properties") + query, step={"headers": {"expiration": "1", "priority": "high"}})
+        self.await_delivery("q")
+        (message,) = self.broker.read("properties")
+        found = message.properties
+        assert (found.type, found.correlation_id, found.reply_to, found.priority, found.expiration) == (
+            "Order created", "c&7", "replies", 5, "600000"), found
+        assert message.headers.items() >= {"expiration": "1", "priority": "high"}.items(), message
+
+    def case_routing_header(self):
+        """A correction brings the header to RabbitMQ, although the request could not."""
+        self.create("copies")
+        self.send("h", f"http://127.0.0.1:{free_ports(1)[0]}/", headers={"CC": "someone"})
+        self.cluster.call("POST", "/transaction/h/correct",
+                          {"branch": "01", "url": self.locate("copies"), "by": "me", "reason": "test"})
+        self.await_error("h", "reserves the headers CC and BCC")
+        self.cluster.call("POST", "/transaction/h/skip", {"branch": "01", "by": "me", "reason": "test"})
+
+    def case_delay_at_an_ordinary_exchange(self):
+        self.send("d", self.locate("ordinary").replace("order.created", "other"), headers={"x-delay": "1000"})
+        self.await_error("d", "no exchange 'ordinary'")
+        self.create("ordinary")
+        self.await_error("d", "unroutable")
+        self.broker.create_queue("ordinary", "ordinary", "other")
+        self.await_delivery("d")
+        assert len(self.broker.read("ordinary")) == 1
+
+    def case_bytes_over_http(self):
+        class Receiver(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                calls.append((urllib.parse.unquote_to_bytes(self.headers["Assent-Key"]), self.headers["Assent-Tombstone"],
+                              self.headers["Content-Type"], self.rfile.read(int(self.headers["Content-Length"]))))
+                self.send_response(204)
+                self.end_headers()
+
+        calls, key, value = [], b"\xff\n" * 512, os.urandom(700000)
+        with http.server.HTTPServer(("127.0.0.1", 0), Receiver) as server:
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            self.send_steps("http", f"http://127.0.0.1:{server.server_port}/", {"payload": "a"}, {"tombstone": True},
+                            {"keyBase64": encode(key), "payloadBase64": encode(value), "headers": {"Content-Type": "a/b"}})
+            server.shutdown()
+        assert list(dict.fromkeys(calls)) == [
+            (b"o", None, "application/json", b'"a"'), (b"o", "true", "application/octet-stream", b""), (key, None, "a/b", value)]
 
     def case_full_queue(self):
         self.broker.create_queue("full", arguments={"x-max-length": 1, "x-overflow": "reject-publish"})

@@ -27,6 +27,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct broker_url broker;
     if (broker_url_parse(input, &broker))
         assert(broker_url_is(input) && strlen(broker.destination) + strlen(broker.routing_key) < size);
+    struct broker_properties properties;
+    if (broker_url_parse_properties(input, &properties) == NULL)
+        assert(strlen(properties.values[BROKER_PROPERTY_TYPE]) <= size);
     struct service_url url;
     if (service_url_parse(input, &url))
         assert(url.name.size > 0 && url.method.base + url.method.size == data + size);

@@ -20,6 +20,8 @@ import json
 import os
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -37,7 +39,8 @@ RABBITMQ = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 SYSTEM_PYTHON, SYSTEM_MODULES = "/usr/bin/python3", "/usr/lib/python3/dist-packages"
 PASSWORD = "a-secret"
 
-# `key` is a text or None, `value` is bytes, and `headers` maps texts to texts.  `properties` are AMQP's.
+# `key` is a text or None, `value` is bytes or None, and `headers` maps texts to texts.  `properties` are AMQP's.
+# Bytes of a key that are not UTF-8 appear as surrogates.
 Message = collections.namedtuple("Message", "key value headers properties", defaults=[None])
 
 
@@ -47,7 +50,7 @@ class Broker(contextlib.AbstractContextManager):
     With `secure` it also listens with TLS at `secure_address`.  Its certificate, for 127.0.0.1, is `certificate`."""
 
     def __init__(self, kind, secure, port=None, folder=None):
-        self.ports, self.process, self.secure = free_ports(4), None, secure
+        self.ports, self.process, self.secure = free_ports(5), None, secure
         self.port = port or self.ports[0]
         self.address, self.secure_address = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.ports[1]}"
         self.resource = {"kind": kind, "address": self.address, "tls": "disable"}
@@ -104,10 +107,10 @@ class Broker(contextlib.AbstractContextManager):
             self.process.wait()
 
 
-def fetch_kafka(build):
+def fetch_kafka(build, version=None):
     """The class path of the server, which Maven copies into the build folder once."""
     require("java", "mvn")
-    folder = Path(build).resolve() / "tests/kafka"
+    folder = Path(build).resolve() / f"tests/kafka{version or ''}"
     folder.mkdir(parents=True, exist_ok=True)
     with open(folder / "fetched", "a+", encoding="utf-8") as fetched:
         fcntl.flock(fetched, fcntl.LOCK_EX)
@@ -115,7 +118,8 @@ def fetch_kafka(build):
         if fetched.read() != POM.read_text(encoding="utf-8"):
             shutil.rmtree(folder / "jars", ignore_errors=True)
             done = subprocess.run(["mvn", "-q", "-B", "-f", POM, "dependency:copy-dependencies", "-DincludeScope=runtime",
-                                   f"-DoutputDirectory={folder}/jars"], capture_output=True, text=True, check=False,
+                                   f"-DoutputDirectory={folder}/jars", *([f"-Dkafka.version={version}"] if version else [])],
+                                  capture_output=True, text=True, check=False,
                                   env={"MAVEN_OPTS": "-XX:TieredStopAtLevel=1", **os.environ})
             if done.returncode != 0:
                 skip(f"Maven cannot fetch Kafka ({done.stdout.strip().splitlines()[:1]})")
@@ -128,9 +132,9 @@ def open_kafka_client(kind, port, **settings):
     return kind({"bootstrap.servers": f"127.0.0.1:{port}", "log_level": 0, "reconnect.backoff.max.ms": 500, **settings})
 
 
-def create_kafka_topic(port, topic, partitions, *settings):
+def create_kafka_topic(port, topic, partitions, *settings, replicas=1):
     admin = open_kafka_client(confluent_kafka.admin.AdminClient, port)
-    wanted = confluent_kafka.admin.NewTopic(topic, int(partitions), 1, config=dict(s.split("=") for s in settings))
+    wanted = confluent_kafka.admin.NewTopic(topic, int(partitions), replicas, config=dict(s.split("=") for s in settings))
 
     def has_leaders():
         found = admin.list_topics(timeout=PATIENCE_S).topics.get(topic)
@@ -141,8 +145,13 @@ def create_kafka_topic(port, topic, partitions, *settings):
     until(has_leaders, f"the topic {topic} has leaders", tolerate=confluent_kafka.KafkaException)
 
 
-def read_kafka_topic(port, topic):
-    settings = {"group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
+def decode_bytes(data):
+    return data.decode(errors="surrogateescape") if isinstance(data, bytes) else data
+
+
+def read_kafka_topic(port, topic, isolation="read_committed"):
+    settings = {"group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10,
+                "isolation.level": isolation}
     with contextlib.closing(open_kafka_client(confluent_kafka.Consumer, port, **settings)) as consumer:
         unread = set(until(lambda: consumer.list_topics(topic, PATIENCE_S).topics[topic].partitions, f"{topic} exists"))
         consumer.assign([confluent_kafka.TopicPartition(topic, number, 0) for number in unread])
@@ -151,7 +160,7 @@ def read_kafka_topic(port, topic):
             record = consumer.poll(PATIENCE_S)
             assert record is not None, f"the end of {topic} is not reached"
             if record.error() is None:
-                messages.append(Message(record.key() and record.key().decode(), record.value(),
+                messages.append(Message(decode_bytes(record.key()), record.value(),
                                         {name: value.decode() for name, value in record.headers() or []}))
             elif record.error().code() == confluent_kafka.KafkaError._PARTITION_EOF:
                 unread.discard(record.partition())
@@ -164,12 +173,12 @@ class Kafka(Broker):
     With `secure`, the user "assent" logs in at `secure_address` by PLAIN or SCRAM, and the listener at `misleading_address`
     advertises a closed port.  `quick` leaves out the optimising compiler, which only measurements need."""
 
-    def __init__(self, build, secure=False, quick=True, port=None, folder=None):
+    def __init__(self, build, secure=False, quick=True, port=None, folder=None, version=None):
         if not os.path.isdir(f"{SYSTEM_MODULES}/confluent_kafka"):
             skip("python3-confluent-kafka is not installed")
         self.build = build
         self.java = ["java", *(["-Xmx256m", "-XX:TieredStopAtLevel=1"] if quick else ["-Xmx1g"]), "-XX:+UseSerialGC",
-                     "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", fetch_kafka(build)]
+                     "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", fetch_kafka(build, version)]
         super().__init__("kafka", secure, port, folder)
         self.misleading_address = f"127.0.0.1:{self.ports[3]}"
 
@@ -183,12 +192,16 @@ class Kafka(Broker):
             "advertised.listeners": f"PLAINTEXT://{self.address}{more and f'{more}127.0.0.1:{free_ports(1)[0]}'}",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,MISLEADING:PLAINTEXT,SECURE:SASL_SSL",
             "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1, "log.cleaner.enable": "false",
+            "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
+            "transaction.state.log.num.partitions": 1,
             "group.initial.rebalance.delay.ms": 0, "num.network.threads": 1, "num.io.threads": 2,
             # A restarted broker must wait until the session of the killed one has expired.
             "broker.session.timeout.ms": 4000, "broker.heartbeat.interval.ms": 500}
         if self.secure:
             module = "org.apache.kafka.common.security"
             settings |= {
+                "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                "super.users": "User:ANONYMOUS", "allow.everyone.if.no.acl.found": "true",
                 "ssl.keystore.type": "PEM", "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
                 "ssl.keystore.location": self.write_file("store.pem", self.key.read_text() + self.certificate.read_text()),
                 "listener.name.secure.plain.sasl.jaas.config":
@@ -208,6 +221,19 @@ class Kafka(Broker):
         self.create_topic("ready", 1)
         return True
 
+    def allow_transactions(self, user):
+        """Only the users given here may then use the transactional ids of assent.  Debian 12's client lacks CreateAcls."""
+        def pack(text):
+            return struct.pack(">h", len(text)) + text.encode()
+
+        transactional_id, prefixed, write, allow = b"\5", b"\4", b"\4", b"\3"
+        request = (struct.pack(">hhi", 30, 1, 0) + pack("test") + struct.pack(">i", 1) +
+                   transactional_id + pack("assent-") + prefixed + pack(f"User:{user}") + pack("*") + write + allow)
+        with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S) as connection:
+            connection.sendall(struct.pack(">i", len(request)) + request)
+            *_, error = struct.unpack(">iiiih", connection.makefile("rb").read(18))
+        assert error == 0, f"CreateAcls fails with the error {error}"
+
     def run_client(self, *arguments):
         """For a Python without the client's module, such as that of a virtual environment."""
         return subprocess.run([SYSTEM_PYTHON, __file__, *map(str, (self.build, *arguments))], check=True,
@@ -224,7 +250,8 @@ class Kafka(Broker):
         """All messages so far, those of one partition in their order."""
         if confluent_kafka:
             return read_kafka_topic(self.port, topic)
-        return [Message(row["key"], row["value"].encode(errors="surrogateescape"), row["headers"])
+        return [Message(row["key"], None if row["value"] is None else row["value"].encode(errors="surrogateescape"),
+                        row["headers"])
                 for row in map(json.loads, self.run_client("read", self.port, topic).splitlines())]
 
 
@@ -292,7 +319,7 @@ class RabbitMq(Broker):
             channel = connection.channel()
             for _, properties, body in iter(lambda: channel.basic_get(queue, auto_ack=True), (None, None, None)):
                 headers = properties.headers or {}
-                self.taken[queue].append(Message(headers.get("key"), body, headers, properties))
+                self.taken[queue].append(Message(decode_bytes(headers.get("key")), body, headers, properties))
         return list(self.taken[queue])
 
 
@@ -301,7 +328,7 @@ def main(build, command, port, *arguments):
         create_kafka_topic(port, *arguments)
     elif command == "read":
         for message in read_kafka_topic(port, *arguments):
-            value = message.value.decode(errors="surrogateescape")
+            value = decode_bytes(message.value)
             print(json.dumps({"key": message.key, "value": value, "headers": message.headers}))
     else:
         assert command == "kafka", __doc__

@@ -330,6 +330,8 @@ def test_a_consumer_handles_each_id_once(request, name):
         assert consume([("trace", None), ("id", message_id.encode())])
         assert not consume({"id": message_id})
         assert consume({"id": message_id}, "shipping")
+        assert consume({"id": message_id, "Assent-Message-Id": message_id + "-2"})
+        assert not consume({"id": "another", "Assent-Message-Id": message_id + "-2"})
         for headers in None, {"id": ""}, {"id": "x" * 129}, [("id", None)]:
             with pytest.raises(ValueError, match="`id`"):
                 consume(headers)

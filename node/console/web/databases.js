@@ -43,6 +43,14 @@ const drawBrokerFields = (r) => [
             r.sasl ?? "",
         ),
     ),
+    field(
+        t("broker.fencing"),
+        choice(
+            "fencing",
+            ["", "require", "disable"].map((v) => [v, v]),
+            r.fencing ?? "",
+        ),
+    ),
     field(t("broker.virtualHost"), h("input", { name: "virtualHost", value: r.virtualHost ?? "" })),
 ];
 
@@ -311,6 +319,7 @@ function one(r, health, again) {
                     [t("db.user"), r.user],
                     ["TLS", r.tls],
                     [t("broker.sasl"), r.sasl],
+                    [t("broker.fencing"), r.fencing],
                     [t("broker.virtualHost"), r.virtualHost],
                     [t("db.pool"), !isBroker(r) && number(r.pool)],
                 ]),

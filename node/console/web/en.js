@@ -438,6 +438,11 @@ export const en = {
 
     "broker.add": "Register a broker",
     "broker.idle": "This leader has published no messages there.",
+    "broker.fencing": "Fencing of former leaders (Kafka)",
+    "message.value": "Value (base64)",
+    "message.key": "Key (base64)",
+    "message.tombstone": "Tombstone",
+    "message.noValue": "The message has no value.",
     "broker.sasl": "SASL mechanism (Kafka)",
     "broker.virtualHost": "Virtual host (RabbitMQ)",
     "db.add": "Register a database",

@@ -174,6 +174,9 @@ function branch(tx, b, again) {
                             ),
                         ),
                     facts([
+                        [t("message.key"), b.keyBase64],
+                        [t("message.value"), b.payloadBase64],
+                        [t("message.tombstone"), b.tombstone && t("message.noValue")],
                         ...[
                             "tryUrl",
                             "confirmUrl",

@@ -430,6 +430,11 @@ export const zh = {
 
     "broker.add": "注册消息代理",
     "broker.idle": "当前主节点尚未向其发布消息。",
+    "broker.fencing": "隔离旧领导者（Kafka）",
+    "message.value": "值（base64）",
+    "message.key": "键（base64）",
+    "message.tombstone": "墓碑消息",
+    "message.noValue": "该消息没有值。",
     "broker.sasl": "SASL 机制（Kafka）",
     "broker.virtualHost": "虚拟主机（RabbitMQ）",
     "db.add": "注册数据库",

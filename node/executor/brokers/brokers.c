@@ -3,7 +3,9 @@
  *   loop: brokers_publish() -> inbox -> thread: link_take() ... link_finish() -> finished -> loop: callback
  *
  * A request that times out or is dropped leaves the inbox at once.  If the driver has taken it, it only loses
- * its callback, and is freed when it comes back.  One mutex guards all that the threads share. */
+ * its callback, and is freed when it comes back.  Until then it is abandoned: its retry adopts it, and
+ * nothing else is sent with its key, so it cannot arrive after them.  One mutex guards all that the threads
+ * share. */
 #include <assert.h>
 #include <poll.h>
 #include <pthread.h>
@@ -23,6 +25,8 @@
 
 #define TICK_MS 100u /* how often deadlines are checked */
 #define IDLE_MS 60000u
+/* A transactional producer is slow to start. */
+#define FENCED_IDLE_MS 3600000u
 /* An older error explains no timeout.  librdkafka repeats a lasting one every 30 seconds. */
 #define ERROR_AGE_MS_MAX 60000u
 
@@ -54,6 +58,8 @@ bool brokers_has_driver(const char *kind)
     return false;
 }
 
+enum leadership { LEADERSHIP_UNKNOWN, LEADERSHIP_WANTED, LEADERSHIP_CONFIRMED, LEADERSHIP_DENIED };
+
 struct link {
     struct brokers *brokers;
     const struct broker_driver *driver;
@@ -66,9 +72,15 @@ struct link {
     uint64_t revision, used_ms;
     uint32_t requests; /* that have a callback */
     bool retired;      /* it gets no further requests */
+    bool joined;
+    struct broker_queue abandoned; /* by their entry `active` */
+    uint64_t check;                /* of the leadership, for which the thread waits; 0: none */
     /* under the mutex */
     struct broker_queue inbox;
     bool stopping, ended;
+    enum leadership leadership;
+    bool warned; /* the warning is logged */
+    char warning[BROKERS_ERROR_BYTES_MAX];
     int socket;
     uint64_t error_ms;
     char error[BROKERS_ERROR_BYTES_MAX];
@@ -80,6 +92,7 @@ struct brokers {
     uv_async_t async;
     uv_timer_t timer;
     bool closing;
+    uint64_t checks;
     LIST_HEAD(, link) links;
     struct broker_queue active; /* requests that have a callback */
     pthread_mutex_t mutex;
@@ -134,6 +147,65 @@ bool link_wait(struct link *link, int fd)
     return !stopping;
 }
 
+bool link_is_stopping(struct link *link)
+{
+    bool stopping;
+    (void)has_news(link, &stopping);
+    return stopping;
+}
+
+bool link_is_abandoned(const struct broker_request *request)
+{
+    pthread_mutex_lock(&request->link->brokers->mutex);
+    const bool abandoned = request->abandoned;
+    pthread_mutex_unlock(&request->link->brokers->mutex);
+    return abandoned;
+}
+
+bool link_confirm_leadership(struct link *link)
+{
+    struct pollfd wake = {.fd = link->target.wake_fd, .events = POLLIN};
+    eventfd_t count;
+    pthread_mutex_lock(&link->brokers->mutex);
+    link->leadership = LEADERSHIP_WANTED;
+    uv_async_send(&link->brokers->async);
+    while (!link->stopping && link->leadership < LEADERSHIP_CONFIRMED) {
+        pthread_mutex_unlock(&link->brokers->mutex);
+        if (poll(&wake, 1, 1000) > 0)
+            (void)eventfd_read(wake.fd, &count);
+        pthread_mutex_lock(&link->brokers->mutex);
+    }
+    const bool confirmed = !link->stopping && link->leadership == LEADERSHIP_CONFIRMED;
+    pthread_mutex_unlock(&link->brokers->mutex);
+    (void)eventfd_write(wake.fd, 1); /* for whatever else has woken the thread */
+    if (!confirmed)
+        link_note_error(link, "no majority has confirmed that this node leads");
+    return confirmed;
+}
+
+void link_set_warning(struct link *link, const char *text)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    snprintf(link->warning, sizeof(link->warning), "%s", text);
+    link->warned = link->warned && text[0] != 0;
+    pthread_mutex_unlock(&link->brokers->mutex);
+    uv_async_send(&link->brokers->async);
+}
+
+bool link_has_warning(struct link *link)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
+    const bool has_warning = link->warning[0] != 0;
+    pthread_mutex_unlock(&link->brokers->mutex);
+    return has_warning;
+}
+
+void link_discard_on_close(int fd)
+{
+    const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+    (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+}
+
 void link_note_error(struct link *link, const char *format, ...)
 {
     char text[BROKERS_ERROR_BYTES_MAX];
@@ -143,6 +215,13 @@ void link_note_error(struct link *link, const char *format, ...)
     va_end(args);
     pthread_mutex_lock(&link->brokers->mutex);
     memcpy(link->error, text, strlen(text) + 1);
+    link->error_ms = link_now_ms();
+    pthread_mutex_unlock(&link->brokers->mutex);
+}
+
+void link_refresh_error(struct link *link)
+{
+    pthread_mutex_lock(&link->brokers->mutex);
     link->error_ms = link_now_ms();
     pthread_mutex_unlock(&link->brokers->mutex);
 }
@@ -183,6 +262,8 @@ static void *run_thread(void *data)
     while (link_wait(link, -1))
         if (has_news(link, &stopping) && !stopping)
             run_session(link);
+    for (struct broker_request *request; (request = link_take(link)) != NULL;)
+        link_finish(request, BROKER_UNREACHABLE, NULL);
     pthread_mutex_lock(&link->brokers->mutex);
     link->ended = true;
     pthread_mutex_unlock(&link->brokers->mutex);
@@ -209,11 +290,22 @@ static void stop_link(struct link *link)
     (void)eventfd_write(link->target.wake_fd, 1);
 }
 
+/* Its requests fail, and their retries use a new link. */
 static void retire_link(struct link *link)
 {
     link->retired = true;
-    if (link->requests == 0)
-        stop_link(link);
+    stop_link(link);
+}
+
+static void activate_request(struct broker_request *request, uint32_t timeout_ms, brokers_cb cb, void *data)
+{
+    struct link *link = request->link;
+    request->timeout_ms = timeout_ms;
+    request->deadline_ms = uv_now(link->brokers->config.loop) + timeout_ms;
+    request->cb = cb;
+    request->data = data;
+    TAILQ_INSERT_TAIL(&link->brokers->active, request, active);
+    link->requests++;
 }
 
 static void deactivate_request(struct broker_request *request)
@@ -233,10 +325,13 @@ void brokers_drop(struct broker_request *request)
     const bool queued = request->queued;
     if (queued)
         TAILQ_REMOVE(&link->inbox, request, queue);
+    request->abandoned = !queued;
     pthread_mutex_unlock(&link->brokers->mutex);
     deactivate_request(request);
     if (queued)
         free_request(request);
+    else
+        TAILQ_INSERT_TAIL(&link->abandoned, request, active);
 }
 
 static void expire_request(struct broker_request *request)
@@ -272,7 +367,8 @@ static void on_tick(uv_timer_t *timer)
         TAILQ_REMOVE(&brokers->active, &position, active);
     }
     LIST_FOREACH (link, &brokers->links, next)
-        if (!link->retired && link->requests == 0 && now_ms - link->used_ms > IDLE_MS)
+        if (!link->retired && link->requests == 0 && TAILQ_EMPTY(&link->abandoned) &&
+            now_ms - link->used_ms > (link->target.transactional_id[0] != 0 ? FENCED_IDLE_MS : IDLE_MS))
             retire_link(link);
     if (LIST_EMPTY(&brokers->links))
         uv_timer_stop(timer);
@@ -292,6 +388,8 @@ static void deliver_finished(struct brokers *brokers)
             cb(request->data,
                &(struct broker_response){request->outcome, request->text != NULL ? request->text : "",
                                          request->warning != NULL ? request->warning : ""});
+        } else {
+            TAILQ_REMOVE(&request->link->abandoned, request, active);
         }
         free_request(request);
     }
@@ -335,13 +433,8 @@ static struct broker_request *submit_request(struct link *link, const struct bro
     struct brokers *brokers = link->brokers;
     struct broker_request *request = copy_message(message);
     request->link = link;
-    request->timeout_ms = timeout_ms;
-    request->deadline_ms = uv_now(brokers->config.loop) + timeout_ms;
-    request->cb = cb;
-    request->data = data;
     request->queued = true;
-    TAILQ_INSERT_TAIL(&brokers->active, request, active);
-    link->requests++;
+    activate_request(request, timeout_ms, cb, data);
     pthread_mutex_lock(&brokers->mutex);
     const bool first = TAILQ_EMPTY(&link->inbox);
     TAILQ_INSERT_TAIL(&link->inbox, request, queue);
@@ -349,6 +442,38 @@ static struct broker_request *submit_request(struct link *link, const struct bro
     if (first)
         (void)eventfd_write(link->target.wake_fd, 1);
     return request;
+}
+
+static bool has_same_content(const struct broker_message *a, const struct broker_message *b)
+{
+    return strcmp(a->url.destination, b->url.destination) == 0 &&
+           strcmp(a->url.routing_key, b->url.routing_key) == 0 && bytes_equal(a->url.query, b->url.query) &&
+           a->tombstone == b->tombstone && bytes_equal(a->body, b->body);
+}
+
+/* An abandoned request that `message` must not overtake: an attempt of its step, else one with its key. */
+static struct broker_request *find_abandoned(struct link *link, const struct broker_message *message)
+{
+    struct broker_request *request, *found = NULL;
+    TAILQ_FOREACH (request, &link->abandoned, active) {
+        const struct broker_message *m = &request->message;
+        if (strcmp(m->step_id, message->step_id) == 0)
+            return request;
+        if (m->has_key && message->has_key && bytes_equal(m->key, message->key) &&
+            strcmp(m->url.destination, message->url.destination) == 0)
+            found = request;
+    }
+    return found;
+}
+
+static void adopt_request(struct broker_request *request, uint32_t timeout_ms, brokers_cb cb, void *data)
+{
+    struct link *link = request->link;
+    pthread_mutex_lock(&link->brokers->mutex);
+    request->abandoned = false;
+    pthread_mutex_unlock(&link->brokers->mutex);
+    TAILQ_REMOVE(&link->abandoned, request, active);
+    activate_request(request, timeout_ms, cb, data);
 }
 
 /* ---- links ---- */
@@ -364,10 +489,21 @@ static bool copy_text(char *out, size_t size, struct assent_bytes text)
 }
 #define COPY(out, text) copy_text(out, sizeof(out), text)
 
-static bool define_link(struct link *link, const struct sm_resource *resource)
+static bool wants_fence(const struct sm_resource *resource)
+{
+    return bytes_equal(resource->kind, bytes_of(BROKER_KIND_KAFKA)) &&
+           !bytes_equal(resource->fencing, bytes_of("disable"));
+}
+
+static bool define_link(struct link *link, const struct sm_resource *resource, bool fences)
 {
     const struct brokers_config *config = &link->brokers->config;
     struct conn_target *conn = &link->target.conn;
+    if (fences) /* a test must not fence the leader */
+        snprintf(link->target.transactional_id, sizeof(link->target.transactional_id),
+                 "assent-%012llx%s-%.*s", (unsigned long long)config->get_cluster_tag(config->data),
+                 link->tests ? ".test" : "", (int)resource->name.size, (const char *)resource->name.base);
+    link->target.requires_fence = bytes_equal(resource->fencing, bytes_of("require"));
     link->revision = resource->revision;
     link->target.cert_file = config->cert_file;
     link->target.key_file = config->key_file;
@@ -398,7 +534,7 @@ static bool start_thread(struct link *link)
 }
 
 static struct link *open_link(struct brokers *brokers, const struct sm_resource *resource, bool tests,
-                              const char **why)
+                              bool fences, const char **why)
 {
     const struct kind *kind = &kinds[!bytes_equal(resource->kind, bytes_of(kinds[0].name))];
     assert(bytes_equal(resource->kind, bytes_of(kind->name)) && !brokers->closing);
@@ -411,7 +547,8 @@ static struct link *open_link(struct brokers *brokers, const struct sm_resource 
     *link = (struct link){
         .brokers = brokers, .driver = kind->driver, .tests = tests, .retired = tests, .socket = -1};
     TAILQ_INIT(&link->inbox);
-    const bool defined = define_link(link, resource);
+    TAILQ_INIT(&link->abandoned);
+    const bool defined = define_link(link, resource, fences);
     if (!defined || !start_thread(link)) {
         *why = defined ? "the node has no thread or file descriptor left for a broker"
                        : "the address of the broker or the name of a file is too long";
@@ -428,23 +565,58 @@ struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_
                                        const struct broker_message *message, uint32_t timeout_ms,
                                        brokers_cb cb, void *data, const char **why)
 {
-    struct link *link;
-    LIST_FOREACH (link, &brokers->links, next)
-        if (!link->retired && bytes_equal(bytes_of(link->name), resource->name))
-            break;
-    if (link != NULL && link->revision != resource->revision)
-        retire_link(link);
-    if (link == NULL || link->retired)
-        link = open_link(brokers, resource, false, why);
-    return link != NULL ? submit_request(link, message, timeout_ms, cb, data) : NULL;
+    const bool fences = message->has_key && wants_fence(resource);
+    struct link *link = NULL, *other;
+    LIST_FOREACH (other, &brokers->links, next) {
+        if (other->retired || !bytes_equal(bytes_of(other->name), resource->name))
+            continue;
+        if (other->revision != resource->revision)
+            retire_link(other);
+        else if ((other->target.transactional_id[0] != 0) == fences)
+            link = other;
+    }
+    if (link == NULL && (link = open_link(brokers, resource, false, fences, why)) == NULL)
+        return NULL;
+    struct broker_request *earlier = find_abandoned(link, message);
+    if (earlier == NULL)
+        return submit_request(link, message, timeout_ms, cb, data);
+    if (strcmp(earlier->message.step_id, message->step_id) != 0 ||
+        !has_same_content(&earlier->message, message)) {
+        *why = "an earlier attempt of this step or key has timed out, and may still reach the broker";
+        return NULL;
+    }
+    adopt_request(earlier, timeout_ms, cb, data);
+    return earlier;
 }
 
 struct broker_request *brokers_test(struct brokers *brokers, const struct sm_resource *resource,
                                     uint32_t timeout_ms, brokers_cb cb, void *data, const char **why)
 {
     static const struct broker_message nothing;
-    struct link *link = open_link(brokers, resource, true, why);
+    struct link *link = open_link(brokers, resource, true, wants_fence(resource), why);
     return link != NULL ? submit_request(link, &nothing, timeout_ms, cb, data) : NULL;
+}
+
+void brokers_stop_publishing(struct brokers *brokers)
+{
+    struct link *link;
+    LIST_FOREACH (link, &brokers->links, next)
+        if (!link->retired)
+            retire_link(link);
+}
+
+void brokers_report_leadership(struct brokers *brokers, uint64_t check, bool leads)
+{
+    struct link *link;
+    LIST_FOREACH (link, &brokers->links, next) {
+        if (link->check != check)
+            continue;
+        link->check = 0;
+        pthread_mutex_lock(&brokers->mutex);
+        link->leadership = leads ? LEADERSHIP_CONFIRMED : LEADERSHIP_DENIED;
+        pthread_mutex_unlock(&brokers->mutex);
+        (void)eventfd_write(link->target.wake_fd, 1);
+    }
 }
 
 /* ---- open and close ---- */
@@ -463,25 +635,48 @@ static void on_async_closed(uv_handle_t *handle)
     uv_close((uv_handle_t *)&brokers->timer, on_timer_closed);
 }
 
-/* A link that has ended has no request with a callback, so those that come back no longer refer to it. */
+/* Do what the thread has asked of the loop. */
+static void serve_thread(struct link *link)
+{
+    struct brokers *brokers = link->brokers;
+    char warning[BROKERS_ERROR_BYTES_MAX] = "";
+    pthread_mutex_lock(&brokers->mutex);
+    const bool ended = link->ended, checks = !link->stopping && link->leadership == LEADERSHIP_WANTED;
+    if (checks)
+        link->leadership = LEADERSHIP_UNKNOWN;
+    if (!link->warned && link->warning[0] != 0) {
+        memcpy(warning, link->warning, sizeof(warning));
+        link->warned = true;
+    }
+    pthread_mutex_unlock(&brokers->mutex);
+    if (warning[0] != 0 && !brokers->closing)
+        brokers->config.warn(brokers->config.data, link->name, warning);
+    if (checks) {
+        link->check = ++brokers->checks;
+        brokers->config.check_leadership(brokers->config.data, link->check);
+    }
+    if (ended) {
+        pthread_join(link->thread, NULL);
+        link->joined = true;
+    }
+}
+
+/* A thread that has ended has finished all its requests, which refer to the link until they are delivered. */
 static void on_async(uv_async_t *async)
 {
     struct brokers *brokers = async->data;
-    for (struct link *next, *link = LIST_FIRST(&brokers->links); link != NULL; link = next) {
+    struct link *link, *next;
+    LIST_FOREACH (link, &brokers->links, next)
+        serve_thread(link);
+    deliver_finished(brokers);
+    for (link = LIST_FIRST(&brokers->links); link != NULL; link = next) {
         next = LIST_NEXT(link, next);
-        if (!link->retired)
+        if (!link->joined)
             continue;
-        pthread_mutex_lock(&brokers->mutex);
-        const bool ended = link->ended;
-        pthread_mutex_unlock(&brokers->mutex);
-        if (!ended)
-            continue;
-        pthread_join(link->thread, NULL);
         close(link->target.wake_fd);
         LIST_REMOVE(link, next);
         free(link);
     }
-    deliver_finished(brokers);
     if (brokers->closing && LIST_EMPTY(&brokers->links))
         uv_close((uv_handle_t *)async, on_async_closed);
 }

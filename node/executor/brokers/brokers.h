@@ -2,6 +2,7 @@
  *
  * Each broker in use has a link (link.h): a thread that owns the connection, so no client library runs on the
  * event loop.  A link begins with the first message, and ends when it is idle or the registration changes.
+ * Kafka's messages with a key have a second link, which publishes in transactions (kafka_fence.h).
  * Nothing is kept for later: a message that the broker has not acknowledged is an error, and the executor
  * repeats the call.
  *
@@ -53,6 +54,12 @@ struct brokers_config {
     const char *ca_file;              /* PEM, in place of the system's */
     const char *cert_file, *key_file; /* PEM, shown to brokers that ask */
     const struct networks *networks;  /* where connections may go; retained */
+    void *data;
+    /* A number that only this cluster has, and that never changes. */
+    uint64_t (*get_cluster_tag)(void *data);
+    /* Ask a majority whether this node leads.  brokers_report_leadership() takes the response. */
+    void (*check_leadership)(void *data, uint64_t check);
+    void (*warn)(void *data, const char *resource, const char *text);
 };
 
 /* Does this build have the client library for that kind of broker? */
@@ -62,9 +69,13 @@ bool brokers_has_driver(const char *kind);
 struct brokers *brokers_open(const struct brokers_config *config);
 /* Requests under way end without their callbacks.  The loop stays alive until all threads have ended. */
 void brokers_close(struct brokers *brokers);
+/* This node may publish no longer: close the connections, and discard what they have not sent. */
+void brokers_stop_publishing(struct brokers *brokers);
+void brokers_report_leadership(struct brokers *brokers, uint64_t check, bool leads);
 
 /* Copies `resource` and `message`.  `cb` fires exactly once, later, unless the request is dropped.  NULL:
- * `*why`, a static text, says why nothing was sent. */
+ * `*why`, a static text, says why nothing was sent.  If an attempt of this step has timed out but is still
+ * under way, nothing is sent again, and `cb` gets the outcome of that attempt. */
 struct broker_request *brokers_publish(struct brokers *brokers, const struct sm_resource *resource,
                                        const struct broker_message *message, uint32_t timeout_ms,
                                        brokers_cb cb, void *data, const char **why);

@@ -1,263 +1,78 @@
-/* Publishes to Kafka with librdkafka: an idempotent producer whose records all in-sync replicas acknowledge.
+/* Publishes to Kafka with librdkafka.
  *
- * librdkafka reconnects by itself, for ever and without a word to the messages that wait.  So when no broker
- * is left, the producer is destroyed and its messages fail with the cause.  The next one reads the password
- * and the certificates again. */
-#include <errno.h>
-#include <librdkafka/rdkafka.h>
+ * A link with a transactional id publishes in transactions, which keep out a former leader (kafka_fence.h).
+ * Other links, and one that Kafka grants no transactions, hand each record to an idempotent producer at once.
+ * Kafka refuses a batch as a whole, so its records then go to a second producer that sends each one alone. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
-#include "node/executor/brokers/link.h"
-#include "node/executor/transport/networks.h"
+#include "node/executor/brokers/kafka_fence.h"
 
-/* How long librdkafka gets to try the other addresses of a name once all brokers count as down. */
-#define RECONNECT_MS 2000
-#define LOGIN_MS     3000 /* these two fit the time limit of a test */
-#define DESCRIBE_MS  1500
-/* Earlier versions repeat their nonce, which Kafka 4 takes for a wrong password. */
-#define SCRAM_FIXED_VERSION 0x02060100
+/* With the login, these fit the time limit of a test. */
+#define DESCRIBE_MS 1500
+#define TEST_MS     3500
 
-#define STRING(number) #number
-#define DECIMAL(macro) STRING(macro)
-
-static const char *const settings[][2] = {
-    {"client.id", "assent"},
-    {"enable.idempotence", "true"},
-    {"acks", "all"},
-    {"allow.auto.create.topics", "false"},
-    {"topic.metadata.propagation.max.ms", "0"}, /* an unknown topic is an error at once */
-    {"partitioner", "murmur2_random"},          /* as the Java client, and therefore Debezium */
-    {"message.timeout.ms", DECIMAL(LINK_PATIENCE_MS)},
-    {"message.max.bytes", "4000000"}, /* above any message, so that the topic's limit decides */
-    {"batch.size", "65536"},          /* a broker refuses a batch as a whole, so large messages go alone */
-    {"linger.ms", "2"},
-    {"socket.nagle.disable", "true"},
-    {"reconnect.backoff.max.ms", "1000"},
-};
-
-struct producer {
+struct session {
     struct link *link;
     const struct link_target *target;
-    rd_kafka_t *kafka;
-    bool all_down, fatal;
-    bool explained; /* an error is noted */
+    struct producer batching, single; /* opened when they are needed */
 };
 
-/* ---- callbacks of the library ---- */
-
-/* On the library's threads, for every broker that the cluster advertises. */
-static int on_connect(int fd, const struct sockaddr *address, int size, const char *name, void *data)
+/* False: the producer cannot be opened, and the request is finished. */
+static bool send_request(struct session *s, enum producer_kind kind, struct broker_request *request)
 {
-    const struct producer *p = data;
-    char why[BROKERS_ERROR_BYTES_MAX];
-    if (networks_permit(p->target->networks, address, why, sizeof(why)))
-        return connect(fd, address, (socklen_t)size) == 0 || errno == EINPROGRESS ? 0 : errno;
-    link_note_error(p->link, "%s: %s", name, why);
-    return ECANCELED;
-}
-
-static void on_error(rd_kafka_t *kafka, int error, const char *reason, void *data)
-{
-    struct producer *p = data;
-    (void)kafka;
-    p->all_down = p->all_down || error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
-    p->fatal = p->fatal || error == RD_KAFKA_RESP_ERR__FATAL;
-    if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
-        return;
-    p->explained = true;
-    if (error == RD_KAFKA_RESP_ERR__AUTHENTICATION && strstr(p->target->sasl, "scram") != NULL &&
-        rd_kafka_version() < SCRAM_FIXED_VERSION)
-        link_note_error(p->link, "%s; for SCRAM, Kafka 4 needs librdkafka 2.6.1, and this node has %s",
-                        reason, rd_kafka_version_str());
-    else if (strstr(reason, strerror(ECANCELED)) == NULL) /* on_connect() has said more */
-        link_note_error(p->link, "%s", reason);
-}
-
-static void fail_request(struct broker_request *request, rd_kafka_resp_err_t error)
-{
-    const char *topic = request->message.url.destination;
-    char text[BROKERS_ERROR_BYTES_MAX];
-    if (error == RD_KAFKA_RESP_ERR__PURGE_QUEUE || error == RD_KAFKA_RESP_ERR__PURGE_INFLIGHT ||
-        error == RD_KAFKA_RESP_ERR__FATAL) {
+    struct producer *p = kind == PRODUCER_SINGLE ? &s->single : &s->batching;
+    if (p->kafka == NULL && !producer_open(p, s->link, s->target, kind)) {
         link_finish(request, BROKER_UNREACHABLE, NULL);
-        return;
-    }
-    if (error == RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC || error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
-        snprintf(text, sizeof(text), "the topic %s does not exist in Kafka", topic);
-    else if (error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
-        snprintf(text, sizeof(text),
-                 "the message is too large for max.message.bytes of the topic %s (its payload has %zu bytes)",
-                 topic, request->message.body.size);
-    else
-        snprintf(text, sizeof(text), "topic %s: %s", topic, rd_kafka_err2str(error));
-    link_finish(request, error == RD_KAFKA_RESP_ERR__MSG_TIMED_OUT ? BROKER_TIMED_OUT : BROKER_REFUSED, text);
-}
-
-static void on_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message, void *data)
-{
-    (void)kafka;
-    (void)data;
-    if (message->err == RD_KAFKA_RESP_ERR_NO_ERROR)
-        link_finish(message->_private, BROKER_ACKNOWLEDGED, "");
-    else
-        fail_request(message->_private, message->err);
-}
-
-/* ---- the producer ---- */
-
-/* NULL and "" keep the default. */
-static bool set_option(struct producer *p, rd_kafka_conf_t *conf, const char *name, const char *value)
-{
-    char error[BROKERS_ERROR_BYTES_MAX];
-    if (value == NULL || value[0] == 0 ||
-        rd_kafka_conf_set(conf, name, value, error, sizeof(error)) == RD_KAFKA_CONF_OK)
-        return true;
-    link_note_error(p->link, "librdkafka: %s", error);
-    return false;
-}
-
-static bool set_tls(struct producer *p, rd_kafka_conf_t *conf)
-{
-    const bool verifies = strcmp(p->target->conn.tls, "verify") == 0;
-    return set_option(p, conf, "enable.ssl.certificate.verification", verifies ? "true" : "false") &&
-           set_option(p, conf, "ssl.endpoint.identification.algorithm", verifies ? "https" : "none") &&
-           set_option(p, conf, "ssl.ca.location", p->target->conn.ca_file) &&
-           set_option(p, conf, "ssl.certificate.location", p->target->cert_file) &&
-           set_option(p, conf, "ssl.key.location", p->target->key_file);
-}
-
-static bool set_login(struct producer *p, rd_kafka_conf_t *conf)
-{
-    const char *sasl = p->target->sasl;
-    const char *mechanism = strcmp(sasl, "scram-sha-256") == 0   ? "SCRAM-SHA-256"
-                            : strcmp(sasl, "scram-sha-512") == 0 ? "SCRAM-SHA-512"
-                                                                 : "PLAIN";
-    char password[LINK_PASSWORD_SIZE];
-    const bool set = link_read_password(p->link, password) &&
-                     set_option(p, conf, "sasl.mechanism", mechanism) &&
-                     set_option(p, conf, "sasl.username", p->target->conn.user) &&
-                     set_option(p, conf, "sasl.password", password);
-    explicit_bzero(password, sizeof(password));
-    return set;
-}
-
-static bool configure(struct producer *p, rd_kafka_conf_t *conf)
-{
-    static const char *const protocols[2][2] = {{"plaintext", "ssl"}, {"sasl_plaintext", "sasl_ssl"}};
-    const bool tls = strcmp(p->target->conn.tls, "disable") != 0, login = p->target->conn.user[0] != 0;
-    rd_kafka_conf_set_opaque(conf, p);
-    rd_kafka_conf_set_log_cb(conf, NULL);
-    rd_kafka_conf_set_error_cb(conf, on_error);
-    rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
-    rd_kafka_conf_set_connect_cb(conf, on_connect);
-    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
-        if (!set_option(p, conf, settings[i][0], settings[i][1]))
-            return false;
-    return set_option(p, conf, "bootstrap.servers", p->target->conn.servers) &&
-           set_option(p, conf, "security.protocol", protocols[login][tls]) && (!tls || set_tls(p, conf)) &&
-           (!login || set_login(p, conf));
-}
-
-static bool open_producer(struct producer *p)
-{
-    char error[BROKERS_ERROR_BYTES_MAX];
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    if (configure(p, conf)) {
-        p->kafka = rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof(error));
-        if (p->kafka != NULL)
-            return true;
-        link_note_error(p->link, "librdkafka: %s", error);
-    }
-    rd_kafka_conf_destroy(conf);
-    return false;
-}
-
-static void run_callbacks(struct producer *p)
-{
-    while (rd_kafka_poll(p->kafka, 0) > 0)
-        continue;
-}
-
-/* Every message gets its delivery report first. */
-static void close_producer(struct producer *p)
-{
-    while (rd_kafka_outq_len(p->kafka) > 0) {
-        (void)rd_kafka_purge(p->kafka, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
-        (void)rd_kafka_poll(p->kafka, 100);
-    }
-    rd_kafka_destroy(p->kafka);
-}
-
-/* The list of brokers, for rd_kafka_metadata_destroy().  NULL: none responds, and the error is noted. */
-static const struct rd_kafka_metadata *fetch_metadata(struct producer *p, int timeout_ms)
-{
-    const struct rd_kafka_metadata *metadata = NULL;
-    const rd_kafka_resp_err_t error = rd_kafka_metadata(p->kafka, 0, NULL, &metadata, timeout_ms);
-    run_callbacks(p);
-    if (error == RD_KAFKA_RESP_ERR_NO_ERROR)
-        return metadata;
-    if (!p->explained)
-        link_note_error(p->link, "no Kafka broker responds at %s: %s", p->target->conn.servers,
-                        rd_kafka_err2str(error));
-    return NULL;
-}
-
-static bool is_usable(struct producer *p)
-{
-    if (p->fatal || !p->all_down)
-        return !p->fatal;
-    const struct rd_kafka_metadata *metadata = fetch_metadata(p, RECONNECT_MS);
-    if (metadata == NULL)
         return false;
-    rd_kafka_metadata_destroy(metadata);
-    p->all_down = false;
+    }
+    producer_send(p, request);
     return true;
 }
 
-/* The library borrows the body until the delivery report. */
-static void produce(struct producer *p, struct broker_request *request)
+/* The errors of a broker are positive. */
+static bool may_be_another_records_error(int error)
 {
-    const struct broker_message *m = &request->message;
-    rd_kafka_headers_t *headers = rd_kafka_headers_new(m->n_headers);
-    for (uint32_t i = 0; i < m->n_headers; i++)
-        (void)rd_kafka_header_add(headers, (const char *)m->headers[i].name.base,
-                                  (ssize_t)m->headers[i].name.size, m->headers[i].value.base,
-                                  (ssize_t)m->headers[i].value.size);
-    const rd_kafka_vu_t parts[] = {
-        {RD_KAFKA_VTYPE_TOPIC, {.cstr = m->url.destination}},
-        {RD_KAFKA_VTYPE_KEY, {.mem = {m->has_key ? (void *)(uintptr_t)m->key.base : NULL, m->key.size}}},
-        {RD_KAFKA_VTYPE_VALUE,
-         {.mem = {m->tombstone ? NULL : (void *)(uintptr_t)m->body.base, m->body.size}}},
-        {RD_KAFKA_VTYPE_HEADERS, {.headers = headers}},
-        {RD_KAFKA_VTYPE_OPAQUE, {.ptr = request}},
-    };
-    rd_kafka_error_t *error = rd_kafka_produceva(p->kafka, parts, sizeof(parts) / sizeof(parts[0]));
-    if (error == NULL)
-        return;
-    rd_kafka_headers_destroy(headers);
-    fail_request(request, rd_kafka_error_code(error));
-    rd_kafka_error_destroy(error);
+    return error > 0 && error != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART &&
+           error != RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+}
+
+/* False: the session ends. */
+static bool handle_reports(struct session *s, struct producer *p)
+{
+    if (p->kafka == NULL)
+        return true;
+    bool usable = producer_poll(p, 0);
+    for (struct broker_request *request; usable && (request = producer_take_reported(p)) != NULL;)
+        if (p == &s->batching && may_be_another_records_error(request->error) && !link_is_abandoned(request))
+            usable = send_request(s, PRODUCER_SINGLE, request);
+        else
+            producer_finish_request(request);
+    return usable;
+}
+
+static bool send_waiting(struct session *s)
+{
+    for (struct broker_request *request; (request = link_take(s->link)) != NULL;)
+        if (!send_request(s, PRODUCER_BATCHING, request))
+            return false;
+    return true;
 }
 
 static void serve(struct link *link, const struct link_target *target)
 {
-    static const uint64_t one = 1;
-    struct producer p = {.link = link, .target = target};
-    if (!open_producer(&p))
-        return;
-    rd_kafka_queue_t *events = rd_kafka_queue_get_main(p.kafka);
-    rd_kafka_queue_io_event_enable(events, target->wake_fd, &one, sizeof(one));
-    do {
-        for (struct broker_request *request; (request = link_take(link)) != NULL;)
-            produce(&p, request);
-        run_callbacks(&p);
-    } while (is_usable(&p) && link_wait(link, -1));
-    rd_kafka_queue_io_event_enable(events, -1, NULL, 0);
-    rd_kafka_queue_destroy(events);
-    close_producer(&p);
+    struct session s = {.link = link, .target = target};
+    struct fence *fence = target->transactional_id[0] != 0 ? fence_open(link, target) : NULL;
+    for (bool usable = true; usable;) {
+        const enum fence_result result = fence != NULL ? fence_publish(fence) : FENCE_UNAVAILABLE;
+        usable = result != FENCE_FAILED && (result != FENCE_UNAVAILABLE || send_waiting(&s)) &&
+                 handle_reports(&s, &s.batching) && handle_reports(&s, &s.single) &&
+                 (result == FENCE_BUSY ? !link_is_stopping(link) : link_wait(link, -1));
+    }
+    fence_close(fence);
+    producer_close(&s.batching);
+    producer_close(&s.single);
 }
 
 /* ---- the test ---- */
@@ -304,13 +119,17 @@ static int count_reachable(struct producer *p, const struct rd_kafka_metadata *m
 
 static bool test(struct link *link, const struct link_target *target, struct broker_request *request)
 {
-    struct producer p = {.link = link, .target = target};
+    const uint64_t deadline_ms = link_now_ms() + TEST_MS;
+    const bool fences = target->transactional_id[0] != 0;
+    struct producer p;
     char text[64], warning[BROKERS_ERROR_BYTES_MAX] = "";
-    if (!open_producer(&p))
+    if (!producer_open(&p, link, target, fences ? PRODUCER_TRANSACTIONAL : PRODUCER_BATCHING))
         return false;
-    const struct rd_kafka_metadata *metadata = fetch_metadata(&p, LOGIN_MS);
+    const struct rd_kafka_metadata *metadata = producer_fetch_metadata(&p);
     if (metadata != NULL) {
-        const bool usable = count_reachable(&p, metadata, warning) > 0;
+        bool usable = count_reachable(&p, metadata, warning) > 0;
+        if (usable && fences && !fence_test(&p, target, deadline_ms, warning))
+            usable = !target->requires_fence;
         snprintf(text, sizeof(text), "Kafka, %d broker%s", metadata->broker_cnt,
                  metadata->broker_cnt == 1 ? "" : "s");
         request->warning = strdup(warning);
@@ -320,7 +139,7 @@ static bool test(struct link *link, const struct link_target *target, struct bro
                                          : "the Kafka cluster lists no broker that responds");
         rd_kafka_metadata_destroy(metadata);
     }
-    close_producer(&p);
+    producer_close(&p);
     return metadata != NULL;
 }
 

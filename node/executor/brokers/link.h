@@ -19,12 +19,14 @@ struct broker_request {
     /* The driver's, between link_take() and link_finish(). */
     TAILQ_ENTRY(broker_request) queue;
     uint64_t tag, sent_ms;
+    int error; /* of the client library */
     enum broker_outcome outcome;
     char *text, *warning; /* from malloc, or NULL */
     /* private */
     struct link *link;
     TAILQ_ENTRY(broker_request) active;
-    bool queued; /* in the link's inbox */
+    bool queued;    /* in the link's inbox */
+    bool abandoned; /* the driver has it, and nobody waits for it */
     uint32_t timeout_ms;
     uint64_t deadline_ms;
     brokers_cb cb; /* NULL: nobody waits any more */
@@ -36,6 +38,8 @@ TAILQ_HEAD(broker_queue, broker_request);
 struct link_target {
     struct conn_target conn; /* `database` is the virtual host */
     char sasl[16];
+    char transactional_id[RESOURCE_NAME_BYTES_MAX + 48]; /* of Kafka; "": no transactions */
+    bool requires_fence;                                 /* publish nothing without them */
     const char *cert_file, *key_file;
     const struct networks *networks;
     int wake_fd; /* an eventfd; writing to it ends link_wait() */
@@ -57,10 +61,22 @@ struct broker_request *link_take(struct link *link);
 void link_finish(struct broker_request *request, enum broker_outcome outcome, const char *text);
 /* Wait up to a second for a request, or until `fd` (unless -1) is readable.  False: the link ends. */
 bool link_wait(struct link *link, int fd);
+bool link_is_stopping(struct link *link);
+/* Does nobody wait for the request?  A driver that has not sent it yet finishes it instead. */
+bool link_is_abandoned(const struct broker_request *request);
+/* Wait until a majority confirms that this node leads.  False: the error is noted. */
+bool link_confirm_leadership(struct link *link);
+/* A lasting condition, which is logged when it begins; "" ends it.  It outlives the connection. */
+void link_set_warning(struct link *link, const char *text);
+bool link_has_warning(struct link *link);
 /* ANY THREAD: the latest trouble with the connection, which explains failures and timeouts. */
 void link_note_error(struct link *link, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* That trouble continues. */
+void link_refresh_error(struct link *link);
 /* The socket to shut down when the link ends, so that a blocked write returns.  Set -1 before closing it. */
 void link_set_socket(struct link *link, int fd);
+/* ANY THREAD: keep the kernel from sending what the socket still holds when it is closed. */
+void link_discard_on_close(int fd);
 /* False: the error is noted. */
 bool link_read_password(struct link *link, char out[LINK_PASSWORD_SIZE]);
 
