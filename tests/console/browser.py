@@ -21,6 +21,7 @@ except ImportError:
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from isolation import isolate_network  # noqa: E402
+import operations  # noqa: E402
 import pages  # noqa: E402
 from world import World  # noqa: E402
 
@@ -334,6 +335,7 @@ TESTS = [
     a_changed_business_type_keeps_its_parameters, a_minority_says_whom_it_cannot_reach,
     transactions_in_doubt_are_announced_and_settled, the_space_time_diagram_follows_the_vector_clocks,
     a_result_and_a_stack_trace_are_shown, a_blocked_ordering_key_leads_to_its_first_message, *pages.TESTS,
+    *operations.TESTS,
 ]
 
 

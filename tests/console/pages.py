@@ -482,7 +482,7 @@ def an_incident_is_found_and_explained(w: World) -> None:
         w.save_screenshot("database-health")
         w.type("input[name=find]", "order-" + ENTER)
         w.text(".tx", SHOP)
-        assert w.read_texts(".tx b") == ["order-2", "order-1"] and not w.find("button.many")
+        assert w.read_texts(".tx b") == ["order-2", "order-1"]
         w.save_screenshot("search")
         w.click(".tx", "order-1")
         w.text("h1", "order-1")

@@ -30,7 +30,8 @@ class World:
         options = webdriver.ChromeOptions()
         for flag in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
                      "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-                     "--disable-sync", "--window-size=1280,1000", f"--user-data-dir={self.dir}/browser"):
+                     "--disable-sync", "--force-prefers-reduced-motion",  # without a GPU, animations take much CPU
+                     "--window-size=1280,1000", f"--user-data-dir={self.dir}/browser"):
             options.add_argument(flag)
         if os.geteuid() == 0:  # Chromium's sandbox refuses root
             options.add_argument("--no-sandbox")

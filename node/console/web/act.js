@@ -1,8 +1,9 @@
 /* What operators do to transactions: each act says what it touches, and wants a reason. */
-import { Refusal, get, send, session } from "./api.js";
-import { fill, h } from "./dom.js";
-import { ask, badge, choice, field, gently, loading, pretty, sentence, isSealed, middle } from "./parts.js";
-import { fully, number, t } from "./text.js";
+import { send, session } from "./api.js";
+import { h } from "./dom.js";
+import { Override } from "./override.js";
+import { ask, field, nameBranch, pretty, isSealed } from "./parts.js";
+import { t } from "./text.js";
 
 const ENDED = new Set(["COMMITTED", "ROLLED_BACK", "STOPPED"]);
 const UNDECIDED = new Set(["ACTIVE", "RUNNING"]);
@@ -16,7 +17,7 @@ export function decisionsOf(tx) {
     if (tx.outcome !== "IN_DOUBT") return tx.outcome ? ["reviewed"] : [];
     return tx.mode === "WORKFLOW" ? ["continue"] : ["commit", "rollback", "continue"];
 }
-const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
+export const DECISIONS = ["commit", "rollback", "continue", "reviewed"];
 
 /**
  * From which status an act is allowed, as docs/how-to/stuck-transactions.md says.
@@ -30,7 +31,7 @@ const from = {
     force: (tx) => !ENDED.has(tx.status),
 };
 /** @param {string} act or a decision @param {any} tx */
-function allows(act, tx) {
+export function allows(act, tx) {
     if (DECISIONS.includes(act)) return decisionsOf(tx).includes(act);
     return from[act](tx) && (tx.outcome !== "IN_DOUBT" || act === "force");
 }
@@ -114,7 +115,7 @@ const calls = (tx, branches) =>
                           h(
                               "li",
                               { class: "wrap" },
-                              h("b", null, b.branch),
+                              h("b", null, nameBranch(tx, b.branch)),
                               " ",
                               h("span", { class: "soft small mono" }, urlOf(tx, b)),
                           ),
@@ -131,18 +132,20 @@ function one(act, tx, done) {
             : (tx.branches ?? []).filter((/** @type {any} */ b) =>
                   act === "back" ? b.status !== "REGISTERED" : isOpen(b),
               );
+    const override = new Override();
     ask({
         title: t(`act.${act}.title`, { xid: tx.businessKey || tx.xid }),
         body: [
             h("p", null, t(`act.${act}.what`)),
             act !== "force" && act !== "pause" && calls(tx, touched),
             record(),
+            override.node,
         ],
         verb: t(`act.${act}`),
         danger: act === "force" || act === "back",
         act: async (fields) => {
             session.name = fields.by;
-            await send("POST", `/transaction/${encodeURIComponent(tx.xid)}/${act}`, fields);
+            await override.send(tx.xid, act, fields);
             done();
             return t("act.done", { act: t(`act.${act}`) });
         },
@@ -151,17 +154,15 @@ function one(act, tx, done) {
 
 /** @param {any} tx @param {any} b @param {() => void} done */
 export function skip(tx, b, done) {
+    const override = new Override();
     ask({
-        title: t("act.skip.title", { branch: b.branch }),
+        title: t("act.skip.title", { branch: nameBranch(tx, b.branch) }),
         verb: t("act.skip"),
         danger: true,
-        body: [h("p", null, t("act.skip.what")), calls(tx, [b]), record()],
+        body: [h("p", null, t("act.skip.what")), calls(tx, [b]), record(), override.node],
         act: async (fields) => {
             session.name = fields.by;
-            await send("POST", `/transaction/${encodeURIComponent(tx.xid)}/skip`, {
-                ...fields,
-                branch: b.branch,
-            });
+            await override.send(tx.xid, "skip", { ...fields, branch: b.branch });
             done();
             return t("act.done", { act: t("act.skip") });
         },
@@ -180,7 +181,7 @@ export function correct(tx, b, done) {
             b.payload === null || b.payload === undefined || isSealed(b.payload) ? "" : pretty(b.payload);
     const goes = tx.status === "SUSPENDED";
     ask({
-        title: t("act.correct.title", { branch: b.branch }),
+        title: t("act.correct.title", { branch: nameBranch(tx, b.branch) }),
         verb: t(goes ? "act.correct.resume" : "act.correct"),
         body: [
             b.lastError && h("div", { class: "text bad" }, b.lastError),
@@ -239,111 +240,4 @@ export function buttons(tx, done) {
                 t(`act.${act}`),
             ),
         );
-}
-
-/** @param {string} name @param {string} value */
-const formatFilter = (name, value) =>
-    name.endsWith("Us") && Number(value) < 2 ** 53 ? fully(Number(value)) : value;
-
-/**
- * The same act for all that a filter finds, page by page.
- * @param {Record<string, string>} filter of a listing, at least one
- * @param {() => void} done
- */
-export function many(filter, done) {
-    const preview = h("div", { class: "stack", "aria-live": "polite" }, loading());
-    const progress = h("p", { class: "soft", "aria-live": "polite" });
-    const what = h("p");
-    const acts = !filter.outcome
-        ? ["retry", "resume", "pause", "back", "force"]
-        : filter.outcome === "IN_DOUBT"
-          ? ["continue", "commit", "rollback", "force"]
-          : ["reviewed"];
-    const select = choice(
-        "act",
-        acts.map((a) => [a, t(`act.${a}`)]),
-        acts[0],
-        { onchange: () => draw() },
-    );
-    /** @type {any[]} */
-    let found = [];
-    let more = false;
-    const draw = () => {
-        const act = select.value,
-            fit = found.filter((tx) => allows(act, tx));
-        fill(what, [t(`act.${act}.what`)]);
-        fill(preview, [
-            h("h3", null, t(more ? "many.more" : "many.count", { n: number(fit.length) })),
-            fit.length > 0 &&
-                h(
-                    "ul",
-                    { class: "note" },
-                    fit
-                        .slice(0, 6)
-                        .map((tx) =>
-                            h(
-                                "li",
-                                { class: "row" },
-                                badge(tx.status),
-                                h("span", { class: "cut grow" }, middle(tx.businessKey || tx.xid)),
-                            ),
-                        ),
-                    fit.length > 6 && h("li", { class: "soft" }, t("more", { n: number(fit.length - 6) })),
-                ),
-        ]);
-    };
-    get("/transactions", { ...filter, limit: 1000, archive: "false" }).then(
-        (page) => {
-            found = page.transactions;
-            more = page.next !== null;
-            draw();
-        },
-        (error) => fill(preview, [h("div", { class: "note bad" }, sentence(error))]),
-    );
-    const show = gently(100, () => {});
-    ask({
-        title: t("many.title"),
-        verb: t("many.go"),
-        danger: true,
-        body: [
-            h(
-                "ul",
-                { class: "row" },
-                Object.entries(filter).map(([k, v]) =>
-                    h("li", { class: "badge bare" }, `${t(`filter.${k}`)}: ${formatFilter(k, v)}`),
-                ),
-            ),
-            field(t("many.act"), select),
-            what,
-            preview,
-            record(),
-            progress,
-        ],
-        act: async ({ act, by, reason }) => {
-            session.name = by;
-            let acted = 0,
-                refused = 0;
-            const { order: _, ...which } = filter;
-            /** @type {string | null} */
-            let after = "";
-            while (after !== null) {
-                /** @type {Record<string, any>} */
-                const values = { ...which, by, reason, limit: 200, after };
-                for (const name of ["fromUs", "toUs", "olderThanMs", "nextAfterMs"])
-                    if (values[name] !== undefined) values[name] = Number(values[name]);
-                if (values.failing !== undefined) values.failing = values.failing === "true";
-                if (DECISIONS.includes(act)) values.decision = act;
-                /** @type {any} */
-                const page = await send("POST", `/transactions/${values.decision ? "settle" : act}`, values);
-                acted += page.acted;
-                refused += page.refused;
-                after = page.next;
-                fill(progress, [t("many.progress", { acted: number(acted), refused: number(refused) })]);
-                show();
-            }
-            done();
-            if (acted === 0) throw new Refusal(409, "NOTHING", t("many.none"));
-            return t("many.done", { acted: number(acted), refused: number(refused) });
-        },
-    });
 }

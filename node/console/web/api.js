@@ -214,7 +214,7 @@ export const probe = async (path) => (await attempt(path, { headers: headers() }
  * @param {Record<string, string>} [written] members whose JSON somebody wrote: sent as it stands
  * @returns {Promise<any>}
  */
-export async function send(method, path, values = {}, written = {}) {
+export async function send(method, path, values = {}, written = {}, namespace = session.namespace) {
     const keep = Object.fromEntries(Object.entries(values).filter(([, v]) => v !== undefined && v !== ""));
     const members = [
         ...Object.entries(keep).map(([k, v]) => `${JSON.stringify(k)}:${JSON.stringify(v)}`),
@@ -227,7 +227,7 @@ export async function send(method, path, values = {}, written = {}) {
     const options = {
         method,
         headers: {
-            ...headers(),
+            ...headers(namespace),
             "Idempotency-Key": `console-${key}`,
             ...(bare ? {} : { "Content-Type": "application/json" }),
         },

@@ -2,7 +2,7 @@
 import { heard, pause, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { choice, every, linkTo, say, sentence } from "./parts.js";
-import { language, speak, t } from "./text.js";
+import { language, setZone, speak, t, usesUtc } from "./text.js";
 import { getAvailable } from "./archive.js";
 import { audit } from "./audit.js";
 import { catalogue } from "./catalogue.js";
@@ -111,6 +111,15 @@ function settings() {
                     window.dispatchEvent(new Event("themed"));
                 },
             },
+        ),
+        choice(
+            "zone",
+            [
+                ["local", t("zone.local")],
+                ["UTC", "UTC"],
+            ],
+            usesUtc ? "UTC" : "local",
+            { "aria-label": t("zone"), onchange: (/** @type {any} */ e) => setZone(e.target.value) },
         ),
         choice(
             "language",

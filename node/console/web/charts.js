@@ -2,7 +2,7 @@
 import { getAvailable } from "./archive.js";
 import { fill, h } from "./dom.js";
 import { every, serially } from "./parts.js";
-import { t } from "./text.js";
+import { formatIso, t } from "./text.js";
 
 const INTERVAL_MS = 600e3;
 const INTERVALS = 24;
@@ -123,7 +123,7 @@ export function drawRates() {
     function draw() {
         if (chart === null) return;
         const starts = listIntervals();
-        chart.data.labels = starts.map((at) => new Date(at).toTimeString().slice(0, 5));
+        chart.data.labels = starts.map((at) => formatIso(at).slice(11, 16));
         chart.data.datasets[0].data = starts.map((at) => rates.get(at)?.committed ?? null);
         chart.data.datasets[1].data = starts.map((at) => rates.get(at)?.back ?? null);
         chart.update("none");

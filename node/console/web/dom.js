@@ -63,7 +63,8 @@ const HANDLERS = ["onclick", "onchange", "oninput", "onsubmit", "onkeydown", "on
 
 /**
  * Make `old` equal to `fresh` and keep what people have in hand: the focus, what they typed, what
- * they opened, where they scrolled.  Elements with `data-keep` are left as they are.
+ * they opened, where they scrolled.  Elements with `data-keep` are left as they are, and a
+ * checkbox with `data-controlled` follows `fresh`.
  * @param {any} old
  * @param {any} fresh
  */
@@ -85,6 +86,7 @@ function morph(old, fresh) {
         old._value = fresh._value;
         old.value = fresh._value;
     }
+    if (fresh.dataset?.controlled !== undefined) old.checked = fresh.checked;
     fill(old, [...fresh.childNodes]);
 }
 

@@ -45,7 +45,7 @@ const drawParticipant = (tx, host, branches) =>
         { class: `vertex participant ${branches.some((b) => isFailing(tx, b)) ? "failing" : ""}` },
         h("b", { class: "cut mono", title: host }, host || t("graph.uncalled")),
         drawSome(branches, (b) =>
-            h("span", { class: "row small" }, h("span", { class: "cut grow" }, b.branch), badge(b.status)),
+            h("span", { class: "row small" }, h("span", { class: "cut grow" }, b.step || b.branch), badge(b.status)),
         ),
     );
 

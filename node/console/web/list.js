@@ -10,6 +10,8 @@ export class LongList {
         this.how = how;
         /** @type {any[]} */
         this.items = [];
+        /** @type {any[]} those that have elements */
+        this.drawn = [];
         this.node = h("div", { class: "long", "data-keep": "" });
         this.asked = 0;
         this.move = () => {
@@ -37,6 +39,7 @@ export class LongList {
             /** @type {HTMLElement} */ (row).dataset.key = `${this.items[i].namespace}\n${this.items[i].xid}`;
             rows.push(row);
         }
+        this.drawn = this.items.slice(first, last);
         fill(this.node, rows);
         if (last > n - 60) this.how.more();
     }

@@ -1,7 +1,8 @@
 /* Outcomes that are in doubt, heuristic or unverified: warnings, evidence, and settling them. */
-import { get, send, session } from "./api.js";
+import { get, session } from "./api.js";
 import { decisionsOf, record } from "./act.js";
 import { h } from "./dom.js";
+import { Override } from "./override.js";
 import { ask, badge, card, loading, sentence } from "./parts.js";
 import { number, t } from "./text.js";
 
@@ -42,19 +43,21 @@ export const explanation = (tx) =>
  * @param {() => void} done
  */
 export function settleButtons(tx, done) {
-    const open = (/** @type {string} */ decision) =>
+    const open = (/** @type {string} */ decision) => {
+        const override = new Override();
         ask({
             title: `${t(`act.${decision}`)}: ${tx.businessKey || tx.xid}`,
-            body: [h("p", null, t(`act.${decision}.what`)), record()],
+            body: [h("p", null, t(`act.${decision}.what`)), record(), override.node],
             verb: t(`act.${decision}`),
             danger: decision !== "reviewed",
             act: async (fields) => {
                 session.name = fields.by;
-                await send("POST", `/transaction/${encodeURIComponent(tx.xid)}/settle`, { ...fields, decision });
+                await override.send(tx.xid, "settle", { ...fields, decision });
                 done();
                 return t("act.done", { act: t(`act.${decision}`) });
             },
         });
+    };
     return decisionsOf(tx).map((d) =>
         h("button", { title: t(`act.${d}.what`), onclick: () => open(d) }, t(`act.${d}`)),
     );

@@ -89,6 +89,11 @@ const drawOwnNeeds = (d) => [
         .map((/** @type {any} */ p) =>
             drawNeed("#/participants", badge("DOWN"), p.participant, t("need.host")),
         ),
+    d.called.participants.flatMap((/** @type {any} */ p) =>
+        (p.openPaths ?? []).map((/** @type {string} */ path) =>
+            drawNeed("#/participants", badge("OPEN"), p.participant + path, t("need.path")),
+        ),
+    ),
     d.called.orphans > 0 &&
         drawNeed("#/databases", badge("SUSPENDED"), t("need.orphans", { n: d.called.orphans })),
     d.attention.transactions.slice(0, TRANSACTIONS_SHOWN).map(line),

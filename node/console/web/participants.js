@@ -10,7 +10,17 @@ import { number, span, t } from "./text.js";
  * @param {any} b
  */
 const order = (a, b) =>
-    Number(b.breaker !== "CLOSED") - Number(a.breaker !== "CLOSED") || b.recentUs - a.recentUs;
+    Number(b.breaker !== "CLOSED") - Number(a.breaker !== "CLOSED") ||
+    Number(b.openPaths?.length > 0) - Number(a.openPaths?.length > 0) ||
+    b.recentUs - a.recentUs;
+
+/** @param {any} p */
+const drawBreakers = (p) => [
+    badge(p.breaker),
+    (p.openPaths ?? []).map((/** @type {string} */ path) =>
+        h("div", { class: "row open-path" }, badge("OPEN"), h("span", { class: "mono small wrap" }, path)),
+    ),
+];
 
 /** @type {import("./app.js").Opens} */
 export function participants() {
@@ -30,7 +40,7 @@ export function participants() {
                           .sort(order)
                           .map((/** @type {any} */ p) => [
                               h("b", { class: "mono wrap small" }, p.participant),
-                              badge(p.breaker),
+                              drawBreakers(p),
                               h(
                                   "div",
                                   { class: "meter" },

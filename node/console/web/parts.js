@@ -55,7 +55,16 @@ export function badge(status, name = `status.${status}`) {
 /** @param {number} us */
 export const time = (us) => (us > 0 ? h("time", { title: fully(us), class: "nowrap" }, when(us)) : "–");
 /** @param {number} us */
-export const since = (us) => (us > 0 ? h("time", { title: fully(us), class: "nowrap" }, ago(us)) : "–");
+export const since = (us) =>
+    us > 0 ? h("time", { title: fully(us), class: "nowrap" }, `${when(us)} · ${ago(us)}`) : "–";
+
+/**
+ * The name of a declared step, else that of the branch.
+ * @param {any} tx
+ * @param {string} branch
+ */
+export const nameBranch = (tx, branch) =>
+    tx.branches?.find((/** @type {any} */ b) => b.branch === branch)?.step || branch;
 
 /**
  * A name that is cut in its middle where room is short: made ids differ at their ends.

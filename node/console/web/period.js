@@ -1,7 +1,7 @@
-/* A filter by time: `fromUs` and `toUs` in the address of the page, shown in the browser's time zone. */
+/* A filter by time: `fromUs` and `toUs` in the address of the page, shown in the chosen time zone. */
 import { h } from "./dom.js";
 import { choice } from "./parts.js";
-import { span, t } from "./text.js";
+import { formatIso, parseIso, span, t } from "./text.js";
 
 const PRESETS_MS = [15 * 60e3, 3600e3, 86400e3, 7 * 86400e3];
 
@@ -17,10 +17,10 @@ export const readPeriod = (params) => ({
  * As the value of a datetime-local input.
  * @param {string} us
  */
-function formatLocal(us) {
+function formatInput(us) {
     const ms = Number(us) / 1000;
     if (!(ms > 0 && ms < Date.UTC(9999, 0))) return "";
-    return new Date(ms - new Date(ms).getTimezoneOffset() * 60e3).toISOString().slice(0, 19);
+    return formatIso(ms);
 }
 
 /** @param {Period} period @param {(period: Period) => void} change */
@@ -37,10 +37,10 @@ export function drawPeriod(period, change) {
                 step: 1,
                 min: "1971-01-01T00:00",
                 max: "2200-01-01T00:00",
-                value: formatLocal(period[bound]),
+                value: formatInput(period[bound]),
                 onchange: (/** @type {any} */ { target }) => {
                     if (!target.validity.valid) return; /* such as a year that is half typed */
-                    change({ ...period, [bound]: target.value && String(Date.parse(target.value) * 1000) });
+                    change({ ...period, [bound]: target.value && String(parseIso(target.value) * 1000) });
                 },
             }),
         );

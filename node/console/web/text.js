@@ -42,16 +42,36 @@ export function speak(to) {
     location.reload();
 }
 
+/** Are times shown in UTC, and not in the browser's time zone? */
+export const usesUtc = localStorage.getItem("assent.zone") === "UTC";
+const timeZone = usesUtc ? "UTC" : undefined;
+
+/** @param {string} to "UTC" or "local" */
+export function setZone(to) {
+    localStorage.setItem("assent.zone", to);
+    location.reload();
+}
+
+/**
+ * As 2026-12-29T14:05:09, in the chosen time zone.
+ * @param {number} ms
+ */
+export const formatIso = (ms) =>
+    new Date(ms - (usesUtc ? 0 : new Date(ms).getTimezoneOffset() * 60e3)).toISOString().slice(0, 19);
+/** @param {string} text as formatIso() writes it */
+export const parseIso = (text) => Date.parse(usesUtc ? `${text}Z` : text);
+
 const whole = new Intl.NumberFormat(locale);
 const short = new Intl.NumberFormat(locale, { notation: "compact", maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat(locale, {
     hour: "2-digit",
     minute: "2-digit",
     second: "2-digit",
-    hour12: false,
+    hourCycle: "h23",
+    timeZone,
 });
-const day = new Intl.DateTimeFormat(locale, { day: "numeric", month: "short" });
-const full = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "long" });
+const day = new Intl.DateTimeFormat(locale, { day: "numeric", month: "short", timeZone });
+const full = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "long", timeZone });
 
 /** @param {number} n */
 export const number = (n) => (n >= 100000 ? short : whole).format(n);
@@ -81,8 +101,9 @@ export function span(ms) {
  */
 export function when(us) {
     const date = new Date(us / 1000);
-    const time = clock.format(date);
-    return date.toDateString() === new Date().toDateString() ? time : `${day.format(date)} ${time}`;
+    const time = clock.format(date) + (usesUtc ? " UTC" : "");
+    const isToday = formatIso(us / 1000).slice(0, 10) === formatIso(Date.now()).slice(0, 10);
+    return isToday ? time : `${day.format(date)} ${time}`;
 }
 
 /**

@@ -1,6 +1,6 @@
 /* A transaction over time: for each branch what its phases took, with every call that failed. */
 import { h } from "./dom.js";
-import { badge, empty } from "./parts.js";
+import { badge, empty, nameBranch } from "./parts.js";
 import { precisely, span, t } from "./text.js";
 import { nameStep } from "./workflow.js";
 
@@ -144,7 +144,7 @@ export function gantt(tx, events, lost) {
             h(
                 "div",
                 { class: "gantt-row" },
-                h("span", { class: "cut", title: name }, name),
+                h("span", { class: "cut", title: name }, nameBranch(tx, name)),
                 h(
                     "div",
                     null,
@@ -183,15 +183,15 @@ export function gantt(tx, events, lost) {
     );
 }
 
-/** @param {import("./live.js").Happening} e */
-function told(e) {
+/** @param {any} tx @param {import("./live.js").Happening} e */
+function told(tx, e) {
     if (e.event === "call")
         return {
-            what: t("told.call", { op: e.op ?? "", branch: e.branch ?? "", n: e.attempts ?? 1 }),
+            what: t("told.call", { op: e.op ?? "", branch: nameBranch(tx, e.branch ?? ""), n: e.attempts ?? 1 }),
             bad: e.outcome !== "success" && e.outcome !== "ongoing",
         };
     if (e.event === "branch")
-        return { what: [h("b", null, e.branch), " ", badge(e.status ?? "")], bad: false };
+        return { what: [h("b", null, nameBranch(tx, e.branch ?? "")), " ", badge(e.status ?? "")], bad: false };
     if (e.event === "transaction") return { what: [t("told.tx"), " ", badge(e.status ?? "")], bad: false };
     return { what: t("told.act"), bad: false };
 }
@@ -211,7 +211,7 @@ const firstLine = (text) => [...text.split("\n")[0]].slice(0, 300).join("");
 export function story(tx, events) {
     const rows = events
         .filter((e) => e.event !== "act" && e.event !== "gap")
-        .map((e) => ({ at: e.timeMs * 1000, ...told(e), why: firstLine(e.detail ?? ""), by: "" }));
+        .map((e) => ({ at: e.timeMs * 1000, ...told(tx, e), why: firstLine(e.detail ?? ""), by: "" }));
     for (const a of tx.timeline ?? []) {
         const known = events.some((e) => e.event === "transaction");
         if (["created", "decided", "finished"].includes(a.event) && known) continue;
@@ -219,7 +219,7 @@ export function story(tx, events) {
             at: a.timeUs,
             what: [
                 h("b", null, t(`event.${a.event}`)),
-                a.branch && ` ${a.branch}`,
+                a.branch && ` ${nameBranch(tx, a.branch)}`,
                 a.event === "settle" && ` (${t(`act.${a.subject}`)})`,
                 a.event === "correct" && a.subject && ` (${a.subject})`,
                 a.after && [" ", badge(a.after)],

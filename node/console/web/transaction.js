@@ -1,5 +1,5 @@
 /* One transaction: why it stands where it stands, and what can be done about it. */
-import { Refusal, get } from "./api.js";
+import { Refusal, get, session } from "./api.js";
 import { buttons, correct, isEnded, isFailing, isOpen, skip, urlOf } from "./act.js";
 import { drawArchiveNote, drawArchivedMark, getAvailable } from "./archive.js";
 import { fill, h } from "./dom.js";
@@ -23,14 +23,17 @@ import {
     trouble,
     isSealed,
     middle,
+    nameBranch,
 } from "./parts.js";
-import { drawWaitsFor } from "./ordering.js";
+import { drawBlockedMessages, readQueue } from "./ordering.js";
 import { evidence, explanation, settleButtons } from "./outcome.js";
 import { gantt, story } from "./timeline.js";
 import { span, t } from "./text.js";
+import { drawWaits, readWaits } from "./waits.js";
 import { drawSteps, drawWorkflow } from "./workflow.js";
 
 const EVENTS_MAX = 4000; /* of one that fails for days */
+const TARGETS_MAX = 5; /* the branches show all */
 const HEADLINE_MAX = 300; /* characters */
 
 /**
@@ -43,8 +46,9 @@ const reason = (text) =>
 /**
  * One sentence: what does it wait for?
  * @param {any} tx
+ * @param {boolean} explained the note of its waits follows
  */
-function stands(tx) {
+function stands(tx, explained) {
     if (tx.outcome === "IN_DOUBT" || (tx.outcome && isEnded(tx.status))) return false;
     if (tx.status === "SUSPENDED")
         return h(
@@ -53,13 +57,16 @@ function stands(tx) {
             h("b", null, t("why.SUSPENDED")),
             tx.reason && reason(tx.reason),
         );
-    if (tx.status === "COMMITTING" && tx.waitsFor) return drawWaitsFor(tx);
     const failing = (tx.branches ?? []).filter((/** @type {any} */ b) => isFailing(tx, b));
     if (tx.status === "ROLLING_BACK" && failing.length > 0)
         return h(
             "div",
             { class: "note bad" },
-            h("b", null, t("why.undo", { branch: failing[0].branch, n: failing[0].attempts })),
+            h(
+                "b",
+                null,
+                t("why.undo", { branch: nameBranch(tx, failing[0].branch), n: failing[0].attempts }),
+            ),
             headline(failing[0].lastError),
             tx.reason && h("div", { class: "small" }, t("why.undo.reason"), " ", headline(tx.reason)),
         );
@@ -67,23 +74,23 @@ function stands(tx) {
         return h(
             "div",
             { class: "note bad" },
-            h("b", null, t("why.failing", { branch: failing[0].branch, n: failing[0].attempts })),
+            h(
+                "b",
+                null,
+                t("why.failing", { branch: nameBranch(tx, failing[0].branch), n: failing[0].attempts }),
+            ),
             headline(failing[0].lastError),
         );
     if (tx.status === "ACTIVE" && tx.failures > 0 && tx.lastError)
         /* a workflow's callback or a message's status query */
         return h("div", { class: "note bad" }, h("b", null, t("why.callback")), headline(tx.lastError));
+    if (explained && !tx.reason) return false;
     if (tx.steps && (tx.status === "ACTIVE" || tx.status === "COMMITTED"))
         return h("p", { class: "lead" }, t(`why.workflow.${tx.status}`));
     if (tx.status === "ACTIVE")
         return h("p", { class: "lead" }, t(tx.deadlineUs > 0 ? "why.ACTIVE.until" : "why.ACTIVE"));
     if (tx.status !== "COMMITTED" && tx.reason)
-        return h(
-            "div",
-            { class: "note" },
-            h("b", null, t(`why.${tx.status}`)),
-            reason(tx.reason),
-        );
+        return h("div", { class: "note" }, h("b", null, t(`why.${tx.status}`)), reason(tx.reason));
     return h("p", { class: "lead" }, t(`why.${tx.status}`));
 }
 
@@ -117,20 +124,21 @@ function headline(text) {
 function branch(tx, b, again) {
     const failed = isFailing(tx, b);
     const url = urlOf(tx, b);
+    const position = tx.branches.filter((/** @type {any} */ other) => other.step).indexOf(b) + 1;
     return h(
         "li",
         { class: "branch", "data-key": b.branch },
         h(
             "div",
             { class: "row" },
-            h("b", { class: "wrap" }, b.branch),
+            h("b", { class: "wrap" }, b.step ? t("step.declared", { n: position, name: b.step }) : b.branch),
             badge(b.status),
             b.outcome && badge(b.outcome),
             h(
                 "span",
                 { class: "soft small" },
                 b.attempts > 0 && t("calls", { n: b.attempts }),
-                b.nextDueUs > 0 && !isEnded(tx.status) && [" · ", t("next.call"), " ", time(b.nextDueUs)],
+                b.nextDueUs > 0 && !isEnded(tx.status) && [b.attempts > 0 && " · ", t("next.call"), " ", time(b.nextDueUs)],
             ),
         ),
         url && h("div", { class: "mono small soft wrap" }, url),
@@ -142,7 +150,7 @@ function branch(tx, b, again) {
             !isEnded(tx.status) &&
                 tx.outcome !== "IN_DOUBT" &&
                 isOpen(b) &&
-                (b.attempts > 0 || tx.status === "SUSPENDED") &&
+                (b.attempts > 0 || b.nextDueUs > 0 || tx.status === "SUSPENDED") &&
                 url !== "" && [
                     h(
                         "button",
@@ -174,8 +182,9 @@ function branch(tx, b, again) {
                             ),
                         ),
                     facts([
-                        [t("message.key"), b.keyBase64],
-                        [t("message.value"), b.payloadBase64],
+                        [t("branches.one"), b.step && b.branch],
+                        [t("message.key"), isSealed(b.keyBase64) ? t("sealed") : b.keyBase64],
+                        [t("message.value"), isSealed(b.payloadBase64) ? t("sealed") : b.payloadBase64],
                         [t("message.tombstone"), b.tombstone && t("message.noValue")],
                         ...[
                             "tryUrl",
@@ -243,6 +252,25 @@ const family = (tree, xid) =>
         ),
     );
 
+/**
+ * Take out the branches that only mark a request.  Returns their names.
+ * @param {any} tx
+ */
+function removeMarkers(tx) {
+    const markers = (tx.branches ?? []).filter((/** @type {any} */ b) => b.step === "");
+    tx.branches &&= tx.branches.filter((/** @type {any} */ b) => b.step !== "");
+    tx.branchCount -= markers.length;
+    return new Set(markers.map((/** @type {any} */ b) => b.branch));
+}
+
+/** @param {any} tx */
+const drawTargets = (tx) =>
+    tx.mode === "MESSAGE" &&
+    tx.branches?.length > 0 &&
+    [...new Set(tx.branches.map((/** @type {any} */ b) => b.actionUrl))]
+        .slice(0, TARGETS_MAX)
+        .map((url) => h("div", { class: "mono small wrap" }, String(url)));
+
 /** @type {import("./app.js").Opens} */
 export function transaction(_, xid) {
     const node = h("div", { class: "stack" }, loading());
@@ -260,6 +288,11 @@ export function transaction(_, xid) {
     let locks = null;
     /** @type {(() => HTMLElement) | undefined} */
     let evidenceCard;
+    /** @type {any} */
+    let queue = null;
+    /** @type {any[]} */
+    let waits = [];
+    let markers = new Set();
     let closed = false;
 
     /** @type {() => Promise<void>} */
@@ -278,7 +311,10 @@ export function transaction(_, xid) {
             locks = isEnded(fresh.status)
                 ? null
                 : await get(`/transaction/${encodeURIComponent(xid)}/freezes`, { limit: 20 });
+            queue = await readQueue(fresh);
+            waits = [...(await readWaits([{ ...fresh, namespace: session.namespace }])).values()].flat();
             if (closed) return;
+            markers = removeMarkers(fresh);
             tx = fresh;
             live ??= new Live({ xid, after: ALL }, (e) => {
                 if (e.event !== "gap") events.push(e);
@@ -308,6 +344,8 @@ export function transaction(_, xid) {
     function draw() {
         const begin = events.find((e) => e.event === "transaction");
         const lost = begin === undefined || begin.timeMs > tx.createdUs / 1000 + 1;
+        const shown = events.filter((e) => !markers.has(e.branch));
+        const waiting = drawWaits(tx, waits);
         fill(node, [
             h(
                 "div",
@@ -332,7 +370,8 @@ export function transaction(_, xid) {
             ),
             drawArchiveNote(tx, load),
             tx.outcome && explanation(tx),
-            stands(tx),
+            stands(tx, Boolean(waiting)),
+            waiting,
             tx.outcome === "IN_DOUBT" && (evidenceCard ??= evidence(xid, draw))(),
             h(
                 "div",
@@ -342,7 +381,7 @@ export function transaction(_, xid) {
                     { class: "stack" },
                     card(
                         t("time"),
-                        h("div", { class: "body" }, gantt(tx, events, lost)),
+                        h("div", { class: "body" }, gantt(tx, shown, lost)),
                         lost && tx.branchCount > 0 && h("span", { class: "soft small" }, t("time.lost")),
                     ),
                     drawGraph(tx, tree, parent),
@@ -353,6 +392,7 @@ export function transaction(_, xid) {
                     { class: "stack" },
                     tree?.nodes.length > 1 && family(tree, xid),
                     tx.steps && !tx.detailsOmitted && drawWorkflow(tx),
+                    drawBlockedMessages(tx, queue),
                     locks?.freezes.length > 0 && drawOwnLocks(locks),
                     card(
                         t("about"),
@@ -363,6 +403,7 @@ export function transaction(_, xid) {
                                 [t("mode"), tx.mode],
                                 [t("filter.businessType"), tx.businessType],
                                 [t("filter.businessKey"), tx.businessKey],
+                                [t("ordering.target"), drawTargets(tx)],
                                 [t("ordering.key"), tx.orderingKey],
                                 [t("begun"), since(tx.createdUs)],
                                 [t("decided"), tx.decidedUs > 0 && since(tx.decidedUs)],
@@ -390,14 +431,17 @@ export function transaction(_, xid) {
                                 ),
                         ),
                     ),
-                    card(t("story"), story(tx, events)),
+                    card(t("story"), story(tx, shown)),
                 ),
             ),
         ]);
     }
     load();
     const ticks = every(1000, () => tx !== null && !isEnded(tx.status) && draw());
-    const polls = every(5000, () => tx !== null && !isEnded(tx.status) && load()); /* locks have no events */
+    const polls = every(
+        5000,
+        () => tx !== null && !isEnded(tx.status) && load(),
+    ); /* locks and waits have no events */
     return {
         node,
         close: () => {

@@ -1,11 +1,12 @@
 /* All transactions, the newest first, live.  The filter is the address of the page. */
-import { query, session } from "./api.js";
-import { many } from "./act.js";
+import { get, query, session } from "./api.js";
 import { drawArchiveNote } from "./archive.js";
+import { actOnMatching, actOnSelected } from "./bulk.js";
 import { fill, h } from "./dom.js";
 import { drawExportButton } from "./export.js";
 import { Live } from "./live.js";
 import { LongList } from "./list.js";
+import { mayAll } from "./me.js";
 import { nameNamespace } from "./namespaces.js";
 import { OUTCOMES } from "./outcome.js";
 import {
@@ -18,12 +19,13 @@ import {
     linkTo,
     loading,
     middle,
-    since,
+    serially,
     trouble,
 } from "./parts.js";
 import { drawPeriod, readPeriod } from "./period.js";
 import { Search, explainTrouble, identify } from "./search.js";
-import { number, span, t } from "./text.js";
+import { ago, formatIso, fully, number, span, t, usesUtc } from "./text.js";
+import { drawWaitLine, readWaits } from "./waits.js";
 
 const PAGE = 200;
 const EVENTS_PER_S_MAX = 100;
@@ -49,6 +51,7 @@ const NAMES = [
     "mode",
     "businessType",
     "businessKey",
+    "owner",
     "errorText",
     "olderThanMs",
     "failing",
@@ -85,8 +88,45 @@ const VIEWS = [
     ["long", { olderThanMs: "60000" }],
 ];
 
-/** @param {any} tx @param {boolean} everywhere the list spans namespaces */
-function row(tx, everywhere) {
+/** @param {string} label @param {boolean} checked @param {(checked: boolean) => void} change */
+const drawCheckbox = (label, checked, change) =>
+    h(
+        "label",
+        { class: "tx-select" },
+        h("input", {
+            type: "checkbox",
+            checked,
+            "data-controlled": true,
+            "aria-label": label,
+            onchange: (/** @type {any} */ e) => change(e.target.checked),
+        }),
+    );
+
+/**
+ * A link for each status that some transaction has.
+ * @param {any[]} counts by mode and status
+ * @param {Record<string, string>} filter
+ */
+const drawCounts = (counts, { status: chosen, mode, scope }) =>
+    STATUSES.map((status) => {
+        const rows = counts.filter((c) => c.status === status && (!mode || c.mode === mode));
+        return (
+            rows.length > 0 &&
+            h(
+                "a",
+                {
+                    href: `#/transactions${query({ status, mode, scope })}`,
+                    title: t("tx.counts"),
+                    "aria-current": status === chosen && "true",
+                },
+                badge(status),
+                h("b", null, number(rows.reduce((sum, c) => sum + c.count, 0))),
+            )
+        );
+    });
+
+/** @param {any} tx @param {boolean} everywhere the list spans namespaces @param {any[]} waits */
+function row(tx, everywhere, waits) {
     const ended = tx.finishedUs > 0;
     const trouble = explainTrouble(tx);
     const into = everywhere ? `?${new URLSearchParams({ namespace: tx.namespace })}` : "";
@@ -112,16 +152,26 @@ function row(tx, everywhere) {
                     .join(" · "),
             ),
         ),
+        h("span", { class: "tx-owner cut small", title: tx.owner || false }, tx.owner),
         h(
             "span",
             { class: `tx-why small ${tx.status === "ROLLED_BACK" ? "soft" : ""}`, title: trouble || false },
+            !ended && tx.status !== "SUSPENDED" && drawWaitLine(waits),
             trouble,
         ),
         h(
             "span",
             { class: "tx-time soft small" },
-            since(tx.createdUs),
-            h("span", null, ended ? t("took", { span: span((tx.finishedUs - tx.createdUs) / 1000) }) : ""),
+            h(
+                "time",
+                { title: fully(tx.createdUs), class: "nowrap" },
+                formatIso(tx.createdUs / 1000).replace("T", " "),
+            ),
+            h(
+                "span",
+                null,
+                ended ? t("took", { span: span((tx.finishedUs - tx.createdUs) / 1000) }) : ago(tx.createdUs),
+            ),
         ),
     );
 }
@@ -139,6 +189,9 @@ async function* readExported(filter) {
 export function transactions(first) {
     const bar = h("div", { class: "stack" }),
         note = h("div"),
+        counts = h("div", { class: "counts" }),
+        head = h("div", { class: "tx-row tx-head" }),
+        actions = h("div", { class: "row" }),
         foot = h("div"),
         fresh = h("div", { class: "fresh" });
     let closed = false,
@@ -152,6 +205,10 @@ export function transactions(first) {
     const known = new Map();
     /** @type {any[]} came while the reader was further down */
     let waiting = [];
+    /** @type {Set<any>} rows of `known` */
+    const selected = new Set();
+    /** @type {Map<string, any[]>} */
+    let waits = new Map();
 
     const filter = () =>
         Object.fromEntries(
@@ -159,8 +216,62 @@ export function transactions(first) {
         );
     const list = new LongList({
         height: () => (window.innerWidth < 640 ? 84 : 60),
-        row: (tx) => row(tx, Boolean(params.get("scope"))),
+        row: (tx) =>
+            h(
+                "div",
+                { class: "tx-row" },
+                drawCheckbox(t("tx.select", { name: tx.xid }), selected.has(tx), (on) => select([tx], on)),
+                row(tx, Boolean(params.get("scope")), waits.get(identify(tx)) ?? []),
+            ),
         more: () => more(),
+    });
+
+    /** @param {any[]} rows @param {boolean} on */
+    function select(rows, on) {
+        for (const tx of rows) on ? selected.add(tx) : selected.delete(tx);
+        drawSelection();
+        list.draw();
+    }
+
+    function drawSelection() {
+        const now = filter(),
+            filtered = Object.keys(now).some((n) => n !== "order" && n !== "scope");
+        const done = () => {
+            select([...selected], false);
+            news();
+        };
+        const open = () =>
+            selected.size > 0 ? actOnSelected([...selected], done) : actOnMatching(now, done);
+        fill(actions, [
+            selected.size > 0 &&
+                h("span", { class: "soft" }, t("many.selected", { n: number(selected.size) })),
+            (selected.size > 0 || filtered) && h("button", { class: "many", onclick: open }, t("many")),
+        ]);
+        fill(head, [
+            drawCheckbox(t("tx.select.all"), selected.size > 0, (on) => select(list.items, on)),
+            h(
+                "div",
+                { class: "tx-columns soft small" },
+                ["filter.status", "tx.name", "owner", "tx.why"].map((name) => h("span", null, t(name))),
+                h("span", null, t("begun"), usesUtc && " (UTC)"),
+            ),
+        ]);
+        head.querySelector("input").indeterminate = selected.size > 0 && selected.size < list.items.length;
+    }
+
+    /* Neither has events. */
+    const refresh = serially(async () => {
+        const mine = turn,
+            now = filter();
+        const counted = !now.scope || mayAll("viewer");
+        const [found, data] = await Promise.all([
+            readWaits(list.drawn),
+            counted ? get("/transactions/counts", { all: Boolean(now.scope) }).catch(() => null) : null,
+        ]);
+        if (mine !== turn) return;
+        waits = found;
+        fill(counts, drawCounts(data?.counts ?? [], now));
+        list.draw();
     });
 
     async function more() {
@@ -202,7 +313,9 @@ export function transactions(first) {
         } finally {
             if (mine === turn) loads = false;
         }
-        if (mine === turn) list.draw(); /* asks on when a page was short */
+        if (mine !== turn) return;
+        list.draw(); /* asks on when a page was short */
+        refresh();
     }
 
     /* What happened meanwhile: known rows change in place, new ones come on top, or wait to be
@@ -224,6 +337,7 @@ export function transactions(first) {
         if (window.scrollY < 40) take();
         drawFresh();
         list.draw();
+        refresh();
     });
     function take() {
         list.items.unshift(...waiting);
@@ -266,6 +380,7 @@ export function transactions(first) {
     /* Events are those of the selected namespace only. */
     const polls = every(10000, () => params.get("scope") && news());
     const watch = every(2000, () => {
+        refresh();
         if (live === null) news();
         if (told > 2 * EVENTS_PER_S_MAX) {
             live?.close();
@@ -289,8 +404,6 @@ export function transactions(first) {
         const now = filter(),
             any = Object.keys(now).some((n) => n !== "order");
         const shown = JSON.stringify({ ...now, order: undefined, scope: undefined });
-        /* A bulk action takes one filter of one namespace, and no prefix. */
-        const bulk = any && !now.attention && !now.scope && !now.prefix;
         fill(bar, [
             h(
                 "div",
@@ -360,6 +473,13 @@ export function transactions(first) {
                     onchange: set("businessType"),
                 }),
                 h("input", {
+                    name: "owner",
+                    value: now.owner ?? "",
+                    placeholder: t("owner"),
+                    "aria-label": t("owner"),
+                    onchange: set("owner"),
+                }),
+                h("input", {
                     value: now.errorText ?? "",
                     placeholder: t("filter.errorText"),
                     "aria-label": t("filter.errorText"),
@@ -382,7 +502,6 @@ export function transactions(first) {
                         `${t("filter.businessKey")}: ${now.businessKey} ×`,
                     ),
                 any && h("button", { class: "plain", onclick: () => go({}) }, t("filter.clear")),
-                bulk && h("button", { class: "many", onclick: () => many(now, news) }, t("many")),
             ),
         ]);
     }
@@ -393,9 +512,11 @@ export function transactions(first) {
         search = new Search(filter(), PAGE);
         complete = false;
         known.clear();
+        selected.clear();
         waiting = [];
         list.items = [];
         drawBar();
+        drawSelection();
         drawFresh();
         fill(note, []);
         fill(foot, [loading()]);
@@ -409,14 +530,14 @@ export function transactions(first) {
             "div",
             { class: "title" },
             h("h1", { class: "grow" }, t("nav.transactions")),
-            drawExportButton("transactions", [...EXPORTED, "namespace"], () =>
-                readExported(filter()),
-            ),
+            actions,
+            drawExportButton("transactions", [...EXPORTED, "namespace"], () => readExported(filter())),
         ),
+        counts,
         bar,
         note,
         fresh,
-        h("div", { class: "card" }, list.node, foot),
+        h("div", { class: "card" }, head, list.node, foot),
     );
     search = new Search(filter(), PAGE);
     requestAnimationFrame(begin);
