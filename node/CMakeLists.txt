@@ -38,6 +38,7 @@ add_library(assent_databases STATIC
     databases/task.c
     databases/hazard.c
     databases/outbox.c
+    databases/outbox_table.c
     databases/prune.c
     databases/redact.c
     databases/rows.c
@@ -133,6 +134,7 @@ add_library(assent_node STATIC
     node_brokers.c
     node_stop.c
     notify.c
+    outbox_message.c
     reload.c
     api/dtm/dtm.c
     api/dtm/dtm_answer.c
@@ -232,6 +234,12 @@ add_library(assent_node STATIC
     leader/leader_call.c
     leader/manager_call.c
     leader/orphans.c
+    leader/outbox/batch.c
+    leader/outbox/call.c
+    leader/outbox/lookup.c
+    leader/outbox/order.c
+    leader/outbox/relay.c
+    leader/outbox/round.c
     leader/resources/prepared_row.c
     leader/reads/read_gate.c
     leader/checks/repeat_check.c

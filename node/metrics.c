@@ -23,6 +23,7 @@
 #include "node/executor/simulate.h"
 #include "node/leader/forward.h"
 #include "node/leader/orphans.h"
+#include "node/leader/outbox/relay.h"
 #include "node/leader/reads/tso_service.h"
 #include "node/node.h"
 #include "node/replica/comparison.h"
@@ -559,6 +560,20 @@ static void put_databases(struct node *node, struct text *out)
             "Failed database scans, and orphaned branches that could not be finished.", o->failures);
 }
 
+static void put_outboxes(struct node *node, struct text *out)
+{
+    const struct relay_metrics m = relay_get_metrics(node->relay);
+    head(out, "outbox_rows", "gauge", "Rows of outbox tables that are not messages yet, on the leader.");
+    for (enum outbox_state state = OUTBOX_READY; state < OUTBOX_SUBMITTED; state++)
+        text_printf(out, "assent_outbox_rows{state=\"%s\"} %llu\n", outbox_state_name(state),
+                    (unsigned long long)m.rows[state]);
+    head(out, "outbox_oldest_seconds", "gauge", "Age of the oldest of those rows.");
+    text_printf(out, "assent_outbox_oldest_seconds %.3f\n", (double)m.oldest_ms / 1e3);
+    gauge(out, "outbox_failing_tables", "Outbox tables that the leader fails to drain.", m.failing);
+    counter(out, "outbox_submitted_total", "Rows of outbox tables that this node has made messages of.",
+            m.submitted);
+}
+
 static void put_archive(struct node *node, struct text *out)
 {
     const struct archive_writer *w = node->archive_writer;
@@ -590,6 +605,7 @@ void metrics_page(struct node *node, struct text *out)
     outcomes_put(node->outcomes, out);
     put_executor(node, out);
     put_databases(node, out);
+    put_outboxes(node, out);
     put_archive(node, out);
     quota_metrics_put(node, out);
     dtm_metrics_put(node->dtm, out);

@@ -37,6 +37,7 @@
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
+#include "node/outbox_message.h"
 #include "node/leader/reads/read_gate.h"
 #include "node/leader/reads/tso_service.h"
 #include "node/metrics.h"
@@ -71,6 +72,7 @@ struct parts {
     struct alerts alerts;
     struct spans spans;
     struct orphans orphans;
+    struct relay relay;
     struct archive_writer archive_writer;
     struct outcomes outcomes;
     struct comparison comparison;
@@ -91,6 +93,7 @@ static void make_parts(struct node *node)
     node->alerts = &parts->alerts;
     node->spans = &parts->spans;
     node->orphans = &parts->orphans;
+    node->relay = &parts->relay;
     node->archive_writer = &parts->archive_writer;
     node->outcomes = &parts->outcomes;
     node->comparison = &parts->comparison;
@@ -140,6 +143,7 @@ static void tell_role(struct node *node)
             brokers_stop_publishing(node->brokers);
     }
     orphans_role(node->orphans, calls && node->state == NODE_RUNNING);
+    relay_set_role(node->relay, calls && node->state == NODE_RUNNING);
     archive_writer_set_role(node->archive_writer, calls && node->state == NODE_RUNNING);
     requests_wake(node->requests);
 }
@@ -391,6 +395,7 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
     orphans_init(node->orphans, node);
+    relay_init(node->relay, node, outbox_message_encode);
     archive_writer_init(node->archive_writer, node);
     upgrade_init(&node->upgrade, node);
     comparison_start(node->comparison, node);

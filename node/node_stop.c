@@ -20,6 +20,7 @@
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
+#include "node/leader/outbox/relay.h"
 #include "node/leader/reads/read_gate.h"
 #include "node/leader/reads/tso_service.h"
 #include "node/leader/resources/resource_call.h"
@@ -80,6 +81,7 @@ static void hand_over(struct node *node)
 {
     struct raftlog_status status;
     orphans_role(node->orphans, false);
+    relay_set_role(node->relay, false);
     archive_writer_set_role(node->archive_writer, false);
     node->calls_ending = false;
     node->handed_over_ms = uv_now(node->loop);
@@ -141,6 +143,7 @@ static void forget(void *data)
 static void close_databases(struct node *node)
 {
     orphans_close(node->orphans);
+    relay_close(node->relay);
     archive_writer_close(node->archive_writer);
     archive_reader_stop(&node->requests->archive);
     resource_calls_fail(node, ASSENT_SHUTDOWN);

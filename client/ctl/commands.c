@@ -10,6 +10,7 @@
 #include "client/ctl/business.h"
 #include "client/ctl/help.h"
 #include "client/ctl/namespaces.h"
+#include "client/ctl/outbox.h"
 #include "client/ctl/quota.h"
 #include "client/ctl/waits.h"
 
@@ -269,6 +270,28 @@ static const struct row rows[] = {
     {"identity", "remove", "DELETE", BASE "/identities/{identity}", "identity",
      "delete an identity, or revoke one of its tokens", .fields = "token",
      .command = COMMAND_IDENTITY_REMOVE},
+    {"outbox", "list", "GET", BASE "/outboxes", "", "list the outbox tables with their backlogs",
+     .show = outbox_show_tables},
+    {"outbox", "create", "POST", BASE "/resource/{resource}/outbox/create", "resource",
+     "create the outbox table of --namespace, and drain it",
+     .more = "The libraries do this with their first message."},
+    {"outbox", "rows", "GET", BASE "/resource/{resource}/outbox/rows", "resource",
+     "list the parked and waiting rows", .fields = "limit# after", .show = outbox_show_rows},
+    {"outbox", "retry", "POST", BASE "/resource/{resource}/outbox/correct", "resource xid?",
+     "submit a parked row again, or all of them", .once = true, .acts = true},
+    {"outbox", "correct", "POST", BASE "/resource/{resource}/outbox/correct", "resource xid",
+     "change a parked row, and submit it again",
+     .fields = "url orderingKey payload: headers: options: stepOptions: parent",
+     .example = "shop order-7 url=kafka://events/orders",
+     .more = "An empty orderingKey or parent removes it.", .once = true, .acts = true},
+    {"outbox", "skip", "POST", BASE "/resource/{resource}/outbox/skip", "resource xid",
+     "delete a parked row, and release its key", .more = "Its message is never sent. --reason is required.",
+     .once = true, .acts = true},
+    {"outbox", "claim", "POST", BASE "/resource/{resource}/outbox/claim", "resource",
+     "take the outbox table over from another cluster", .once = true, .acts = true},
+    {"outbox", "remove", "POST", BASE "/resource/{resource}/outbox/remove", "resource",
+     "stop draining an empty outbox table", .more = "Stop its senders first. The table is not dropped.",
+     .once = true, .acts = true},
     {"whoami", "", "GET", BASE "/whoami", "", "show your identity and roles"},
     {"at", "enrol", "POST", BASE "/resource/{resource}/at/enrol", "resource table",
      "enrol a table for AT mode, or update its triggers after ALTER TABLE",

@@ -378,6 +378,15 @@ groups:
 
   - name: assent-archive
     rules:
+      - alert: AssentOutboxBacklog
+        expr: max by (job, namespace) (assent_outbox_oldest_seconds > 60 or assent_outbox_failing_tables > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Rows of an outbox table do not become messages.
+          description: >-
+            A row is parked, or the leader cannot keep up or read the table. `assentctl outbox list` shows which.
+          runbook: docs/how-to/alerts.md#assentoutboxbacklog
       - alert: AssentArchiveLags
         # The minimum, because a node that is cut off sees an old backlog.
         expr: min by (job, namespace) (assent_archive_lag_seconds) > 60

@@ -15,7 +15,8 @@
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
  *   at_waits.c          finds deadlocks between transactions in AT mode
  *   call_clear.c        confirm of at://, for many at a time
- *   outbox.c            the query of a message
+ *   outbox.c            the query of a prepared message
+ *   outbox_table.c      the statements on an outbox table
  *   run.c               scan, run
  *   prune.c             deletes old guard rows
  *   check.c             test

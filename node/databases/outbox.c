@@ -95,7 +95,7 @@ static void on_names_read(struct databases_request *r, const struct conn_answer 
         return;
     }
     const char *const cells[OUTBOX_COLUMNS] = {rows_text(a->rows, 0, 0), rows_text(a->rows, 0, 1),
-                                               r->slot->found.location};
+                                               r->slot->found.location, r->slot->found.identity};
     rows_reset(&r->out, OUTBOX_COLUMNS, 1);
     if (rows_add(&r->out))
         for (size_t i = 0; i < OUTBOX_COLUMNS; i++)

@@ -4,8 +4,8 @@
 
 #include "node/databases/databases.h"
 
-/* The names of the tables as SQL writes them, and the location of statemachine/binding.h. */
-enum { OUTBOX_GUARD_TABLE, OUTBOX_IDENTITY_TABLE, OUTBOX_LOCATION, OUTBOX_COLUMNS };
+/* The names of the tables as SQL writes them, and the location and identity of statemachine/binding.h. */
+enum { OUTBOX_GUARD_TABLE, OUTBOX_IDENTITY_TABLE, OUTBOX_LOCATION, OUTBOX_IDENTITY, OUTBOX_COLUMNS };
 
 /* Identify the database on a new connection, and create the table of guard rows if it is missing.  On success
  * there is one row. */

@@ -1,6 +1,5 @@
 /* One thing only the leader does: a command of the log, timestamps, a change of the cluster. */
 #include "node/leader/leader_call.h"
-#include "node/leader/checks/commit_check.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -9,6 +8,7 @@
 #include "assent/clock.h"
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
+#include "common/codec/text.h"
 #include "node/base/address.h"
 #include "node/databases/prune.h"
 #include "node/executor/executor.h"
@@ -18,6 +18,8 @@
 #include "node/leader/fault_call.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
+#include "node/leader/outbox/call.h"
+#include "node/leader/outbox/order.h"
 #include "node/leader/resources/evidence.h"
 #include "node/leader/wait_call.h"
 #include "node/replica/context.h"
@@ -500,6 +502,32 @@ static int start_outbox(struct leader_call *call, const struct codec_node *args)
     return resource_call_set_up_outbox(init_resource_call(call), call->node, get_text(args, 0), on_resource);
 }
 
+/* The audit log's subject is "RESOURCE XID in NAMESPACE", with the parts that the call has. */
+static int start_outbox_table(struct leader_call *call, const struct codec_node *args)
+{
+    const struct leader_call_type *type = leader_call_get_type(call->special);
+    if (type->audit != NULL) {
+        const struct assent_bytes xid = get_text(args, find_field(type, "xid"));
+        const struct assent_bytes ns = get_text(args, codec_size(args) - 1);
+        char buffer[AUDIT_SUBJECT_BYTES_MAX];
+        struct text subject = TEXT_IN(buffer);
+        const struct assent_bytes parts[] = {get_text(args, OUTBOX_ARG_RESOURCE),
+                                             bytes_of(xid.size > 0 ? " " : ""), xid,
+                                             bytes_of(ns.size > 0 ? " in " : ""), ns};
+        for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+            if (parts[i].size > 0)
+                text_put(&subject, (const char *)parts[i].base, parts[i].size);
+        text_clean(call->address, sizeof call->address,
+                   (struct assent_bytes){(uint8_t *)buffer, subject.size});
+        const int status = record_make(call, args);
+        if (status != ASSENT_OK)
+            return status;
+    }
+    return outbox_call_start(init_resource_call(call), call->node,
+                             (enum outbox_call)(call->special - SPECIAL_OUTBOX_CREATE), args, on_resource,
+                             &call->why);
+}
+
 static int start_verify(struct leader_call *call, const struct codec_node *args)
 {
     return resource_call_verify(init_resource_call(call), call->node, get_text(args, 0), on_resource);
@@ -759,6 +787,27 @@ static const struct field prune_fields[] = {
     [RESOURCE_PRUNE_AFTER] = {"after", FIELD_TEXT, 0, PRUNE_CURSOR_BYTES_MAX},
     [RESOURCE_PRUNE_BY] = WHO_AND_WHY,
     {0}};
+static const struct field outbox_admin_fields[] = {RESOURCE, WHO_AND_WHY, {0}};
+static const struct field outbox_rows_fields[] = {
+    RESOURCE,
+    [OUTBOX_ARG_AFTER] = {"after", FIELD_TEXT, 0, 18},
+    [OUTBOX_ARG_LIMIT] = {"limit", FIELD_UINT, 0, ASSENT_PAGE_ROWS_MAX},
+    {0}};
+static const struct field outbox_correct_fields[] = {
+    RESOURCE,
+    [OUTBOX_ARG_XID] = {"xid", FIELD_TEXT, 0, 4 * ASSENT_XID_BYTES_MAX},
+    [OUTBOX_ARG_FIRST_COLUMN] = {"url", FIELD_TEXT, 0, ASSENT_URL_BYTES_MAX},
+    {"orderingKey", FIELD_TEXT, 0, ASSENT_NAME_BYTES_MAX},
+    {"payload", FIELD_JSON, 0, ASSENT_PAYLOAD_BYTES_MAX},
+    {"headers", FIELD_JSON, 0, ASSENT_PAYLOAD_BYTES_MAX},
+    {"options", FIELD_JSON, 0, ASSENT_PAYLOAD_BYTES_MAX},
+    {"stepOptions", FIELD_JSON, 0, ASSENT_PAYLOAD_BYTES_MAX},
+    {"parent", FIELD_TEXT, 0, ASSENT_XID_BYTES_MAX},
+    [OUTBOX_ARG_FIRST_COLUMN + OUTBOX_CORRECTED_COLUMNS] = WHO_AND_WHY,
+    {0}};
+static const struct field outbox_skip_fields[] = {
+    RESOURCE, [OUTBOX_ARG_XID] = NAME("xid", 4 * ASSENT_XID_BYTES_MAX), BY,
+    {"reason", FIELD_TEXT, FIELD_REQUIRED, 1024}, {0}};
 static const struct field faults_fields[] = {[FAULTS_NODE] = NODE, {0}};
 static const struct field rules_fields[] = {
     [FAULTS_NODE] = NODE,
@@ -771,6 +820,7 @@ static const struct field rules_fields[] = {
 #define INTERNAL      {ROLE_UNSET, REACH_CLUSTER}
 #define REPEATABLE    LEADER_CALL_REPEATABLE
 #define ANY_NODE      LEADER_CALL_ANY_NODE
+#define SCOPED        LEADER_CALL_SCOPED
 
 static const struct leader_call_type types[] = {
     [SPECIAL_TSO] = {start_tso, FOR_ANY(CLIENT), tso_fields, REPEATABLE | LEADER_CALL_TERM_BOUND},
@@ -803,6 +853,17 @@ static const struct leader_call_type types[] = {
     [SPECIAL_AT_RELEASE] = {start_at_change, FOR_ALL(OPERATOR), release_fields, 0, "at_release"},
     [SPECIAL_RESOURCE_PRUNE] = {start_prune, FOR_ALL(ADMIN), prune_fields, 0, "resource_prune"},
     [SPECIAL_OUTBOX] = {start_outbox, FOR_ANY(CLIENT), resource_fields, REPEATABLE},
+    [SPECIAL_OUTBOX_CREATE] = {start_outbox_table, FOR(CLIENT), resource_fields, REPEATABLE | SCOPED},
+    [SPECIAL_OUTBOX_CLAIM] =
+        {start_outbox_table, FOR_ALL(ADMIN), outbox_admin_fields, SCOPED, "outbox_claim"},
+    [SPECIAL_OUTBOX_REMOVE] =
+        {start_outbox_table, FOR_ALL(ADMIN), outbox_admin_fields, SCOPED, "outbox_remove"},
+    [SPECIAL_OUTBOX_NOTIFY] = {start_outbox_table, FOR(CLIENT), resource_fields, REPEATABLE | SCOPED},
+    [SPECIAL_OUTBOX_LIST] = {start_outbox_table, FOR_ALL(VIEWER), NULL, REPEATABLE},
+    [SPECIAL_OUTBOX_ROWS] = {start_outbox_table, FOR(VIEWER), outbox_rows_fields, REPEATABLE | SCOPED},
+    [SPECIAL_OUTBOX_CORRECT] =
+        {start_outbox_table, FOR(OPERATOR), outbox_correct_fields, SCOPED, "outbox_correct"},
+    [SPECIAL_OUTBOX_SKIP] = {start_outbox_table, FOR(OPERATOR), outbox_skip_fields, SCOPED, "outbox_skip"},
 };
 /* clang-format on */
 static_assert(sizeof types / sizeof types[0] <= SPECIAL_LIMIT, "local routes have the higher numbers");
@@ -849,7 +910,7 @@ static int start_special(struct leader_call *call, const struct codec_node *args
     if (type->start == NULL)
         return ASSENT_UNSUPPORTED; /* asked by a node of a later version */
     const int status = type->start(call, args);
-    if (status == ASSENT_NOT_FOUND && find_field(type, "resource") != NO_FIELD)
+    if (status == ASSENT_NOT_FOUND && call->why == NULL && find_field(type, "resource") != NO_FIELD)
         call->why = NO_RESOURCE;
     return status;
 }
@@ -906,7 +967,7 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
         if (command_type(bytes) == COMMAND_BUSINESS_EXECUTE)
             return start_execution(call, bytes);
         call->wait.propose.data = call;
-        return commit_check_propose(node, &call->wait.propose, bytes, on_propose);
+        return outbox_order_propose(node, &call->wait.propose, bytes, on_propose);
     }
     struct codec_arena arena;
     codec_arena_init(&arena);

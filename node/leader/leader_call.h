@@ -46,6 +46,14 @@ enum special {
     SPECIAL_AT_RELEASE = 28,
     SPECIAL_RESOURCE_PRUNE = 29,
     SPECIAL_OUTBOX = 30,
+    SPECIAL_OUTBOX_CREATE = 40, /* these eight are in the order of enum outbox_call */
+    SPECIAL_OUTBOX_CLAIM = 41,
+    SPECIAL_OUTBOX_REMOVE = 42,
+    SPECIAL_OUTBOX_NOTIFY = 43,
+    SPECIAL_OUTBOX_LIST = 44,
+    SPECIAL_OUTBOX_ROWS = 45,
+    SPECIAL_OUTBOX_CORRECT = 46,
+    SPECIAL_OUTBOX_SKIP = 47,
     SPECIAL_WAITS = 50,
 };
 
@@ -54,7 +62,7 @@ enum special {
 enum leader_call_flag {
     LEADER_CALL_REPEATABLE = 1 << 0, /* it may be sent again after an unknown outcome */
     LEADER_CALL_ANY_NODE = 1 << 1,   /* followers perform it too; a field `node` lets the client choose */
-    LEADER_CALL_SCOPED = 1 << 2,     /* the request's namespace follows its arguments */
+    LEADER_CALL_SCOPED = 1 << 2,     /* the request's namespace follows all its fields */
     LEADER_CALL_TERM_BOUND = 1 << 3, /* like a command, it is not awaited from a deposed leader */
 };
 

@@ -53,6 +53,7 @@ struct networks;
 struct orphans;
 struct outcomes;
 struct read_gate;
+struct relay;
 struct requests;
 struct resource_call;
 struct resource_left;
@@ -115,7 +116,7 @@ struct node {
     LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
     LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these thirteen are never NULL */
+    struct requests *requests; /* these fourteen are never NULL */
     struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
@@ -125,6 +126,7 @@ struct node {
     struct alerts *alerts;
     struct spans *spans;
     struct orphans *orphans;
+    struct relay *relay;
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
     struct comparison *comparison;

@@ -58,6 +58,15 @@ void restores_record(struct apply *a, int64_t backup_us, uint64_t incarnation)
     free(w.base);
 }
 
+int64_t restores_find_latest_wall_us(struct store_txn *store)
+{
+    struct assent_bytes row = load_row(store);
+    int64_t latest_us = 0;
+    for (struct restore r; take_restore(&row, &r);)
+        latest_us = MAX(latest_us + 1, r.restored_wall_us);
+    return latest_us;
+}
+
 int64_t restores_find_place(struct store_txn *store, int64_t elapsed_us)
 {
     struct assent_bytes row = load_row(store);

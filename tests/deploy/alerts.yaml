@@ -355,6 +355,22 @@ tests:
       - {expr: *firing, eval_time: 5m}
       - {expr: *firing, eval_time: 6m, exp_samples: [{labels: '{alertname="AssentStatesDiffer"}', value: 1}]}
       - {expr: *firing, eval_time: 24m}
+  - name: an outbox has an old row
+    interval: 1m
+    input_series:
+      - {series: 'assent_outbox_oldest_seconds{job="assent", instance="a"}', values: 0x5 90+60x10 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentOutboxBacklog"}', value: 1}]}
+      - {expr: *firing, eval_time: 29m}
+  - name: an outbox cannot be read
+    interval: 1m
+    input_series:
+      - {series: 'assent_outbox_oldest_seconds{job="assent", instance="a"}', values: 0x29}
+      - {series: 'assent_outbox_failing_tables{job="assent", instance="a"}', values: 0x5 1x10 0x12}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="AssentOutboxBacklog"}', value: 1}]}
+      - {expr: *firing, eval_time: 29m}
   - name: the archive lags
     interval: 1m
     input_series:

@@ -366,6 +366,17 @@ def cause_disputed_state():
         watch.expect_cleared("AssentStatesDiffer")
 
 
+def cause_parked_row():
+    with Postgres() as pg, Cluster(BUILD) as cluster:
+        watch = Prometheus(cluster)
+        cluster.call("PUT", "/resource/orders", pg.resource)
+        cluster.ctl("outbox", "create", "orders", check=True)
+        pg.execute("insert into assent_outbox (xid, url, created_at) values ('old', 'topic://none', now() - interval '1 h')")
+        watch.expect_firing("AssentOutboxBacklog", shows="why rows are parked")
+        cluster.ctl("outbox", "skip", "orders", "old", *WHY, check=True)
+        watch.expect_cleared("AssentOutboxBacklog")
+
+
 def cause_lost_archive():
     cluster = Cluster(BUILD)
     set_clock(clock := preload(cluster, "clock_shift", "CLOCK_SHIFT_FILE"), 0)

@@ -21,7 +21,9 @@ REFUSED = {
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
     "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
-    "postResourceResourceOutbox",
+    "postResourceResourceOutbox", "postResourceResourceOutboxCreate", "postResourceResourceOutboxClaim",
+    "postResourceResourceOutboxRemove", "postResourceResourceOutboxNotify", "getResourceResourceOutboxRows",
+    "postResourceResourceOutboxCorrect", "postResourceResourceOutboxSkip",
 }
 
 
@@ -164,6 +166,14 @@ def databases(c):
     c.postResourceResourceAtDrop(resource="bank", table="t", **refused)
     c.postResourceResourceAtRelease(resource="bank", preparedId="x", reason="a test", expect=(400,))
     c.postResourceResourceOutbox(resource="bank", **refused)
+    c.postResourceResourceOutboxCreate(resource="bank", **refused)
+    c.postResourceResourceOutboxClaim(resource="bank", **refused)
+    c.postResourceResourceOutboxRemove(resource="bank", expect=(404,))
+    c.postResourceResourceOutboxNotify(resource="bank", expect=(404,))
+    c.getResourceResourceOutboxRows(resource="bank", expect=(404,))
+    c.postResourceResourceOutboxCorrect(resource="bank", xid="x", url="topic://t", expect=(404,))
+    c.postResourceResourceOutboxSkip(resource="bank", xid="x", reason="a test", expect=(404,))
+    c.getOutboxes()
     c.postResourceResourcePrune(resource="bank", **refused)
     c.putArchive(resource="bank", retentionDays=400)
     c.getArchive()

@@ -194,11 +194,16 @@ static const struct field message_prepare_fields[] = {
 /* Without steps it is one that was prepared. */
 static const struct field message_submit_fields[] = {
     MESSAGE_FIELDS(0),
-    /* Never set: both commands are read by the same positions. */
-    [MESSAGE_RESOURCE] = BOOL("unused1", FIELD_INTERNAL | SINCE(16)),
-    [MESSAGE_DATABASE_IDENTITY] = BOOL("unused2", FIELD_INTERNAL | SINCE(16)),
-    [MESSAGE_DATABASE_LOCATION] = BOOL("unused3", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_OF_ROW] = BOOL("ofRow", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_AFTER] = XID("after", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_DATABASE_LOCATION] = BOOL("unused", FIELD_INTERNAL | SINCE(16)),
     [MESSAGE_APPLICATION] = APPLICATION,
+    END,
+};
+static const struct field outbox_register_fields[] = {
+    [OUTBOX_REGISTER_RESOURCE] = DATABASE(REQ),
+    [OUTBOX_REGISTER_IDENTITY] = TEXT("identity", 0, ASSENT_NAME_BYTES_MAX),
+    [OUTBOX_REGISTER_RENEW] = BOOL("renew", 0),
     END,
 };
 static const struct field message_requeue_fields[] = {[MESSAGE_REQUEUE_XID] = XID("xid", REQ), END};

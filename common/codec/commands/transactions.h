@@ -27,6 +27,8 @@
     X(COMMAND_MESSAGE_SUBMIT, 58, message_submit, FOR(CLIENT), 1, EFFECT_DECIDES) \
     /* a prepared message moves to the end of its ordering key's queue */ \
     X(COMMAND_MESSAGE_REQUEUE, 120, message_requeue, FOR(CLIENT), 13, EFFECT_DECIDES) \
+    /* the leader drains an outbox table from now on, or no longer */ \
+    X(COMMAND_OUTBOX_REGISTER, 122, outbox_register, INTERNAL, 16, EFFECT_DECIDES) \
     X(COMMAND_FREEZE, 60, freeze, FOR(CLIENT), 1, EFFECT_BEGINS) \
     X(COMMAND_UNFREEZE, 61, unfreeze, FOR(CLIENT), 1, EFFECT_FREES) \
     X(COMMAND_WORKFLOW_PREPARE, 62, workflow_prepare, FOR(CLIENT), 1, EFFECT_BEGINS) \
@@ -186,6 +188,10 @@ enum {
     MESSAGE_DATABASE_IDENTITY,
     MESSAGE_DATABASE_LOCATION
 };
+/* Of a submit only: it is made of a row of an outbox table, and needs this earlier message to exist. */
+enum { MESSAGE_OF_ROW = MESSAGE_ORDERING_KEY + 1, MESSAGE_AFTER };
+/* An empty identity removes the registration; `renew` replaces an equal one. */
+enum { OUTBOX_REGISTER_RESOURCE, OUTBOX_REGISTER_IDENTITY, OUTBOX_REGISTER_RENEW };
 /* The application that sends a command which begins a transaction, as the node knows it.  It is the default
  * of `owner`, but a repeated request may come from another application. */
 #define LEVEL_APPLICATIONS           16

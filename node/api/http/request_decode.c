@@ -51,6 +51,8 @@ static int encode(struct request *r, const struct command_session *session, cons
     bool special = r->route->kind == ROUTE_LEADER;
     bool scoped = special && (leader_call_get_type(r->route->type)->flags & LEADER_CALL_SCOPED) != 0;
     codec_writer_reset(writer);
+    while (scoped && a->fields[a->n].name != NULL) /* so that the namespace is no field's value */
+        a->n++;
     if (special)
         codec_list(writer, a->n + scoped);
     else

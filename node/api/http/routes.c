@@ -250,6 +250,16 @@ SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
 SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UINT("examined"),
       UINT("deleted"), MAYBE(TEXT, "after"));
 SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"));
+SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"));
+SHAPE(outbox_removed, "OutboxRemoved", TEXT("resource"));
+SHAPE(outbox_notified, "OutboxNotified", TEXT("resource"), TEXT("xidPrefix"));
+SHAPE(outbox_backlog, "OutboxBacklog", TEXT("resource"), TEXT("namespace"), TEXT("table"), UINT("ready"),
+      UINT("held"), UINT("parked"), UINT("waiting"), UINT("oldestMs"), TEXT("lastError"));
+SHAPE(outboxes, "Outboxes", LIST("outboxes", outbox_backlog));
+SHAPE(outbox_row, "OutboxRow", TEXT("xid"), WORD("state", "parked waiting"), TEXT("url"), TEXT("orderingKey"),
+      TEXT("parent"), TEXT("lastError"), UINT("ageMs"), UINT("held"));
+SHAPE(outbox_rows, "OutboxRowPage", TEXT("resource"), LIST("rows", outbox_row), NEXT);
+SHAPE(outbox_changed, "OutboxRowsChanged", TEXT("resource"), UINT("rows"));
 SHAPE(listed_table, "Table", TEXT("table"));
 SHAPE(listed_tables, "Tables", TEXT("resource"), LIST("tables", listed_table), BOOL("more"));
 SHAPE(problem, "TableProblem", TEXT("table"), TEXT("problem"));
@@ -546,6 +556,22 @@ const struct route routes[] = {
      "Give up the rollback of an AT transaction in a database, and release its rows as they are."},
     {"POST", "/resource/{resource}/outbox", ROUTE_LEADER, SPECIAL_OUTBOX, &outbox,
      "Identify a database and create its table of guard rows, for messages from inside its transactions."},
+    {"POST", "/resource/{resource}/outbox/create", ROUTE_LEADER, SPECIAL_OUTBOX_CREATE, &outbox_table,
+     "Create the namespace's outbox table if it is missing, and drain it."},
+    {"POST", "/resource/{resource}/outbox/claim", ROUTE_LEADER, SPECIAL_OUTBOX_CLAIM, &outbox_table,
+     "Take the namespace's outbox table over from another cluster."},
+    {"POST", "/resource/{resource}/outbox/remove", ROUTE_LEADER, SPECIAL_OUTBOX_REMOVE, &outbox_removed,
+     "Stop draining an empty outbox table."},
+    {"POST", "/resource/{resource}/outbox/notify", ROUTE_LEADER, SPECIAL_OUTBOX_NOTIFY, &outbox_notified,
+     "Make the leader read the outbox table now."},
+    {"GET", "/resource/{resource}/outbox/rows", ROUTE_LEADER, SPECIAL_OUTBOX_ROWS, &outbox_rows,
+     "List the parked and waiting rows of the outbox table."},
+    {"POST", "/resource/{resource}/outbox/correct", ROUTE_LEADER, SPECIAL_OUTBOX_CORRECT, &outbox_changed,
+     "Correct a parked row and submit it again; without an xid, submit all parked rows again."},
+    {"POST", "/resource/{resource}/outbox/skip", ROUTE_LEADER, SPECIAL_OUTBOX_SKIP, &outbox_changed,
+     "Delete a parked row, so that the later rows of its key go on."},
+    {"GET", "/outboxes", ROUTE_LEADER, SPECIAL_OUTBOX_LIST, &outboxes,
+     "List the outbox tables of all namespaces with their backlogs."},
     {"POST", "/resource/{resource}/prune", ROUTE_LEADER, SPECIAL_RESOURCE_PRUNE, &rows_pruned,
      "Delete guard rows that no transaction needs any more. Repeat with `after` while the response has one."},
 

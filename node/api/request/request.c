@@ -25,6 +25,7 @@
 #include "common/codec/text.h"
 #include "node/api/request/request_access.h"
 #include "node/api/request/request_private.h"
+#include "node/leader/outbox/lookup.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 
@@ -201,6 +202,33 @@ static void answer_query(struct request *r)
     archive_read_start(read, on_archive, r);
 }
 
+static void finish(struct request *r);
+
+static void on_outbox_row(void *data, struct assent_bytes result)
+{
+    struct request *r = data;
+    r->pending = false;
+    if (r->state == REQUEST_DONE) { /* abandoned */
+        r->idle(r);
+        return;
+    }
+    if (result.size > 0)
+        answer_result(r, result);
+    else
+        answer_query(r);
+    if (r->state == REQUEST_DONE)
+        finish(r);
+}
+
+/* An xid that the state lacks may be that of a row in an outbox table. */
+static void answer_current_query(struct request *r)
+{
+    r->pending =
+        outbox_lookup_start(r->node, (struct assent_bytes){r->bytes, r->bytes_size}, on_outbox_row, r);
+    if (!r->pending)
+        answer_query(r);
+}
+
 /* How old the local state may be: since the newest entry's stamp, or since a read
  * was confirmed. */
 static void answer_stale(struct request *r)
@@ -221,8 +249,6 @@ static void answer_stale(struct request *r)
 }
 
 /* ---- roads ---- */
-
-static void finish(struct request *r);
 
 static void on_call(struct leader_call *call, int status, struct assent_bytes result, const char *detail)
 {
@@ -339,7 +365,7 @@ static void judge(struct request *r)
         if (r->state != REQUEST_READING)
             answer_result(r, r->result);
         else if ((denied = judge_principal(r, why, sizeof why)) == ASSENT_OK)
-            answer_query(r);
+            answer_current_query(r);
         else /* this node had not heard yet when the request came */
             answer_error(r, denied, bytes_of(why));
         return;

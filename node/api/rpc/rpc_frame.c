@@ -12,7 +12,8 @@
 #include "node/api/rpc/rpc_private.h"
 #include "node/archive/reader.h"
 #include "node/config/serves.h"
-#include "node/leader/checks/commit_check.h"
+#include "node/leader/outbox/lookup.h"
+#include "node/leader/outbox/order.h"
 #include "node/replica/cluster.h"
 #include "node/seal/seal_command.h"
 
@@ -169,11 +170,32 @@ static void run_query(struct rpc_call *call, struct assent_bytes query)
         call_delete(call);
 }
 
+static void on_outbox_row(void *data, struct assent_bytes result)
+{
+    struct rpc_call *call = data;
+    if (result.size == 0 && !call->connection->link.closing)
+        run_query(call, (struct assent_bytes){call->query, call->query_size});
+    else
+        on_archive(call, result);
+}
+
+/* An xid that the state lacks may be that of a row in an outbox table. */
+static void run_current_query(struct rpc_call *call)
+{
+    struct rpc_connection *c = call->connection;
+    const struct assent_bytes query = {call->query, call->query_size};
+    char why[WHY_BYTES_MAX];
+    call->reader = (struct request_reader){.keys = NULL};
+    if (request_authorize(c->rpc->node, &c->principal, query, true, why, sizeof why) != ASSENT_OK ||
+        !outbox_lookup_start(c->rpc->node, query, on_outbox_row, call))
+        run_query(call, query);
+}
+
 static void on_query(struct read_wait *wait, int status)
 {
     struct rpc_call *call = wait->data;
     if (status == ASSENT_OK && !call->connection->link.closing) {
-        run_query(call, (struct assent_bytes){call->query, call->query_size});
+        run_current_query(call);
         return;
     }
     if (status != ASSENT_OK)
@@ -278,7 +300,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         if (status == ASSENT_OK)
             status = reserve_call(call, bytes.size, why, sizeof why);
         if (status == ASSENT_OK)
-            status = commit_check_propose(rpc->node, &call->wait.propose, bytes, on_command);
+            status = outbox_order_propose(rpc->node, &call->wait.propose, bytes, on_command);
         free(sealed);
         free(named);
         free(respelled);

@@ -249,7 +249,7 @@ static int match_digest(struct apply *a, struct assent_bytes xid, const struct t
     bool topics = false;
     char url[OUTBOX_URL_BYTES];
     txn_digest_callback(&digest, outbox_find_query_url(a, url), nothing,
-                        arg_bytes(a->command, MESSAGE_DATABASE_IDENTITY));
+                        outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
     for (uint32_t i = 0; i < codec_size(steps_of(a)); i++) {
         struct branch_plan s;
         struct assent_bytes topic = nothing;
@@ -304,7 +304,7 @@ static void message_write(struct apply *a, struct assent_bytes xid, struct txn *
     txn_write(a, xid, t, p->branches, p->n, MESSAGE_OPTIONS);
     if (t->callback)
         txn_callback_put(a->txn, xid, outbox_find_query_url(a, url), (struct assent_bytes){NULL, 0},
-                         arg_bytes(a->command, MESSAGE_DATABASE_IDENTITY));
+                         outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
     if (t->outbox)
         outbox_add(a, xid);
     if (t->ordering_key.size > 0)
@@ -315,8 +315,8 @@ static void message_write(struct apply *a, struct assent_bytes xid, struct txn *
 
 static int respond_to_prepare(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created)
 {
-    return arg_present(a->command, MESSAGE_RESOURCE) ? outbox_respond(a, xid, t, created)
-                                                     : txn_answer_begin(a, xid, t, created);
+    return outbox_get_argument(a, MESSAGE_RESOURCE).size > 0 ? outbox_respond(a, xid, t, created)
+                                                             : txn_answer_begin(a, xid, t, created);
 }
 
 static int message_create(struct apply *a, struct assent_bytes xid, struct txn *t, bool prepare)

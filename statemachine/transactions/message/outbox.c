@@ -10,18 +10,37 @@
 
 #define TIMEOUT_MS_DEFAULT 10000u /* a query during the sender's transaction does no harm */
 
+struct assent_bytes outbox_get_argument(const struct apply *a, uint32_t field)
+{
+    const bool prepares = a->command->type == COMMAND_MESSAGE_PREPARE;
+    return prepares ? arg_bytes(a->command, field) : (struct assent_bytes){NULL, 0};
+}
+
 struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUTBOX_URL_BYTES])
 {
-    const struct assent_bytes name = arg_bytes(a->command, MESSAGE_RESOURCE);
+    const struct assent_bytes name = outbox_get_argument(a, MESSAGE_RESOURCE);
     if (name.size == 0)
         return arg_bytes(a->command, MESSAGE_QUERY_URL);
     snprintf(buffer, OUTBOX_URL_BYTES, "xa://%.*s", (int)name.size, (const char *)name.base);
     return bytes_of(buffer);
 }
 
+/* A restored cluster may submit a row again.  Without an incarnation, its deliveries have the same ids. */
+static int parse_row(struct apply *a, struct txn *t)
+{
+    const struct assent_bytes after = arg_bytes(a->command, MESSAGE_AFTER);
+    if (arg_bool(a->command, MESSAGE_OF_ROW, false))
+        t->incarnation = (struct incarnation){0, 0};
+    if (after.size > 0 && txn_row_get(a->txn, after, TXN_ROW_HEAD).size == 0)
+        return txn_not_found(a, after);
+    return ASSENT_OK;
+}
+
 int outbox_parse(struct apply *a, struct txn *t)
 {
     const struct command *c = a->command;
+    if (c->type != COMMAND_MESSAGE_PREPARE)
+        return parse_row(a, t);
     t->outbox = arg_bytes(c, MESSAGE_RESOURCE).size > 0;
     if (t->outbox != arg_present(c, MESSAGE_DATABASE_IDENTITY) ||
         (!t->outbox && arg_present(c, MESSAGE_DATABASE_LOCATION)))

@@ -1,4 +1,4 @@
-/* Messages whose outcome is read from a registered database.  Private to statemachine/.
+/* Prepared messages whose outcome is read from a registered database.  Private to statemachine/.
  *
  * The sender prepares the message, then inserts a guard row in its open transaction.  The query goes to
  * xa://RESOURCE, where the leader finds that row or writes a tombstone in its place.  Only the query and an
@@ -13,9 +13,11 @@
 
 #define OUTBOX_URL_BYTES (sizeof("xa://") + RESOURCE_NAME_BYTES_MAX)
 
+/* A field from MESSAGE_RESOURCE on; empty in a submit, whose positions there mean something else. */
+struct assent_bytes outbox_get_argument(const struct apply *a, uint32_t field);
 /* The query URL of the command, which may be written to `buffer`; empty: it has none. */
 struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUTBOX_URL_BYTES]);
-/* Check the fields of the command that need no state, and set `t->outbox`. */
+/* Check these fields, and set `t->outbox`.  Of a submit: the fields of a row (statemachine/outbox.h). */
 int outbox_parse(struct apply *a, struct txn *t);
 /* Is the sender's connection to the database of the command's resource? */
 int outbox_check_database(struct apply *a);

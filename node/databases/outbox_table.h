@@ -1,0 +1,114 @@
+/* The statements on an outbox table; docs/reference/outbox.md describes its columns and states.
+ *
+ * Each request is one round trip, so a leader that is paused holds no lock.  Reads take no locks.  On MariaDB
+ * and MySQL the leader changes rows by single primary keys, because a range waits for open senders. */
+#ifndef NODE_DATABASES_OUTBOX_TABLE_H
+#define NODE_DATABASES_OUTBOX_TABLE_H
+
+#include "node/databases/databases.h"
+#include "statemachine/outbox.h"
+
+/* The URL of a row that a library's stamp leaves in place of one that a savepoint has rolled back. */
+#define OUTBOX_VOID_URL "void:"
+
+struct outbox_table {
+    struct sm_outbox stored;
+    char name[48];
+};
+
+void outbox_table_init(struct outbox_table *table, const struct sm_outbox *stored);
+
+/* Each with its arguments, and the columns of its rows. */
+enum outbox_statement {
+    OUTBOX_CREATE, /* unless the tables exist */
+    /* Fails without the tables.  A row if the cluster may not drain the table: 1 if a restored copy does. */
+    OUTBOX_PROBE,
+    /* location or NULL, "true" or "false" to force it -> 1 if the cluster owns it now, the name in SQL */
+    OUTBOX_CLAIM,
+    OUTBOX_RELEASE, /* gives it up if it is empty -> a row if it is not */
+    OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
+    OUTBOX_PEEK,    /* limit -> xid, bytes, 1 if an earlier row holds its key; the first ready rows */
+    /* xids -> enum outbox_column; no rows without ownership, or if the first is gone.  It writes to that one,
+     * so when it has ended, all that was visible before it is durable and replicated. */
+    OUTBOX_FETCH,
+    /* three positions, limit -> enum outbox_sweep_column; submitted, waiting and held rows after these */
+    OUTBOX_SWEEP,
+    OUTBOX_COUNT, /* -> the number of ready, held, parked and waiting rows, the age of the oldest in ms */
+    /* xid -> state and error, empty without a row; no rows without ownership; ONGOING while it is locked */
+    OUTBOX_LOOKUP,
+    OUTBOX_FIND_KEY, /* key, position -> state, position, xid of its last row up to there, unless submitted */
+    OUTBOX_LIST,     /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
+    /* These return the number of parked rows that they have changed. */
+    OUTBOX_RETRY_ALL,
+    OUTBOX_CORRECT, /* xid, then url, key, payload, headers, options, step options, parent; NULL: it stays */
+    OUTBOX_SKIP,    /* xid */
+    OUTBOX_STATEMENT_NR
+};
+
+enum outbox_column {
+    OUTBOX_XID,
+    OUTBOX_URL,
+    OUTBOX_KEY,
+    OUTBOX_PAYLOAD,
+    OUTBOX_PAYLOAD_BASE64,
+    OUTBOX_HEADERS,
+    OUTBOX_OPTIONS,
+    OUTBOX_STEP_OPTIONS,
+    OUTBOX_PARENT,
+    OUTBOX_PARENT_BRANCH
+};
+/* DETAIL is the owner of a submitted row, the parent of a waiting one, and 1 if a held one must stay. */
+enum outbox_sweep_column { SWEEP_STATE, SWEEP_XID, SWEEP_POSITION, SWEEP_DETAIL, SWEEP_PARENT_BRANCH };
+enum outbox_list_column {
+    LISTED_XID,
+    LISTED_POSITION,
+    LISTED_STATE,
+    LISTED_URL,
+    LISTED_KEY,
+    LISTED_PARENT,
+    LISTED_ERROR,
+    LISTED_AGE_MS,
+    LISTED_HELD
+};
+
+/* As databases_run(), but only in the database with the table's identity.  An argument whose base is NULL is
+ * SQL's NULL.  A failure sets `no_table` if a table is missing. */
+struct databases_request *outbox_table_run(struct databases *db, const struct outbox_table *table,
+                                           enum outbox_statement statement, const struct assent_bytes *args,
+                                           uint32_t n, databases_cb cb, void *data);
+
+/* The states of a row, and its removal. */
+enum outbox_state {
+    OUTBOX_READY,
+    OUTBOX_HELD,
+    OUTBOX_PARKED,
+    OUTBOX_WAITING,
+    OUTBOX_SUBMITTED,
+    OUTBOX_DELETED,
+    OUTBOX_STATE_NR
+};
+const char *outbox_state_name(enum outbox_state state);
+
+#define OUTBOX_ERROR_BYTES 320
+
+struct outbox_change {
+    char xid[4 * ASSENT_XID_BYTES_MAX + 1]; /* the column counts characters */
+    enum outbox_state from, to;             /* a row in another state than `from` stays as it is */
+    char error[OUTBOX_ERROR_BYTES];         /* of PARKED */
+};
+
+/* Make the changes in one transaction. */
+struct databases_request *outbox_table_change(struct databases *db, const struct outbox_table *table,
+                                              const struct outbox_change *changes, uint32_t n,
+                                              databases_cb cb, void *data);
+
+/* A cell of a successful response; empty if it is NULL or missing. */
+static inline const char *outbox_get_text(const struct databases_answer *answer, uint32_t row,
+                                          uint32_t column)
+{
+    const bool exists = row < answer->rows && column < answer->columns;
+    const uint8_t *base = exists ? answer->cells[row * answer->columns + column].base : NULL;
+    return base != NULL ? (const char *)base : "";
+}
+
+#endif /* NODE_DATABASES_OUTBOX_TABLE_H */

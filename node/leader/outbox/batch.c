@@ -1,0 +1,168 @@
+/* Proposes one message for each fetched row, all at once, and plans what becomes of the rows.
+ *
+ * The state machine may refuse a row.  The later rows of its key must not pass it, so each command names the
+ * row before it in the batch, and is refused unless that one has become a message. */
+#include "node/leader/outbox/relay_private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "common/codec/bytes.h"
+#include "node/leader/checks/repeat_check.h"
+#include "node/replica/context.h"
+
+struct entry {
+    struct raftlog_propose propose;
+    struct relay_table *table;
+    char xid[sizeof((struct outbox_change *)NULL)->xid];
+    uint64_t key_hash;
+    bool leads; /* it is proposed and new, so that the next row of its key may name it */
+};
+
+struct relay_batch {
+    uint32_t n;
+    char error[OUTBOX_ERROR_BYTES]; /* why rows have to be submitted again */
+    struct entry entries[];
+};
+
+static void finish_batch(struct relay_table *t)
+{
+    struct relay_batch *batch = t->batch;
+    t->batch = NULL;
+    relay_end_round(t, batch->error[0] != 0 ? batch->error : NULL);
+    free(batch);
+}
+
+/* Would the same row be refused again? */
+static bool is_permanent(int code)
+{
+    return code == ASSENT_INVALID || code == ASSENT_MALFORMED || code == ASSENT_TOO_LARGE ||
+           code == ASSENT_NOT_FOUND || code == ASSENT_EXISTS || code == ASSENT_LIMIT ||
+           code == ASSENT_CONFLICT || code == ASSENT_TXN_DECIDED || code == ASSENT_TXN_IN_DOUBT;
+}
+
+static void take_refusal(struct relay_table *t, const struct entry *entry, int code, struct assent_bytes why)
+{
+    char error[OUTBOX_ERROR_BYTES];
+    if (why.size == 0)
+        why = bytes_of(assent_error_sentence(code));
+    (void)snprintf(error, sizeof error, "%s: %.*s", assent_error_name(code), (int)why.size,
+                   (const char *)why.base);
+    if (is_permanent(code))
+        round_park(t, entry->xid, error);
+    else if (code != ASSENT_TXN_NOT_FOUND && t->batch->error[0] == 0) /* else the row before it was refused */
+        memcpy(t->batch->error, error, sizeof error);
+}
+
+static void on_applied(struct raftlog_propose *req, int status, struct assent_bytes bytes)
+{
+    struct entry *entry = req->data;
+    struct relay_table *t = entry->table;
+    struct result result = {.code = status};
+    if (!relay_take_callback(t))
+        return;
+    struct node *node = t->relay->node;
+    if (status == ASSENT_OK && !result_decode(&node->answers, bytes, &result))
+        result = (struct result){.code = ASSENT_PROTOCOL};
+    if (result.code == ASSENT_OK) {
+        t->relay->submitted += codec_as_bool(codec_get(result.data, "created"));
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_SUBMITTED);
+    } else {
+        take_refusal(t, entry, result.code, result.detail);
+    }
+    if (t->callbacks == 0)
+        finish_batch(t);
+}
+
+static bool propose_row(struct relay_table *t, struct entry *entry, const struct assent_bytes *cells,
+                        const struct entry *before, struct codec_writer *command)
+{
+    struct node *node = t->relay->node;
+    char text[OUTBOX_ERROR_BYTES] = "";
+    const char *why = text;
+    codec_writer_reset(command);
+    int status = t->relay->encode(node, t->table.stored.ns, cells,
+                                  bytes_of(before != NULL ? before->xid : ""), command, text);
+    if (status == ASSENT_OK)
+        status = upgrade_check(&node->upgrade, codec_written(command));
+    if (status == ASSENT_OK)
+        status = room_check(node, codec_written(command), &why);
+    entry->propose.data = entry;
+    if (status == ASSENT_OK)
+        status = repeat_check_propose(node, &entry->propose, codec_written(command), on_applied);
+    if (status == ASSENT_OK)
+        t->callbacks++;
+    else
+        take_refusal(t, entry, status, bytes_of(why));
+    return status == ASSENT_OK;
+}
+
+static const struct assent_bytes *get_cells(const struct databases_answer *rows, uint32_t row)
+{
+    return rows->cells + (size_t)row * rows->columns;
+}
+
+static const struct entry *find_before(const struct relay_batch *batch, const struct databases_answer *rows,
+                                       uint32_t row)
+{
+    const struct assent_bytes key = get_cells(rows, row)[OUTBOX_KEY];
+    for (uint32_t i = row; key.size > 0 && i-- > 0;)
+        if (batch->entries[i].key_hash == batch->entries[row].key_hash &&
+            bytes_equal(get_cells(rows, i)[OUTBOX_KEY], key))
+            return &batch->entries[i];
+    return NULL;
+}
+
+/* Plan the change of a row that is not to be submitted now.  False: it is. */
+static bool set_aside(struct relay_table *t, const struct entry *entry, const struct assent_bytes *cells)
+{
+    const enum sm_outbox_parent parent =
+        cells[OUTBOX_PARENT].base != NULL
+            ? sm_outbox_check_parent(t->relay->node->sm, &t->table.stored, cells[OUTBOX_PARENT],
+                                     cells[OUTBOX_PARENT_BRANCH])
+            : SM_PARENT_COMMITTED;
+    if (parent == SM_PARENT_ROLLED_BACK || bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+    else if (parent == SM_PARENT_OPEN)
+        (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
+    else if (parent == SM_PARENT_LOST)
+        round_park(t, entry->xid, "parent: that transaction is unknown or was stopped");
+    else
+        return false;
+    return true;
+}
+
+void batch_submit(struct relay_table *t, const struct databases_answer *rows)
+{
+    struct sm *sm = t->relay->node->sm;
+    struct codec_writer command;
+    if (!t->relay->node->ready) {
+        relay_end_round(t, "this node does not lead any more");
+        return;
+    }
+    struct relay_batch *batch = t->batch = calloc(1, sizeof *batch + rows->rows * sizeof(struct entry));
+    if (batch == NULL)
+        abort();
+    t->idle = t->counted = false;
+    codec_writer_init(&command);
+    for (; batch->n < rows->rows && batch->error[0] == 0; batch->n++) {
+        const struct assent_bytes *cells = get_cells(rows, batch->n);
+        struct entry *entry = &batch->entries[batch->n];
+        entry->table = t;
+        entry->key_hash = XXH3_64bits(cells[OUTBOX_KEY].base, cells[OUTBOX_KEY].size);
+        (void)snprintf(entry->xid, sizeof entry->xid, "%s", outbox_get_text(rows, batch->n, OUTBOX_XID));
+        const struct entry *before = find_before(batch, rows, batch->n);
+        if (sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID]) != SM_MESSAGE_ABSENT)
+            (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
+        else if (before != NULL && !before->leads)
+            t->more = true; /* it stays ready until the change of that row is written */
+        else if (!set_aside(t, entry, cells))
+            entry->leads = propose_row(t, entry, cells, before, &command);
+    }
+    codec_writer_close(&command);
+    node_wake(t->relay->node);
+    if (t->callbacks == 0)
+        finish_batch(t);
+}

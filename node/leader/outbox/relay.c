@@ -1,0 +1,244 @@
+/* Which tables the leader drains, and when each has its next round. */
+#include "node/leader/outbox/relay_private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
+#include "node/replica/context.h"
+
+/* A table is polled often for ACTIVE_MS after a row or a notification, so libraries need not send each.
+ * Then the pause doubles. */
+#define ACTIVE_MS        250u
+#define BUSY_PAUSE_MS    10u
+#define ACTIVE_PAUSE_MS  20u
+#define IDLE_PAUSE_MS    1000u
+#define FAILURE_PAUSE_MS 100u
+#define REPORT_MS        60000u
+/* A backlog stays in its table while the executor has so many calls to make. */
+#define DUE_CALLS_MAX    5000u
+#define BACKLOG_PAUSE_MS 500u
+
+static uint64_t get_now_ms(const struct relay *relay)
+{
+    return uv_now(relay->node->loop);
+}
+
+/* ---- the timer ---- */
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct relay *relay = timer->data;
+    const uint64_t now_ms = get_now_ms(relay);
+    struct relay_table *t;
+    LIST_FOREACH (t, &relay->tables, link)
+        if (!t->running && t->due_ms <= now_ms) {
+            t->running = t->idle = true;
+            t->more = t->woken = false;
+            round_start(t);
+        }
+    for (struct relay_job *job = LIST_FIRST(&relay->jobs), *next; job != NULL; job = next) {
+        next = LIST_NEXT(job, link);
+        if (job->resume_ms != 0 && job->resume_ms <= now_ms) {
+            job->resume_ms = 0;
+            job->resume(job);
+        }
+    }
+    relay_schedule(relay);
+}
+
+void relay_schedule(struct relay *relay)
+{
+    const uint64_t now_ms = get_now_ms(relay);
+    uint64_t due_ms = UINT64_MAX;
+    const struct relay_table *t;
+    const struct relay_job *job;
+    LIST_FOREACH (t, &relay->tables, link)
+        due_ms = t->running ? due_ms : MIN(due_ms, t->due_ms);
+    LIST_FOREACH (job, &relay->jobs, link)
+        due_ms = job->resume_ms == 0 ? due_ms : MIN(due_ms, job->resume_ms);
+    if (due_ms != UINT64_MAX)
+        (void)uv_timer_start(&relay->timer, on_timer, due_ms > now_ms ? due_ms - now_ms : 0, 0);
+}
+
+void relay_wake(struct relay_table *t)
+{
+    const uint64_t now_ms = get_now_ms(t->relay);
+    const bool was_active = t->active_until_ms > now_ms;
+    t->active_until_ms = now_ms + ACTIVE_MS;
+    if (was_active || t->error[0] != 0)
+        return;
+    t->woken = true;
+    t->due_ms = now_ms;
+    relay_schedule(t->relay);
+}
+
+/* ---- the end of a round ---- */
+
+static bool is_executor_behind(struct node *node)
+{
+    if (!node_sm_enter(node))
+        return true;
+    const bool behind = sm_work_count_due(node->sm, node_elapsed_us(node)) > DUE_CALLS_MAX;
+    node_sm_leave(node);
+    return behind;
+}
+
+static uint32_t choose_pause_ms(const struct relay_table *t, uint64_t now_ms)
+{
+    if (t->error[0] != 0)
+        return MIN(MAX(2 * t->pause_ms, FAILURE_PAUSE_MS), IDLE_PAUSE_MS);
+    if (t->more)
+        return is_executor_behind(t->relay->node) ? BACKLOG_PAUSE_MS : 0;
+    if (!t->idle)
+        return BUSY_PAUSE_MS;
+    if (t->woken)
+        return 0;
+    return t->active_until_ms > now_ms ? ACTIVE_PAUSE_MS
+                                       : MIN(2 * MAX(t->pause_ms, ACTIVE_PAUSE_MS), IDLE_PAUSE_MS);
+}
+
+void relay_end_round(struct relay_table *t, const char *error)
+{
+    struct node *node = t->relay->node;
+    const struct sm_outbox *stored = &t->table.stored;
+    const uint64_t now_ms = get_now_ms(t->relay);
+    if (error != NULL && (t->reported_ms == 0 || now_ms >= t->reported_ms + REPORT_MS)) {
+        t->reported_ms = now_ms;
+        log_write(&node->logger, LOG_WARNING, "outbox_failed", "resource=%s ?namespace=%s error=%s",
+                  stored->resource, stored->ns, error);
+    }
+    text_clean(t->error, sizeof t->error, bytes_of(error != NULL ? error : ""));
+    if (!t->idle)
+        t->active_until_ms = now_ms + ACTIVE_MS;
+    t->running = false;
+    t->pause_ms = choose_pause_ms(t, now_ms);
+    t->due_ms = now_ms + t->pause_ms;
+    relay_schedule(t->relay);
+}
+
+/* ---- the tables ---- */
+
+static void free_table(struct relay_table *t)
+{
+    free(t->batch);
+    free(t->changes);
+    free(t);
+}
+
+bool relay_take_callback(struct relay_table *t)
+{
+    t->callbacks--;
+    if (!t->stopped)
+        return true;
+    if (t->callbacks == 0)
+        free_table(t);
+    return false;
+}
+
+static void stop_table(struct relay_table *t)
+{
+    LIST_REMOVE(t, link);
+    if (t->request != NULL)
+        databases_drop(t->request);
+    t->stopped = true;
+    if (t->callbacks == 0)
+        free_table(t);
+}
+
+struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored)
+{
+    struct relay_table *t;
+    LIST_FOREACH (t, &relay->tables, link)
+        if (strcmp(t->table.stored.owner, stored->owner) == 0)
+            return t;
+    return NULL;
+}
+
+static void start_table(struct relay *relay, const struct sm_outbox *stored)
+{
+    struct relay_table *t = calloc(1, sizeof *t);
+    if (t == NULL)
+        abort();
+    t->relay = relay;
+    t->marked = true;
+    t->peek_rows = RELAY_BATCH_ROWS;
+    outbox_table_init(&t->table, stored);
+    LIST_INSERT_HEAD(&relay->tables, t, link);
+}
+
+static bool is_registered(struct sm *sm, const struct sm_outbox *known)
+{
+    struct sm_outbox stored;
+    return sm_outbox_load(sm, bytes_of(known->ns), bytes_of(known->resource), &stored) &&
+           strcmp(stored.owner, known->owner) == 0;
+}
+
+void relay_reload(struct relay *relay)
+{
+    struct node *node = relay->node;
+    const bool reads = relay->leads && node_sm_enter(node);
+    for (struct relay_table *t = LIST_FIRST(&relay->tables), *next; t != NULL; t = next) {
+        next = LIST_NEXT(t, link);
+        if (!reads || !is_registered(node->sm, &t->table.stored))
+            stop_table(t);
+    }
+    if (!reads)
+        return;
+    for (struct sm_outbox stored = {.cluster = 0}; sm_outbox_next(node->sm, &stored);)
+        if (relay_find_table(relay, &stored) == NULL)
+            start_table(relay, &stored);
+    node_sm_leave(node);
+    relay_schedule(relay);
+}
+
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode)
+{
+    *relay = (struct relay){.node = node, .encode = encode};
+    (void)uv_timer_init(node->loop, &relay->timer);
+    relay->timer.data = relay;
+}
+
+/* Rows that were read in one term are not submitted in another. */
+void relay_set_role(struct relay *relay, bool leads)
+{
+    if (relay->closed || (relay->leads == leads && relay->term == relay->node->term))
+        return;
+    relay->leads = false;
+    relay_reload(relay);
+    relay->leads = leads;
+    relay->term = relay->node->term;
+    relay_reload(relay);
+}
+
+void relay_close(struct relay *relay)
+{
+    if (relay->closed || relay->node == NULL)
+        return;
+    relay_set_role(relay, false);
+    relay->closed = true;
+    for (struct relay_job *job; (job = LIST_FIRST(&relay->jobs)) != NULL;) {
+        LIST_REMOVE(job, link);
+        if (job->request != NULL)
+            databases_drop(job->request);
+        job->request = NULL;
+        job->cancel(job);
+    }
+    uv_close((uv_handle_t *)&relay->timer, NULL);
+}
+
+struct relay_metrics relay_get_metrics(const struct relay *relay)
+{
+    struct relay_metrics m = {.submitted = relay->submitted};
+    const struct relay_table *t;
+    LIST_FOREACH (t, &relay->tables, link) {
+        for (enum outbox_state state = OUTBOX_READY; state < OUTBOX_SUBMITTED; state++)
+            m.rows[state] += t->rows[state];
+        m.oldest_ms = MAX(m.oldest_ms, t->oldest_ms);
+        m.failing += t->error[0] != 0;
+    }
+    return m;
+}

@@ -1,0 +1,62 @@
+/* The relay of the transactional outbox: the leader turns the rows of outbox tables into messages.
+ *
+ *                   .--> submitted -- its message has ended --> deleted
+ *     INSERT --> ready --> waiting -- its parent has ended ---> ready
+ *                   |----> parked --- an operator ------------> ready, or deleted
+ *                   '----> held ----- no earlier row of its key is parked or waiting --> ready
+ *
+ * The relay keeps no cursor for ready rows, because a lower position can commit later.  A row's xid becomes
+ * its message's, so a row that is read again after a failover is a repeated submission.  The row stays until
+ * its message has ended: a restored cluster submits again what the lost one had not delivered.
+ *
+ *     relay.c    which tables are drained, and when
+ *     round.c    one round on one table
+ *     batch.c    from ready rows to commands
+ *     call.c     the leader calls: create, notify, list, correct, skip
+ *     lookup.c   the status of a row that is not a message
+ *     order.c    keeps a prepared message behind the rows of its key
+ *
+ * All on the loop thread. */
+#ifndef NODE_LEADER_OUTBOX_RELAY_H
+#define NODE_LEADER_OUTBOX_RELAY_H
+
+#include <sys/queue.h>
+
+#include "node/databases/outbox_table.h"
+
+struct node;
+
+/* Write the COMMAND_MESSAGE_SUBMIT for a row, whose `cells` are those of enum outbox_column.  `after` is the
+ * xid that must have been submitted first, or empty.  On an error `why` names the cause. */
+typedef int (*relay_encode_fn)(struct node *node, const char *ns, const struct assent_bytes *cells,
+                               struct assent_bytes after, struct codec_writer *out,
+                               char why[OUTBOX_ERROR_BYTES]);
+
+/* Of all tables, as the leader last counted them. */
+struct relay_metrics {
+    uint64_t rows[OUTBOX_SUBMITTED]; /* by state */
+    uint64_t oldest_ms;
+    uint32_t failing; /* tables whose last round has failed */
+    uint64_t submitted;
+};
+
+/* Embed it; all fields are private. */
+struct relay {
+    struct node *node;
+    relay_encode_fn encode;
+    uv_timer_t timer;
+    bool leads, closed;
+    uint64_t term;
+    LIST_HEAD(, relay_table) tables;
+    LIST_HEAD(, relay_job) jobs;
+    uint64_t submitted;
+};
+
+void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);
+/* This node leads and may call databases, or does not any more. */
+void relay_set_role(struct relay *relay, bool leads);
+/* Ends what is under way.  Call it before the databases close. */
+void relay_close(struct relay *relay);
+struct relay_metrics relay_get_metrics(const struct relay *relay);
+
+#endif /* NODE_LEADER_OUTBOX_RELAY_H */

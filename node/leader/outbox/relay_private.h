@@ -1,0 +1,84 @@
+/* What the files of the relay share. */
+#ifndef NODE_LEADER_OUTBOX_RELAY_PRIVATE_H
+#define NODE_LEADER_OUTBOX_RELAY_PRIVATE_H
+
+#include "node/leader/outbox/relay.h"
+#include "node/leader/reads/read_gate.h"
+
+#define RELAY_BATCH_ROWS 500u
+#define RELAY_SWEEP_ROWS 1000u /* of each state */
+/* A row above this is parked unread.  Two of them in base64 must fit ROWS_BYTES_MAX. */
+#define RELAY_BATCH_BYTES (ASSENT_PAYLOAD_BYTES_MAX + 256u * 1024)
+
+#define RELAY_FOREIGN_ERROR                                                                                  \
+    "another cluster, or a restored copy of this one, drains the table; `assentctl outbox claim` takes it"
+
+enum { RELAY_SWEPT_STATES = 3 };
+
+/* A table that this leader drains. */
+struct relay_table {
+    LIST_ENTRY(relay_table) link;
+    struct relay *relay;
+    struct outbox_table table;
+    struct databases_request *request;
+    uint32_t callbacks; /* that the log still owes; the table outlives them */
+    bool stopped;
+    bool running; /* a round is under way */
+    bool claimed;
+    bool idle;    /* this round has found nothing to do */
+    bool more;    /* this round has left ready rows */
+    bool woken;   /* rows may have come since this round began */
+    bool marked;  /* rows may be submitted, waiting or held */
+    bool counted; /* the counts are 0, and no row was seen since */
+    bool doubts;  /* a change rests on something that the state lacks */
+    /* Loop times. */
+    uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
+    uint32_t pause_ms, peek_rows;
+    int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
+    struct read_wait confirmation;
+    struct outbox_change *changes; /* to be written */
+    uint32_t n_changes, changes_capacity;
+    struct relay_batch *batch;
+    uint64_t rows[OUTBOX_SUBMITTED], oldest_ms;
+    char error[OUTBOX_ERROR_BYTES]; /* of the last round */
+};
+
+/* A request of a client that waits for a database, or for `resume_ms`. */
+struct relay_job {
+    LIST_ENTRY(relay_job) link;
+    struct databases_request *request;
+    uint64_t resume_ms; /* loop time; 0: it does not wait for one */
+    void (*resume)(struct relay_job *job);
+    void (*cancel)(struct relay_job *job); /* the node closes; the job is unlisted and has no request */
+};
+
+/* ---- relay.c ---- */
+
+/* Start and stop tables according to the state. */
+void relay_reload(struct relay *relay);
+/* NULL: this node does not drain it. */
+struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored);
+/* Rows have come: read them soon, and poll often for a while. */
+void relay_wake(struct relay_table *t);
+/* The round has ended.  `error` is NULL after a success. */
+void relay_end_round(struct relay_table *t, const char *error);
+/* A callback of the log has come.  False: the table is stopped, and may be freed. */
+bool relay_take_callback(struct relay_table *t);
+/* Arm the timer after `resume_ms` of a job was set. */
+void relay_schedule(struct relay *relay);
+
+/* ---- round.c ---- */
+
+void round_start(struct relay_table *t);
+/* Plan a change, which the next round writes.  The result is borrowed until the next one. */
+struct outbox_change *round_add_change(struct relay_table *t, const char *xid, enum outbox_state from,
+                                       enum outbox_state to);
+/* Plan to park a ready row. */
+void round_park(struct relay_table *t, const char *xid, const char *error);
+
+/* ---- batch.c ---- */
+
+/* Submit the rows of OUTBOX_FETCH, plan their changes, and end the round. */
+void batch_submit(struct relay_table *t, const struct databases_answer *rows);
+
+#endif /* NODE_LEADER_OUTBOX_RELAY_PRIVATE_H */

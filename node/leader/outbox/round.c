@@ -1,0 +1,373 @@
+/* One round on one table.  Steps that have nothing to do are left out, so an idle round is one query.
+ *
+ *     claim -> take back what an earlier owner has submitted          once for each leader
+ *     sweep the rows that are submitted, waiting or held
+ *     confirm the leadership -> write the changes of the sweep and of the last batch
+ *     count, for the metrics
+ *     peek at the first ready rows -> fetch them -> batch.c */
+#include "node/leader/outbox/relay_private.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
+#include "node/replica/context.h"
+
+#define COUNT_MS      5000u
+#define SWEEP_MS      50u
+#define IDLE_SWEEP_MS 1000u
+#define PEEK_ROWS_MIN 8u
+#define NUMBER_BYTES  24
+
+static const enum outbox_state swept_states[RELAY_SWEPT_STATES] = {OUTBOX_SUBMITTED, OUTBOX_WAITING,
+                                                                   OUTBOX_HELD};
+
+static uint64_t get_now_ms(const struct relay_table *t)
+{
+    return uv_now(t->relay->node->loop);
+}
+
+static struct assent_bytes format_number(char out[NUMBER_BYTES], int64_t number)
+{
+    (void)snprintf(out, NUMBER_BYTES, "%" PRId64, number);
+    return bytes_of(out);
+}
+
+/* The rows whose changes are lost are found again. */
+static void fail_round(struct relay_table *t, const char *error)
+{
+    t->n_changes = 0;
+    t->doubts = false;
+    relay_end_round(t, error);
+}
+
+static void run_statement(struct relay_table *t, enum outbox_statement statement,
+                          const struct assent_bytes *args, uint32_t n, databases_cb cb)
+{
+    t->request = outbox_table_run(t->relay->node->databases, &t->table, statement, args, n, cb, t);
+    if (t->request == NULL)
+        fail_round(t, "no memory");
+}
+
+static void run_with_limit(struct relay_table *t, enum outbox_statement statement, uint32_t rows,
+                           databases_cb cb)
+{
+    char limit[NUMBER_BYTES];
+    const struct assent_bytes arg = format_number(limit, rows);
+    run_statement(t, statement, &arg, 1, cb);
+}
+
+/* False: it has failed, and the round has ended. */
+static bool take_response(struct relay_table *t, const struct databases_answer *answer)
+{
+    t->request = NULL;
+    if (answer->outcome != SM_OUTCOME_SUCCESS)
+        fail_round(t, answer->error);
+    return answer->outcome == SM_OUTCOME_SUCCESS;
+}
+
+static bool enter_state(struct relay_table *t)
+{
+    const bool entered = node_sm_enter(t->relay->node);
+    if (!entered)
+        fail_round(t, "a snapshot is being restored");
+    return entered;
+}
+
+struct outbox_change *round_add_change(struct relay_table *t, const char *xid, enum outbox_state from,
+                                       enum outbox_state to)
+{
+    if (t->n_changes == t->changes_capacity) {
+        t->changes_capacity = 2 * t->changes_capacity + 4;
+        t->changes = reallocarray(t->changes, t->changes_capacity, sizeof *t->changes);
+        if (t->changes == NULL)
+            abort();
+    }
+    struct outbox_change *change = &t->changes[t->n_changes++];
+    (void)snprintf(change->xid, sizeof change->xid, "%s", xid);
+    change->from = from;
+    change->to = to;
+    t->idle = t->counted = false;
+    return change;
+}
+
+void round_park(struct relay_table *t, const char *xid, const char *error)
+{
+    const struct sm_outbox *stored = &t->table.stored;
+    struct outbox_change *change = round_add_change(t, xid, OUTBOX_READY, OUTBOX_PARKED);
+    text_clean(change->error, sizeof change->error, bytes_of(error));
+    t->doubts = true;
+    log_write(&t->relay->node->logger, LOG_WARNING, "outbox_row_parked",
+              "resource=%s ?namespace=%s xid=%s error=%s", stored->resource, stored->ns, xid, change->error);
+}
+
+/* ---- ready rows ---- */
+
+static void on_fetched(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    if (!take_response(t, answer))
+        return;
+    t->more |= answer->more;
+    t->claimed = answer->rows > 0;
+    if (t->claimed)
+        batch_submit(t, answer);
+    else
+        relay_end_round(t, NULL);
+}
+
+static void on_peeked(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    struct assent_bytes xids[RELAY_BATCH_ROWS];
+    uint32_t n = 0, row = 0;
+    if (!take_response(t, answer))
+        return;
+    for (uint64_t bytes = 0; row < answer->rows && row < RELAY_BATCH_ROWS; row++) {
+        const char *xid = outbox_get_text(answer, row, 0);
+        if (*outbox_get_text(answer, row, 2) != 0) {
+            (void)round_add_change(t, xid, OUTBOX_READY, OUTBOX_HELD);
+            continue;
+        }
+        bytes += strtoull(outbox_get_text(answer, row, 1), NULL, 10);
+        if (bytes > RELAY_BATCH_BYTES && n == 0)
+            round_park(t, xid, "the row is too large: a payload has at most 1 MiB");
+        if (bytes > RELAY_BATCH_BYTES)
+            break;
+        xids[n++] = bytes_of(xid);
+    }
+    t->more = row < answer->rows || answer->rows == t->peek_rows;
+    if (t->more) /* MariaDB reads a value to measure it */
+        t->peek_rows = MIN(MAX(2 * row, PEEK_ROWS_MIN), RELAY_BATCH_ROWS);
+    if (n > 0)
+        run_statement(t, OUTBOX_FETCH, xids, n, on_fetched);
+    else
+        relay_end_round(t, NULL);
+}
+
+static void peek_rows(struct relay_table *t)
+{
+    run_with_limit(t, OUTBOX_PEEK, t->peek_rows, on_peeked);
+}
+
+/* ---- counting ---- */
+
+static void on_counted(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    uint64_t total = 0;
+    if (!take_response(t, answer))
+        return;
+    for (enum outbox_state state = OUTBOX_READY; state < OUTBOX_SUBMITTED; state++)
+        total += t->rows[state] = strtoull(outbox_get_text(answer, 0, state), NULL, 10);
+    t->oldest_ms = (uint64_t)MAX(0, strtoll(outbox_get_text(answer, 0, OUTBOX_SUBMITTED), NULL, 10));
+    t->counted = total == 0;
+    t->marked |= t->rows[OUTBOX_HELD] + t->rows[OUTBOX_WAITING] > 0;
+    peek_rows(t);
+}
+
+static void count_rows(struct relay_table *t)
+{
+    if (t->counted || get_now_ms(t) < t->count_ms) {
+        peek_rows(t);
+        return;
+    }
+    t->count_ms = get_now_ms(t) + COUNT_MS;
+    run_statement(t, OUTBOX_COUNT, NULL, 0, on_counted);
+}
+
+/* ---- writing the changes ---- */
+
+static void on_changed(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    if (!take_response(t, answer))
+        return;
+    t->n_changes = 0;
+    if (t->claimed)
+        count_rows(t);
+    else
+        round_start(t);
+}
+
+static void write_changes(struct relay_table *t);
+
+static void on_confirmed(struct read_wait *wait, int status)
+{
+    struct relay_table *t = wait->data;
+    if (!relay_take_callback(t))
+        return;
+    t->doubts = false;
+    if (status == ASSENT_OK && wait->local)
+        write_changes(t);
+    else
+        fail_round(t, "the leadership could not be confirmed");
+}
+
+/* What the state of a deposed leader lacks proves nothing. */
+static void write_changes(struct relay_table *t)
+{
+    struct node *node = t->relay->node;
+    if (t->n_changes == 0) {
+        count_rows(t);
+        return;
+    }
+    if (t->doubts) {
+        t->callbacks++;
+        t->confirmation.data = t;
+        read_gate_wait(node->reads, &t->confirmation, on_confirmed);
+        return;
+    }
+    if (!enter_state(t))
+        return;
+    for (struct outbox_change *c = t->changes; c < t->changes + t->n_changes; c++) {
+        if (c->to == OUTBOX_SUBMITTED &&
+            sm_outbox_check_message(node->sm, &t->table.stored, bytes_of(c->xid)) == SM_MESSAGE_ENDED)
+            c->to = OUTBOX_DELETED;
+        t->marked |= c->to != OUTBOX_DELETED;
+    }
+    node_sm_leave(node);
+    t->request = outbox_table_change(node->databases, &t->table, t->changes, t->n_changes, on_changed, t);
+    if (t->request == NULL)
+        fail_round(t, "no memory");
+}
+
+/* ---- the sweep ---- */
+
+/* Returns `state` if the row stays as it is. */
+static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_state state,
+                                           const struct databases_answer *answer, uint32_t row)
+{
+    const char *xid = outbox_get_text(answer, row, SWEEP_XID);
+    const char *detail = outbox_get_text(answer, row, SWEEP_DETAIL);
+    const struct assent_bytes branch = bytes_of(outbox_get_text(answer, row, SWEEP_PARENT_BRANCH));
+    struct sm *sm = t->relay->node->sm;
+    const struct sm_outbox *stored = &t->table.stored;
+    if (state == OUTBOX_HELD)
+        return *detail != 0 ? state : OUTBOX_READY;
+    if (state == OUTBOX_WAITING)
+        return sm_outbox_check_parent(sm, stored, bytes_of(detail), branch) == SM_PARENT_OPEN ? state
+                                                                                              : OUTBOX_READY;
+    if (strcmp(detail, stored->owner) != 0) {
+        t->claimed = false; /* somebody else has worked on the table */
+        return state;
+    }
+    const enum sm_outbox_message message = sm_outbox_check_message(sm, stored, bytes_of(xid));
+    t->doubts |= message == SM_MESSAGE_ABSENT; /* its retention has ended */
+    return message == SM_MESSAGE_OPEN ? state : OUTBOX_DELETED;
+}
+
+/* Returns how many rows are in that state. */
+static uint32_t sweep_state(struct relay_table *t, const struct databases_answer *answer, uint32_t which)
+{
+    const enum outbox_state state = swept_states[which];
+    uint32_t n = 0;
+    for (uint32_t row = 0; row < answer->rows; row++) {
+        if (strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) != 0)
+            continue;
+        const enum outbox_state next = choose_next_state(t, state, answer, row);
+        if (next != state)
+            (void)round_add_change(t, outbox_get_text(answer, row, SWEEP_XID), state, next);
+        t->swept[which] =
+            MAX(t->swept[which], strtoll(outbox_get_text(answer, row, SWEEP_POSITION), NULL, 10));
+        n++;
+    }
+    if (n < RELAY_SWEEP_ROWS)
+        t->swept[which] = 0;
+    return n;
+}
+
+static void on_swept(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    const uint32_t changes_before = t->n_changes;
+    bool from_start = true, is_full = false;
+    if (!take_response(t, answer) || !enter_state(t))
+        return;
+    for (uint32_t i = 0; i < RELAY_SWEPT_STATES; i++) {
+        from_start &= t->swept[i] == 0;
+        is_full |= sweep_state(t, answer, i) == RELAY_SWEEP_ROWS;
+    }
+    node_sm_leave(t->relay->node);
+    const uint32_t changed = t->n_changes - changes_before;
+    t->marked = !from_start || answer->rows > changed;
+    t->sweep_ms = get_now_ms(t) + (!is_full ? SWEEP_MS : changed > 0 ? 0 : IDLE_SWEEP_MS);
+    if (t->claimed || t->n_changes > 0)
+        write_changes(t);
+    else
+        round_start(t);
+}
+
+static void sweep_rows(struct relay_table *t)
+{
+    char numbers[RELAY_SWEPT_STATES + 1][NUMBER_BYTES];
+    struct assent_bytes args[RELAY_SWEPT_STATES + 1];
+    if (!t->marked || get_now_ms(t) < t->sweep_ms) {
+        write_changes(t);
+        return;
+    }
+    for (uint32_t i = 0; i <= RELAY_SWEPT_STATES; i++)
+        args[i] = format_number(numbers[i], i < RELAY_SWEPT_STATES ? t->swept[i] : RELAY_SWEEP_ROWS);
+    run_statement(t, OUTBOX_SWEEP, args, RELAY_SWEPT_STATES + 1, on_swept);
+}
+
+/* ---- claiming ---- */
+
+/* All of them are ready again before any row is read, so that they keep their order. */
+static void on_foreign_listed(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    if (!take_response(t, answer))
+        return;
+    for (uint32_t row = 0; row < answer->rows; row++)
+        (void)round_add_change(t, outbox_get_text(answer, row, 0), OUTBOX_SUBMITTED, OUTBOX_READY);
+    t->claimed = answer->rows < RELAY_SWEEP_ROWS;
+    t->marked = true;
+    write_changes(t);
+}
+
+static void on_claimed(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    if (!take_response(t, answer))
+        return;
+    if (*outbox_get_text(answer, 0, 0) != 0)
+        run_with_limit(t, OUTBOX_FOREIGN, RELAY_SWEEP_ROWS, on_foreign_listed);
+    else
+        fail_round(t, RELAY_FOREIGN_ERROR);
+}
+
+void round_start(struct relay_table *t)
+{
+    struct node *node = t->relay->node;
+    struct sm_outbox *known = &t->table.stored, stored;
+    struct sm_resource resource;
+    struct sm_binding bound;
+    if (!enter_state(t))
+        return;
+    const bool registered = sm_resource(node->sm, bytes_of(known->resource), &resource) &&
+                            sm_outbox_load(node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
+    sm_binding_load(node->sm, bytes_of(known->resource), &bound);
+    node_sm_leave(node);
+    if (!registered) { /* it is drained again if the resource comes back */
+        memset(t->rows, 0, sizeof t->rows);
+        t->oldest_ms = t->n_changes = 0;
+        t->claimed = t->counted = false;
+        relay_end_round(t, NULL);
+        return;
+    }
+    t->claimed &= strcmp(known->xid_prefix, stored.xid_prefix) == 0;
+    memcpy(known->xid_prefix, stored.xid_prefix, sizeof known->xid_prefix);
+    if (t->claimed) {
+        sweep_rows(t);
+        return;
+    }
+    const bool located = bound.location[0] != 0 && strcmp(bound.identity, known->identity) == 0;
+    const struct assent_bytes args[] = {located ? bytes_of(bound.location) : (struct assent_bytes){NULL, 0},
+                                        bytes_of("false")};
+    run_statement(t, OUTBOX_CLAIM, args, 2, on_claimed);
+}

@@ -1,0 +1,188 @@
+/* Merges the columns of a row with the fields in its JSON columns. */
+#include "node/outbox_message.h"
+
+#include <nettle/base64.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/codec/bytes.h"
+#include "common/codec/text.h"
+#include "node/api/http/arguments.h"
+#include "node/api/http/request_http.h"
+#include "node/api/request/request_services.h"
+#include "node/replica/context.h"
+#include "node/seal/seal_command.h"
+
+/* The values of a command or of a step, by position. */
+struct fields {
+    const struct field *schema;
+    const char *column;
+    struct codec_writer values; /* encoded, one after the other */
+    struct {
+        size_t at, size;
+    } value[ARGUMENTS_MAX];
+    uint32_t n;
+    char *why;
+};
+
+static void close_value(struct fields *f, uint32_t field, size_t at)
+{
+    f->value[field].at = at;
+    f->value[field].size = codec_written(&f->values).size - at;
+    f->n = field < f->n ? f->n : field + 1;
+}
+
+/* The value that the caller writes next belongs to `field`; pass the result to close_value(). */
+static size_t open_value(struct fields *f, uint32_t field)
+{
+    if (f->value[field].size > 0 && f->why[0] == 0)
+        (void)snprintf(f->why, OUTBOX_ERROR_BYTES, "%s: it may not have the field '%s'", f->column,
+                       f->schema[field].name);
+    return codec_written(&f->values).size;
+}
+
+static void set_text(struct fields *f, uint32_t field, struct assent_bytes text)
+{
+    if (text.base == NULL)
+        return;
+    const size_t at = open_value(f, field);
+    codec_text(&f->values, text);
+    close_value(f, field, at);
+}
+
+static void set_true(struct fields *f, uint32_t field)
+{
+    const size_t at = open_value(f, field);
+    codec_bool(&f->values, true);
+    close_value(f, field, at);
+}
+
+/* Take the fields of a JSON object, and `headers` if they are not NULL. */
+static void read_options(struct fields *f, struct arguments *a, struct assent_bytes json,
+                         struct assent_bytes headers)
+{
+    const struct argument_source source = {.body = json, .use_body = true};
+    if (f->why[0] != 0 || (json.size == 0 && headers.size == 0))
+        return;
+    int status = arguments_read(a, f->schema, &source);
+    if (status == ASSENT_OK && headers.size > 0 && !arguments_default(a, "headers", headers)) {
+        (void)snprintf(f->why, OUTBOX_ERROR_BYTES, "%s: it may not have the field 'headers'", f->column);
+        return;
+    }
+    if (status == ASSENT_OK)
+        status = arguments_write(a, &f->values);
+    if (status != ASSENT_OK) {
+        (void)snprintf(f->why, OUTBOX_ERROR_BYTES, "%s: %.250s", json.size > 0 ? f->column : "headers",
+                       a->why);
+        return;
+    }
+    const struct assent_bytes all = codec_written(&f->values);
+    for (size_t at = 0, size; f->n < a->n; f->n++, at += size) {
+        size = codec_skip((struct assent_bytes){all.base + at, all.size - at});
+        f->value[f->n].at = at;
+        f->value[f->n].size = a->value[f->n].from != ARGUMENT_ABSENT ? size : 0;
+    }
+}
+
+static void write_values(const struct fields *f, struct codec_writer *out)
+{
+    for (uint32_t i = 0; i < f->n; i++)
+        if (f->value[i].size > 0)
+            codec_raw(out, (struct assent_bytes){codec_written(&f->values).base + f->value[i].at,
+                                                 f->value[i].size});
+        else
+            codec_nil(out);
+}
+
+/* A command's text cannot hold a NUL, or anything that looks encrypted. */
+static void set_payload(struct fields *step, struct assent_bytes text)
+{
+    if (text_is_utf8(text) && memmem(text.base, text.size, SEALED_MARK, sizeof SEALED_MARK - 1) == NULL) {
+        set_text(step, SAGA_STEP_PAYLOAD, text);
+        return;
+    }
+    const size_t size = BASE64_ENCODE_RAW_LENGTH(text.size);
+    char *encoded = malloc(size);
+    if (encoded == NULL)
+        abort();
+    base64_encode_raw(encoded, text.size, text.base);
+    set_text(step, SAGA_STEP_PAYLOAD_BASE64, (struct assent_bytes){(const uint8_t *)encoded, size});
+    free(encoded);
+}
+
+static void set_step(struct fields *step, const struct assent_bytes *cells)
+{
+    const struct assent_bytes text = cells[OUTBOX_PAYLOAD], base64 = cells[OUTBOX_PAYLOAD_BASE64];
+    const bool has_own = step->value[SAGA_STEP_PAYLOAD].size + step->value[SAGA_STEP_PAYLOAD_BASE64].size +
+                             step->value[SAGA_STEP_TOMBSTONE].size >
+                         0;
+    set_text(step, SAGA_STEP_ACTION_URL, cells[OUTBOX_URL]);
+    if (cells[OUTBOX_URL].size == 0)
+        (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "url: the message would have no recipient");
+    else if (text.base != NULL && base64.base != NULL)
+        (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "payload, payload_bytes: one of them must be NULL");
+    else if (text.size > 0)
+        set_payload(step, text);
+    else if (base64.size > 0)
+        set_text(step, SAGA_STEP_PAYLOAD_BASE64, base64);
+    else if (text.base == NULL && base64.base == NULL && cells[OUTBOX_KEY].base != NULL && !has_own)
+        set_true(step, SAGA_STEP_TOMBSTONE);
+}
+
+static void write_command(struct node *node, const char *ns, const struct assent_bytes *cells,
+                          struct assent_bytes after, struct codec_writer *out, char *why)
+{
+    static const struct assent_bytes none = {NULL, 0};
+    const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(ns)};
+    struct arguments *arguments = &node->http_requests->arguments;
+    struct fields message = {.schema = command_schema(COMMAND_MESSAGE_SUBMIT)->fields, .column = "options"};
+    struct fields step = {.schema = message.schema[MESSAGE_STEPS].fields, .column = "step_options"};
+    message.why = step.why = why;
+    codec_writer_init(&message.values);
+    codec_writer_init(&step.values);
+    read_options(&step, arguments, cells[OUTBOX_STEP_OPTIONS], cells[OUTBOX_HEADERS]);
+    read_options(&message, arguments, cells[OUTBOX_OPTIONS], none);
+    set_step(&step, cells);
+    const size_t at = open_value(&message, MESSAGE_STEPS);
+    codec_list(&message.values, 1);
+    codec_list(&message.values, step.n);
+    write_values(&step, &message.values);
+    close_value(&message, MESSAGE_STEPS, at);
+    set_text(&message, TXN_BEGIN_XID, cells[OUTBOX_XID]);
+    (void)open_value(&message, MESSAGE_ORDERING_KEY);
+    set_text(&message, MESSAGE_ORDERING_KEY, cells[OUTBOX_KEY]);
+    set_true(&message, MESSAGE_OF_ROW);
+    set_text(&message, MESSAGE_AFTER, after.size > 0 ? after : none);
+    command_begin(out, COMMAND_MESSAGE_SUBMIT, &session, message.n);
+    write_values(&message, out);
+    codec_writer_close(&step.values);
+    codec_writer_close(&message.values);
+}
+
+int outbox_message_encode(struct node *node, const char *ns, const struct assent_bytes *cells,
+                          struct assent_bytes after, struct codec_writer *out, char why[OUTBOX_ERROR_BYTES])
+{
+    struct command command;
+    void *respelled = NULL, *sealed = NULL;
+    why[0] = 0;
+    write_command(node, ns, cells, after, out, why);
+    if (why[0] != 0)
+        return ASSENT_INVALID;
+    struct assent_bytes bytes = codec_written(out);
+    int status = command_decode_forwarded(&node->answers, bytes, &command, why, OUTBOX_ERROR_BYTES);
+    if (status == ASSENT_OK)
+        status = request_check_services(node->config, &command, why, OUTBOX_ERROR_BYTES);
+    if (status == ASSENT_OK) {
+        respelled = command_respell(&command, &bytes);
+        status =
+            seal_command(node->seal, upgrade_level(&node->upgrade), &bytes, &sealed, why, OUTBOX_ERROR_BYTES);
+    }
+    if (status == ASSENT_OK && (respelled != NULL || sealed != NULL)) {
+        codec_writer_reset(out);
+        codec_raw(out, bytes);
+    }
+    free(sealed);
+    free(respelled);
+    return status;
+}

@@ -1,0 +1,68 @@
+/* The outbox tables that the leader drains (node/leader/outbox/relay.h).  A namespace has at most one in each
+ * registered database.  The state holds only their registration; a row becomes an ordinary message.
+ *
+ *   META  "outbox/" namespace 0 resource  -> the identity of the database, the token of the registration */
+#ifndef STATEMACHINE_OUTBOX_TABLES_H
+#define STATEMACHINE_OUTBOX_TABLES_H
+
+#include "statemachine/binding.h"
+
+#define LEVEL_OUTBOX_TABLES 16
+#define SM_OUTBOXES_MAX     1024u
+
+/* A library's xid is the prefix, 8 hexadecimal digits of its Unix time, and 12 random characters. */
+#define SM_OUTBOX_PREFIX_BYTES 12
+#define SM_OUTBOX_XID_BYTES    32
+
+struct sm_outbox {
+    char ns[NAMESPACE_BYTES_MAX + 1], resource[RESOURCE_NAME_BYTES_MAX + 1];
+    char identity[BINDING_TEXT_BYTES_MAX + 1];
+    /* A cluster may drain a table that names its tag and no later restore than its own. */
+    uint64_t cluster;
+    int64_t restored_us; /* wall time; 0: never */
+    /* Names this registration in this cluster.  A restore changes it. */
+    char owner[16 + 1];
+    /* It changes with `owner` and with the retention.  So if the state lacks a recent xid with this prefix,
+     * no message has had that xid. */
+    char xid_prefix[SM_OUTBOX_PREFIX_BYTES + 1];
+};
+
+bool sm_outbox_load(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
+                    struct sm_outbox *out);
+/* Replace `*outbox` by the next one, in the order of namespace and resource.  A zeroed one is the start. */
+bool sm_outbox_next(struct sm *sm, struct sm_outbox *outbox);
+/* Find the outbox of a namespace in the database of a resource, also under another resource's name.  `found`
+ * has the identity and the location of that database. */
+bool sm_outbox_find(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
+                    const struct sm_binding *found, struct sm_outbox *out);
+/* Complete an outbox that is not registered and has only its names.  Its `owner` stays empty. */
+void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbox);
+
+enum sm_outbox_message { SM_MESSAGE_ABSENT, SM_MESSAGE_OPEN, SM_MESSAGE_ENDED };
+enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_outbox *outbox,
+                                               struct assent_bytes xid);
+
+/* The global transaction in whose `branch` a row was written.  LOST: it is unknown, or an operator has
+ * stopped it.  One that cannot roll back counts as COMMITTED, and so does one whose branch waits for an
+ * acknowledgement, which may depend on the message. */
+enum sm_outbox_parent { SM_PARENT_OPEN, SM_PARENT_COMMITTED, SM_PARENT_ROLLED_BACK, SM_PARENT_LOST };
+enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
+                                             struct assent_bytes xid, struct assent_bytes branch);
+
+/* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set. */
+bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes command, struct sm_outbox *out,
+                              char key[ASSENT_NAME_BYTES_MAX + 1]);
+
+/* ---- the status of a row that is not a message ---- */
+
+enum sm_outbox_row { SM_ROW_ABSENT, SM_ROW_PENDING, SM_ROW_PARKED };
+
+/* Does the query ask for an xid that the state lacks, and that a library has drawn for an outbox? */
+bool sm_outbox_find_queried(struct sm *sm, struct assent_bytes query, struct sm_outbox *out,
+                            char xid[SM_OUTBOX_XID_BYTES + 1]);
+/* The result of such a query, borrowed as by sm_query().  `row` must have been read before the state was
+ * confirmed to be current.  Empty: the state has the message by now, or may have forgotten it. */
+struct assent_bytes sm_outbox_describe_row(struct sm *sm, struct assent_bytes query, enum sm_outbox_row row,
+                                           const char *error, int64_t wall_us);
+
+#endif /* STATEMACHINE_OUTBOX_TABLES_H */

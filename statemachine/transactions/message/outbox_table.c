@@ -1,0 +1,332 @@
+/* The registration of outbox tables, and what the leader asks the state about their rows. */
+#include "statemachine/outbox.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <xxhash.h>
+
+#include "statemachine/resources/resource.h"
+#include "statemachine/shared/restores.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/sm_private.h"
+#include "statemachine/transactions/branch.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/txn.h"
+
+#define KEY_PREFIX  "outbox/"
+#define TIME_DIGITS 8
+
+enum { ROW_FORMAT = 1 };
+
+static struct assent_bytes make_key(struct store_key *k, struct assent_bytes ns, struct assent_bytes resource)
+{
+    key_init(k);
+    key_tail(k, bytes_of(KEY_PREFIX));
+    key_text(k, ns);
+    key_tail(k, resource);
+    return key_bytes(k);
+}
+
+static void copy_text(char *out, size_t size, struct assent_bytes text)
+{
+    (void)snprintf(out, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
+}
+
+static uint64_t hash_numbers(uint64_t a, uint64_t b, uint64_t c)
+{
+    const uint64_t numbers[] = {htobe64(a), htobe64(b), htobe64(c)};
+    return XXH3_64bits(numbers, sizeof numbers);
+}
+
+static void decode_outbox(struct store_txn *store, struct assent_bytes key, struct assent_bytes row,
+                          struct sm_outbox *out)
+{
+    struct assent_bytes ns;
+    (void)row_take(&key, sizeof KEY_PREFIX - 1);
+    const bool complete = key_take_text(&key, &ns);
+    assert(complete);
+    copy_text(out->ns, sizeof out->ns, ns);
+    copy_text(out->resource, sizeof out->resource, key);
+    const uint8_t format = row_take_u8(&row);
+    assert(format == ROW_FORMAT);
+    const uint64_t token = row_take_u64(&row);
+    copy_text(out->identity, sizeof out->identity, row_take_bytes(&row));
+    out->cluster = resources_tag(store);
+    out->restored_us = restores_find_latest_wall_us(store);
+    const uint64_t owner = hash_numbers(names_load(store).draw, token, (uint64_t)out->restored_us);
+    const uint64_t prefix =
+        hash_numbers(owner, (uint64_t)retention_us(store), (uint64_t)settings_load_shortened_us(store));
+    (void)snprintf(out->owner, sizeof out->owner, "%016" PRIx64, owner);
+    (void)snprintf(out->xid_prefix, sizeof out->xid_prefix, "ob%010" PRIx64, prefix >> 24);
+}
+
+static bool load_outbox(struct store_txn *store, struct assent_bytes ns, struct assent_bytes resource,
+                        struct sm_outbox *out)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    if (!store_get(store, STORE_META, make_key(&k, ns, resource), &row))
+        return false;
+    decode_outbox(store, key_bytes(&k), row, out);
+    return true;
+}
+
+static bool load_next(struct store_txn *store, struct sm_outbox *outbox)
+{
+    struct store_key k;
+    struct store_cursor cursor;
+    struct assent_bytes key, row;
+    (void)make_key(&k, bytes_of(outbox->ns), bytes_of(outbox->resource));
+    key_u8(&k, 0);
+    store_cursor_open_prefix(&cursor, store, STORE_META, bytes_of(KEY_PREFIX));
+    const bool found = store_cursor_seek(&cursor, key_bytes(&k), &key, &row);
+    if (found)
+        decode_outbox(store, key, row, outbox);
+    store_cursor_close(&cursor);
+    return found;
+}
+
+static uint32_t count_outboxes(struct store_txn *store)
+{
+    uint32_t n = 0;
+    for (struct sm_outbox outbox = {.cluster = 0}; load_next(store, &outbox);)
+        n++;
+    return n;
+}
+
+int outbox_register(struct apply *a)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    const struct assent_bytes resource = arg_bytes(a->command, OUTBOX_REGISTER_RESOURCE);
+    const struct assent_bytes identity = arg_bytes(a->command, OUTBOX_REGISTER_IDENTITY);
+    uint8_t buffer[1 + 8 + 4 + BINDING_TEXT_BYTES_MAX];
+    struct row_writer w = {buffer, 0, sizeof buffer};
+    struct sm_outbox stored;
+    struct store_key k;
+    const bool exists = load_outbox(a->txn, ns, resource, &stored);
+    if (identity.size == 0) {
+        if (exists)
+            store_del(a->txn, STORE_META, make_key(&k, ns, resource));
+        return ASSENT_OK;
+    }
+    if (exists && bytes_equal(bytes_of(stored.identity), identity) &&
+        !arg_bool(a->command, OUTBOX_REGISTER_RENEW, false))
+        return ASSENT_OK;
+    if (!exists && count_outboxes(a->txn) >= SM_OUTBOXES_MAX)
+        return refuse(a, ASSENT_LIMIT, "a cluster drains at most %u outbox tables", SM_OUTBOXES_MAX);
+    row_put_u8(&w, ROW_FORMAT);
+    row_put_u64(&w, a->token);
+    row_put_bytes(&w, identity);
+    store_put(a->txn, STORE_META, make_key(&k, ns, resource), row_written(&w));
+    return ASSENT_OK;
+}
+
+/* ---- finding outboxes ---- */
+
+bool sm_outbox_load(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
+                    struct sm_outbox *out)
+{
+    return load_outbox(sm_read(sm), ns, resource, out);
+}
+
+bool sm_outbox_next(struct sm *sm, struct sm_outbox *outbox)
+{
+    return load_next(sm_read(sm), outbox);
+}
+
+/* Iterate with load_next_of(). */
+static void begin_namespace(struct sm_outbox *outbox, struct assent_bytes ns)
+{
+    *outbox = (struct sm_outbox){.cluster = 0};
+    copy_text(outbox->ns, sizeof outbox->ns, ns);
+}
+
+static bool load_next_of(struct store_txn *store, struct assent_bytes ns, struct sm_outbox *outbox)
+{
+    return load_next(store, outbox) && bytes_equal(bytes_of(outbox->ns), ns);
+}
+
+/* A copy of a database has the same identity, so the location must match too. */
+bool sm_outbox_find(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
+                    const struct sm_binding *found, struct sm_outbox *out)
+{
+    struct store_txn *store = sm_read(sm);
+    if (load_outbox(store, ns, resource, out) && strcmp(out->identity, found->identity) == 0)
+        return true;
+    for (begin_namespace(out, ns); load_next_of(store, ns, out);) {
+        struct sm_binding other;
+        binding_load(store, bytes_of(out->resource), &other);
+        if (strcmp(out->identity, found->identity) == 0 && strcmp(other.identity, found->identity) == 0 &&
+            strcmp(other.location, found->location) == 0)
+            return true;
+    }
+    return false;
+}
+
+void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbox)
+{
+    copy_text(outbox->identity, sizeof outbox->identity, bytes_of(identity));
+    outbox->cluster = resources_tag(sm_read(sm));
+    outbox->restored_us = restores_find_latest_wall_us(sm_read(sm));
+}
+
+/* ---- transactions ---- */
+
+/* Empty: no transaction can have this xid. */
+static struct assent_bytes scope_xid(struct store_key *k, const struct sm_outbox *outbox,
+                                     struct assent_bytes xid)
+{
+    key_init(k);
+    if (xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX || text_has_control(xid))
+        return key_bytes(k);
+    if (outbox->ns[0] != 0) {
+        key_tail(k, bytes_of(outbox->ns));
+        key_u8(k, NAMESPACE_MARK);
+    }
+    key_tail(k, xid);
+    return key_bytes(k);
+}
+
+enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_outbox *outbox,
+                                               struct assent_bytes xid)
+{
+    struct store_key k;
+    struct txn t;
+    if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
+        return SM_MESSAGE_ABSENT;
+    return txn_ended(t.status) ? SM_MESSAGE_ENDED : SM_MESSAGE_OPEN;
+}
+
+static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
+{
+    struct branch_plan plan;
+    uint32_t ordinal;
+    return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
+           branch_find(store, xid, branch, &ordinal) && branch_plan_load(store, xid, ordinal, &plan) &&
+           plan.acknowledge_ms > 0;
+}
+
+enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
+                                             struct assent_bytes xid, struct assent_bytes branch)
+{
+    struct store_key k;
+    struct txn t;
+    const char *status;
+    if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
+        return SM_PARENT_LOST;
+    if (t.mode == TXN_MODE_MESSAGE || (t.mode == TXN_MODE_SAGA && txn_stands(&t) == TXN_RUNNING &&
+                                       is_asynchronous(sm_read(sm), key_bytes(&k), branch)))
+        return SM_PARENT_COMMITTED;
+    if (t.status == TXN_STOPPED)
+        return SM_PARENT_LOST;
+    const enum sm_fate fate = sm_fate(sm, key_bytes(&k), t.incarnation, bytes_of(""), &status);
+    return fate == SM_FATE_COMMIT     ? SM_PARENT_COMMITTED
+           : fate == SM_FATE_ROLLBACK ? SM_PARENT_ROLLED_BACK
+                                      : SM_PARENT_OPEN;
+}
+
+bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes bytes, struct sm_outbox *out,
+                              char key[ASSENT_NAME_BYTES_MAX + 1])
+{
+    struct store_txn *store = sm_read(sm);
+    struct command command;
+    struct assent_bytes resource;
+    struct sm_binding bound;
+    struct txn t;
+    char why[128];
+    if (command_decode_committed(&sm->query_arena, bytes, &command, why, sizeof why) != ASSENT_OK)
+        return false;
+    if (command.type == COMMAND_MESSAGE_PREPARE) {
+        t.ordering_key = arg_bytes(&command, MESSAGE_ORDERING_KEY);
+        resource = arg_bytes(&command, MESSAGE_RESOURCE);
+    } else {
+        const struct assent_bytes xid = arg_bytes(&command, MESSAGE_REQUEUE_XID);
+        if (!txn_load(store, xid, &t) || !t.outbox || txn_stands(&t) != TXN_ACTIVE)
+            return false;
+        struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
+        resource = database_of(row_take_bytes(&row));
+    }
+    if (t.ordering_key.size == 0 || resource.size == 0)
+        return false;
+    copy_text(key, ASSENT_NAME_BYTES_MAX + 1, t.ordering_key);
+    binding_load(store, resource, &bound);
+    return sm_outbox_find(sm, command.session.ns, resource, &bound, out);
+}
+
+/* ---- the status of a row ---- */
+
+static bool find_queried(struct sm *sm, struct assent_bytes bytes, struct command *query,
+                         struct sm_outbox *out)
+{
+    static_assert((int)QUERY_TXN_XID == (int)QUERY_TXN_STATUS_XID, "both queries have the same fields");
+    struct store_txn *store = sm_read(sm);
+    const uint32_t type = command_type(bytes);
+    struct assent_bytes ns;
+    struct txn t;
+    char why[128];
+    if ((type != QUERY_TXN && type != QUERY_TXN_STATUS) || memmem(bytes.base, bytes.size, "ob", 2) == NULL ||
+        command_decode(&sm->query_arena, bytes, true, true, query, why, sizeof why) != ASSENT_OK)
+        return false;
+    const struct assent_bytes stored = arg_bytes(query, QUERY_TXN_XID), xid = scoped_name(stored, &ns);
+    if (xid.size != SM_OUTBOX_XID_BYTES || txn_load(store, stored, &t))
+        return false;
+    for (begin_namespace(out, ns); load_next_of(store, ns, out);)
+        if (bytes_have_prefix(xid, bytes_of(out->xid_prefix)))
+            return true;
+    return false;
+}
+
+bool sm_outbox_find_queried(struct sm *sm, struct assent_bytes query, struct sm_outbox *out,
+                            char xid[SM_OUTBOX_XID_BYTES + 1])
+{
+    struct command decoded;
+    if (!find_queried(sm, query, &decoded, out))
+        return false;
+    copy_text(xid, SM_OUTBOX_XID_BYTES + 1, scoped_name(arg_bytes(&decoded, QUERY_TXN_XID), NULL));
+    return true;
+}
+
+/* The time in the xid is by the sender's clock, which may be wrong by half the retention. */
+static bool is_recent(struct store_txn *store, struct assent_bytes xid, int64_t wall_us)
+{
+    char digits[TIME_DIGITS + 1];
+    copy_text(digits, sizeof digits, (struct assent_bytes){xid.base + SM_OUTBOX_PREFIX_BYTES, TIME_DIGITS});
+    const int64_t sent_us = (int64_t)(strtoull(digits, NULL, 16) & UINT32_MAX) * 1000000;
+    return llabs(wall_us - sent_us) < retention_us(store) / 2;
+}
+
+struct assent_bytes sm_outbox_describe_row(struct sm *sm, struct assent_bytes query, enum sm_outbox_row row,
+                                           const char *error, int64_t wall_us)
+{
+    struct command decoded;
+    struct sm_outbox outbox;
+    struct apply a;
+    if (!find_queried(sm, query, &decoded, &outbox))
+        return bytes_of("");
+    const struct assent_bytes xid = arg_bytes(&decoded, QUERY_TXN_XID);
+    if (row == SM_ROW_ABSENT && !is_recent(sm_read(sm), scoped_name(xid, NULL), wall_us))
+        return bytes_of("");
+    sm_begin_query(sm, &a);
+    a.command = &decoded;
+    struct txn t = {.status = row == SM_ROW_ABSENT   ? TXN_ROLLED_BACK
+                              : row == SM_ROW_PARKED ? TXN_SUSPENDED
+                                                     : TXN_ACTIVE,
+                    .suspended_from = row == SM_ROW_PARKED ? TXN_ACTIVE : (enum txn_status)0,
+                    .mode = TXN_MODE_MESSAGE,
+                    .order = TXN_FORWARD,
+                    .retry = retry_default,
+                    .created_us = a.now_us,
+                    .error = bytes_of(error),
+                    .reason = bytes_of(row == SM_ROW_ABSENT ? "the outbox has no row for it" : error)};
+    t.decided_us = t.finished_us = row == SM_ROW_ABSENT ? a.now_us : 0;
+    codec_writer_reset(a.out);
+    codec_list(a.out, 3);
+    codec_uint(a.out, ASSENT_OK);
+    if (decoded.type == QUERY_TXN)
+        txn_write_shown(&a, xid, &t, 0);
+    else
+        (void)txn_answer(&a, xid, &t);
+    codec_nil(a.out);
+    return codec_written(a.out);
+}

@@ -1,0 +1,314 @@
+#!/usr/bin/env python3
+"""Rows that plain SQL inserts into an outbox table become messages: order, parking, parents, failover and restore.
+
+    outbox_tables.py BUILD postgresql|mariadb|mysql [CHECK...]"""
+import contextlib
+import http.server
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parent.parent / "lib"))
+from databases import MySql, Postgres  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import until  # noqa: E402
+
+
+class Receiver(http.server.ThreadingHTTPServer):
+    """Records the calls that it accepts.  Paths in `down` fail."""
+    request_queue_size = 256
+
+    def __init__(self) -> None:
+        self.calls: list[tuple[str, Any, bytes]] = []
+        self.down: set[str] = set()
+        receiver = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                status = 500 if self.path in receiver.down else 202 if self.path == "/later" else 200
+                if status == 200:
+                    receiver.calls.append((self.path, self.headers, body))
+                self.send_response(status)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            def log_message(self, *arguments: Any) -> None:
+                pass
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def list_bodies(self, path: str) -> list[str]:
+        """Of the first delivery of each message."""
+        first: dict[str, str] = {}
+        for _, headers, body in (call for call in list(self.calls) if call[0] == path):
+            first.setdefault(headers["Assent-Xid"], body.decode())
+        return list(first.values())
+
+
+class World:
+    def __init__(self, build: str, database: Any, cluster: Cluster) -> None:
+        self.build, self.database, self.cluster, self.receiver = build, database, cluster, Receiver()
+        self.is_postgresql = isinstance(database, Postgres)
+        cluster.call("PUT", "/resource/shop", database.resource)
+        self.prefix = self.create()["xidPrefix"]
+        self.drawn = 0
+
+    def create(self, namespace: str = "") -> Any:
+        """A busy machine may take longer than a request may."""
+        return until(lambda: self.cluster.call("POST", "/resource/shop/outbox/create", {}, namespace), "the table exists",
+                     tolerate=AssertionError)
+
+    def insert(self, path: str, payload: object, key: str | None = None, table: str = "assent_outbox", **columns: str) -> str:
+        url = path if "://" in path or not path else self.receiver.url + path
+        values = {"url": url, "payload": payload, "ordering_key": key, **columns}
+        literals = ", ".join("null" if value is None else f"'{value}'" for value in values.values())
+        return f"insert into {table} ({', '.join(values)}) values ({literals});"
+
+    def run(self, *statements: str) -> str:
+        output: str = self.database.execute("\n".join(statements))
+        self.cluster.send("POST", "/api/v1/resource/shop/outbox/notify", {})
+        return output
+
+    @contextlib.contextmanager
+    def hold(self, sql: str, end: str = "commit") -> Iterator[None]:
+        """A transaction that has run `sql`, which prints nothing, and ends with the block."""
+        command = self.database.build_client() if self.is_postgresql else [*self.database.build_client_command(), "-n"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+            assert session.stdin and session.stdout
+            print(f"begin; {sql} select 1;", file=session.stdin, flush=True)
+            assert session.stdout.readline() == "1\n"
+            yield
+            print(f"{end};", file=session.stdin, flush=True)
+        assert session.returncode == 0
+
+    def draw_xid(self, age: int = 0) -> str:
+        self.drawn += 1
+        return f"{self.prefix}{int(time.time()) - age:08x}{self.drawn:012}"
+
+    def read_status(self, xid: str) -> str:
+        response = json.loads(self.cluster.send("GET", f"/api/v1/transaction/status/{xid}")[1])
+        return str(response["data"]["status"] if response["success"] else response["error"]["code"])
+
+    def expect(self, path: str, *bodies: object) -> None:
+        until(lambda: len(self.receiver.list_bodies(path)) >= len(bodies), f"{len(bodies)} messages arrive at {path}")
+        assert self.receiver.list_bodies(path) == list(map(str, bodies)), self.receiver.list_bodies(path)
+
+    def await_states(self, **counts: int) -> None:
+        def matches() -> bool:
+            rows = self.database.execute("select concat(state, '=', count(*)) from assent_outbox group by state")
+            return sorted(rows.split()) == sorted(f"{state}={count}" for state, count in counts.items())
+
+        until(matches, f"the rows are {counts}")
+
+    def list_rows(self) -> dict[str, Any]:
+        return {row["xid"]: row for row in self.cluster.call("GET", "/resource/shop/outbox/rows")["rows"]}
+
+
+def check_content(w: World) -> None:
+    binary = "'\\x00ff0a'" if w.is_postgresql else "x'00ff0a'"
+    w.run(w.insert("/content", '{ "a": "東京" }', "k", headers='{"type": "Placed"}', options='{"businessKey": "b7"}', xid="it''s"),
+          f"insert into assent_outbox (url, ordering_key, payload_bytes) values ('{w.receiver.url}/content', 'k', {binary});",
+          w.insert("/content", None, "k"), w.insert("/content", "", "k"), w.insert("/content", "assent-sealed:1:1:x", "k"),
+          w.insert("/content", "large", "k").replace("'large'", "repeat('7', 1048576)"))
+    w.await_states()
+    calls = [(headers, body) for path, headers, body in w.receiver.calls if path == "/content"]
+    assert [body for _, body in calls] == ['{ "a": "東京" }'.encode(), b"\0\xff\n", b"", b"", b"assent-sealed:1:1:x", b"7" * 2**20]
+    assert calls[0][0]["type"] == "Placed" and w.cluster.call("GET", "/transaction/it's")["businessKey"] == "b7"
+
+
+def check_open_senders(w: World) -> None:
+    """A lower position that commits later is found, and an open transaction delays nobody."""
+    open_xid, lost_xid = w.draw_xid(), w.draw_xid()
+    with w.hold(w.insert("/open", "late", xid=open_xid)), w.hold(w.insert("/open", "never", xid=lost_xid), "rollback"):
+        w.run(*(w.insert("/open", i, "k") for i in range(20)))
+        w.expect("/open", *range(20))
+        w.await_states()
+        assert [w.read_status(xid) for xid in (open_xid, lost_xid)] == ["ACTIVE", "ACTIVE"]
+    w.expect("/open", *range(20), "late")
+    until(lambda: w.read_status(open_xid) == "COMMITTED", "it is committed")
+    assert w.read_status(lost_xid) == w.cluster.call("GET", f"/transaction/{lost_xid}")["status"] == "ROLLED_BACK"
+    assert w.read_status(w.draw_xid(age=4 * 86400)) == "TXN_NOT_FOUND"  # its message may have been forgotten
+
+
+def check_stamps(w: World) -> None:
+    """The transaction that sends first commits last.  The node is down, so only the positions give the order."""
+    if not w.is_postgresql:
+        return
+    w.database.execute("""create table late (id int);
+        create function take_lock() returns trigger language plpgsql as $$ begin
+            perform pg_advisory_xact_lock(7); return null; end $$;
+        create constraint trigger take_lock after insert on late deferrable initially deferred
+            for each row execute function take_lock()""")
+    immediate, expected = "set constraints all immediate;", []
+    w.cluster.nodes[0].stop()
+    for i, (before, between, after) in enumerate([
+            ("", "", ""), (immediate, "", ""), ("", immediate, ""), ("", "", immediate), (immediate, immediate, immediate),
+            ("", "", f"{immediate} set constraints all deferred;"), ("", f"savepoint s; {immediate} rollback to s;", ""),
+            ("set transaction isolation level serializable;", "", "")]):
+        with w.hold(f"{before} {w.insert('/stamps', f'{i}b', 'k')} {between} {w.insert('/stamps', f'{i}c', 'k')} {after}"):
+            w.database.execute(w.insert("/stamps", f"{i}a", "k"))
+        expected += [f"{i}a", f"{i}b", f"{i}c"]
+    with w.hold(f"do $$ begin perform pg_advisory_xact_lock(7); end $$; {w.insert('/stamps', 'holder', 'k')}"):
+        waiter = threading.Thread(target=w.database.execute,
+                                  args=[f"begin; {w.insert('/stamps', 'waiter', 'k')} insert into late values (1); commit"])
+        waiter.start()
+        until(lambda: w.database.execute("select count(*) from pg_locks where not granted") == "1", "a later trigger waits")
+    waiter.join()
+    w.cluster.start()
+    w.expect("/stamps", *expected, "holder", "waiter")
+
+
+def check_parking(w: World) -> None:
+    w.cluster.call("POST", "/transaction/begin", {"xid": "taken"})
+    topic = w.draw_xid()
+    refused = {topic: "topic not found", "headers": "headers", "options": "no field 'bogus'", "empty": "no recipient",
+               "taken": "EXISTS", "large": "too large", "steps": "'steps'", "orphan": "parent"}
+    w.run("begin;", w.insert("/parked", 1, "a"), w.insert("topic://new", 2, "a", xid=topic), w.insert("/parked", 3, "a"),
+          w.insert("/other", 0, "b", xid="headers", headers="{"), w.insert("/other", 1, "b"),
+          w.insert("/other", 2, "c", xid="options", options='{"bogus": 1}'), w.insert("", 0, xid="empty"),
+          w.insert("/other", 0, "d", xid="taken"), w.insert("/held", 1, "d"), w.insert("/other", 0, xid="orphan", parent="none"),
+          w.insert("/other", 0, xid="steps", options='{"steps": []}'),
+          "insert into assent_outbox (xid, url, payload) values ('large', 'topic://new', repeat('7', 2000000));",
+          w.insert("/free", 1, "e"), "commit;")
+    w.expect("/free", 1)
+    w.run(w.insert("/parked", 4, "a"))
+    w.await_states(parked=8, held=4)
+    rows = w.list_rows()
+    assert all(cause in rows[xid]["lastError"] for xid, cause in refused.items()) and rows[topic]["held"] == 2, rows
+    assert w.read_status(topic) == "SUSPENDED" and w.receiver.list_bodies("/parked") == ["1"]
+    assert len(w.cluster.call("GET", "/resource/shop/outbox/rows?limit=3&after=" +
+                              w.cluster.call("GET", "/resource/shop/outbox/rows?limit=6")["next"])["rows"]) == 2
+    until(lambda: w.cluster.nodes[0].read_metric('outbox_rows{state="parked"}') == 8, "the metric shows them")
+    assert w.cluster.nodes[0].read_metric("outbox_oldest_seconds") > 0
+    assert "topic not found" in w.cluster.ctl("outbox", "rows", "shop", check=True).stdout
+    assert "assent_outbox" in w.cluster.ctl("outbox", "list", check=True).stdout
+
+    names = w.cluster.call("POST", "/resource/shop/outbox", {})
+    prepare = {"steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
+               "databaseIdentity": w.database.execute("select identity from assent_database"), "orderingKey": "a"}
+    status, text = w.cluster.nodes[0].request("POST", "/api/v1/transaction/message/prepare", prepare)
+    assert status == 503 and "still held" in text, text  # a prepared message may not pass the rows of its key
+
+    w.cluster.call("POST", "/topics/new", {"url": f"{w.receiver.url}/parked"})
+    w.cluster.ctl("outbox", "retry", "shop", check=True)
+    w.expect("/parked", 1, 2, 3, 4)
+    w.await_states(parked=7, held=2)
+    prepared = w.cluster.call("POST", "/transaction/message/prepare", prepare)
+    w.cluster.call("POST", "/transaction/message", {"xid": prepared["xid"]})
+    w.cluster.ctl("outbox", "correct", "shop", "headers", 'headers={"a": "b"}', 'payload="it\'s \\\\"', check=True)
+    w.expect("/other", '"it\'s \\\\"', 1)
+    assert w.cluster.ctl("outbox", "skip", "shop", "taken").returncode == 1  # without a reason
+    for xid in "options", "empty", "taken", "large", "steps", "orphan":
+        w.cluster.ctl("outbox", "skip", "shop", xid, "--by", "ann", "--reason", "wrong", check=True)
+    assert "no parked row" in w.cluster.ctl("outbox", "skip", "shop", "taken", "--reason", "again").stderr
+    w.expect("/held", 1)
+    w.await_states()
+    acts = json.dumps(w.cluster.call("GET", "/audit?limit=100"))
+    assert acts.count('"outbox_skip"') == 6 and acts.count('"outbox_correct"') == 2 and '"shop taken"' in acts, acts
+
+
+def check_parents(w: World) -> None:
+    for xid in "commits", "fails":
+        w.cluster.call("POST", "/transaction/begin", {"xid": xid})
+    w.cluster.call("POST", "/transaction/saga", {"xid": "waits", "steps": [
+        {"actionUrl": f"{w.receiver.url}/later", "acknowledgeMs": 3600000}]})
+    w.run(w.insert("/child", "dropped", "k", parent="fails"), w.insert("/child", "kept", "k", parent="commits"),
+          w.insert("/child", "behind", "k"), w.insert("/command", 1, parent="waits", parent_branch="01"))
+    w.expect("/command", 1)  # its step waits for an acknowledgement
+    w.await_states(waiting=1, held=2)
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "fails"})
+    w.await_states(waiting=1, held=1)
+    assert not w.receiver.list_bodies("/child")
+    w.cluster.call("POST", "/transaction/commit", {"xid": "commits"})
+    w.expect("/child", "kept", "behind")
+
+
+def check_namespaces(w: World) -> None:
+    tables = [w.create(namespace)["table"] for namespace in ("tenant", "Tenant's B")]
+    assert tables[0].endswith("assent_outbox_tenant") and "assent_outbox__enant_s___" in tables[1], tables
+    w.cluster.call("PUT", "/resource/alias", w.database.resource)
+    assert w.cluster.call("POST", "/resource/alias/outbox/create", {})["resource"] == "shop"
+    w.run(w.insert("/tenants", 1, table=tables[0], xid="same"), w.insert("/tenants", 2, table=tables[1], xid="same"))
+    for namespace in "tenant", "Tenant's B":
+        until(lambda: "COMMITTED" in w.cluster.send("GET", "/api/v1/transaction/same", None, namespace)[1], "it is delivered")
+        until(lambda: w.cluster.ctl("--namespace", namespace, "outbox", "remove", "shop").returncode == 0, "it is removed")
+    assert w.read_status("same") == "TXN_NOT_FOUND" and len(w.cluster.call("GET", "/outboxes")["outboxes"]) == 1
+
+
+def check_repeated_rows(w: World) -> None:
+    """The leader dies after it has submitted rows, and before it has marked them."""
+    w.receiver.down.add("/again")
+    w.run(*(w.insert("/again", i, "k", options='{"retryBaseMs": 50, "retryCapMs": 50}') for i in range(5)))
+    w.await_states(submitted=5)
+    assert w.cluster.ctl("outbox", "remove", "shop").returncode == 1
+    w.cluster.kill_leader()
+    w.database.execute("update assent_outbox set state = 'ready'")
+    w.cluster.start()
+    w.await_states(submitted=5)
+    assert w.cluster.nodes[0].read_metric("outbox_submitted_total") == 0
+    w.receiver.down.clear()
+    w.expect("/again", *range(5))
+    w.await_states()
+
+
+def check_other_clusters(w: World) -> None:
+    """A restored copy takes the table, and sends what the original had not delivered.  A stranger needs `claim`."""
+    backup, sent = w.cluster.folder / "backup", w.draw_xid()
+    w.receiver.down.add("/restored")
+    w.run(w.insert("/restored", 0, "k", options='{"retryBaseMs": 50, "retryCapMs": 50}'))
+    w.await_states(submitted=1)
+    w.cluster.ctl("snapshot", "save", str(backup), check=True)
+    w.run(w.insert("/delivered", 1, xid=sent), *(w.insert("/restored", i, "k") for i in (1, 2)))
+    w.await_states(submitted=3)
+    w.cluster.nodes[0].stop()
+    w.database.execute(w.insert("/restored", 3, "k"))
+    original = w.cluster
+    with Cluster(w.build, backup=backup) as w.cluster:
+        w.await_states(submitted=4)
+        w.receiver.down.clear()
+        w.expect("/restored", 0, 1, 2, 3)
+        assert w.read_status(sent) == "TXN_NOT_FOUND"  # and not ROLLED_BACK
+        w.await_states()
+    w.cluster = original
+    w.cluster.start()
+    w.run(w.insert("/claimed", 1))
+    until(lambda: "another cluster" in w.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], "it has lost the table")
+    assert w.cluster.nodes[0].read_metric("outbox_failing_tables") == 1
+    with Cluster(w.build) as stranger:
+        stranger.call("PUT", "/resource/shop", w.database.resource)
+        assert "another cluster" in stranger.ctl("outbox", "create", "shop").stderr
+        w.await_states(ready=1)
+        stranger.ctl("outbox", "claim", "shop", check=True)
+        w.expect("/claimed", 1)
+    assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
+
+
+CHECKS = [check_content, check_open_senders, check_stamps, check_parking, check_parents, check_namespaces,
+          check_repeated_rows, check_other_clusters]
+
+
+def main(build: str, kind: str, *names: str) -> int:
+    if kind == "mysql" and "ASSENT_MYSQLD" not in os.environ:
+        print("SKIPPED: MySQL is not installed: ASSENT_MYSQLD names its mysqld")
+        return 77
+    server = Postgres() if kind == "postgresql" else MySql(mysqld=os.environ["ASSENT_MYSQLD"] if kind == "mysql" else None)
+    with server, Cluster(build) as cluster:
+        world = World(build, server, cluster)
+        for check in CHECKS:
+            if not names or check.__name__.removeprefix("check_") in names:
+                check(world)
+                print(check.__name__, flush=True)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
