@@ -1,4 +1,4 @@
-"""Senders that die in a transaction with a message and never return.
+"""Senders that die in a transaction with a prepared message and never return.
 
     outbox_sender.py PLAN
 
@@ -36,13 +36,15 @@ def place_order(plan, resource, url, account, last):
 
         setattr(kind, name, watched)
 
-    watch(SessionSender, "execute", lambda arguments: arguments[0].split()[0])
+    for name in "query", "change":
+        watch(SessionSender, name, lambda arguments: arguments[0].split()[0])
     watch(Transport, "request", lambda arguments: arguments[1].rpartition("/")[2])
     engine = sqlalchemy.create_engine(url, connect_args={"ssl_disabled": True} if "mysql" in url else {})
     with assent.Client(timeout=90) as client, orm.Session(engine) as session:
         sqlalchemy.event.listen(session, "after_commit", lambda _: count("commit"))
         session.execute(sqlalchemy.text("insert into account values (:id, 0)"), {"id": account})
-        assent.Outbox(client, resource).send(session, plan["target"], account, key=plan["key"], timeout_ms=plan["timeout_ms"])
+        assent.Outbox(client, resource).send(session, plan["target"], account, key=plan["key"], timeout_ms=plan["timeout_ms"],
+                                             xid=account)  # which makes it a prepared message
         session.commit()
     print(json.dumps(steps))
 

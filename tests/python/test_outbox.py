@@ -24,12 +24,46 @@ import assent
 STACKS = [Stack(Session, "psycopg", "postgresql"), Stack(Session, "asyncpg", "postgresql"),
           Stack(Session, "pymysql", "mariadb"), Stack(Session, "aiomysql", "mariadb"),
           Stack(Django, stacks.DJANGO_POSTGRESQL, "postgresql"), Stack(Django, "mysqlclient", "mariadb")]
-NEVER_MS = 3_600_000  # as a timeout: the message ends only because the library has submitted it
+if os.environ.get("ASSENT_ALL_STACKS"):
+    STACKS += [Stack(Session, "psycopg2", "postgresql"), Stack(Session, "psycopg_async", "postgresql"),
+               Stack(Session, "mysqlclient", "mysql"), Stack(Session, "aiomysql", "mysql"), Stack(Django, "mysqlclient", "mysql")]
+NEVER_MS = 3_600_000  # as a timeout: a prepared message ends only because the library has submitted it
+
+
+def refuse(status, code):
+    return lambda forward: (status, json.dumps({"success": False, "error": {"code": code, "message": "no"}}).encode())
+
+
+@pytest.fixture
+def old_node(proxy):
+    """A node that knows no outbox tables, so that messages are prepared."""
+    for name in "postgresql", "mariadb", "mysql":
+        proxy.faults[f"resource/{name}/outbox/create"] = refuse(404, "NO_ROUTE")
+    return proxy
+
+
+@pytest.fixture(autouse=True)
+def remove_tables(assent_client):
+    """Or the node would poll the table of each test until the end."""
+    def remove(resource):
+        with contextlib.suppress(assent.Error):
+            return assent_client.request("POST", f"resource/{resource}/outbox/remove")
+
+    yield
+    for row in assent_client.request("GET", "outboxes")["outboxes"]:
+        if row["namespace"] == assent_client._transport.namespace:
+            until(lambda: remove(row["resource"]), "the table is empty")
 
 
 class Receiver(list):
+    def __init__(self):
+        super().__init__()
+        self.requests = []
+
     def __call__(self, request):
-        self.append(json.loads(request.body))
+        self.requests.append(request)
+        with contextlib.suppress(ValueError):
+            self.append(json.loads(request.body))
         return 200, b""
 
 
@@ -76,7 +110,12 @@ def run(request, assent_node, assent_client, receiver, postgresql, mariadb):
     return run
 
 
-def test_only_what_commits_is_delivered(run, receiver):
+@pytest.fixture(params=["rows", "prepared"])
+def node_url(request, assent_node):
+    return assent_node.url if request.param == "rows" else request.getfixturevalue("old_node").url
+
+
+def test_only_what_commits_is_delivered(run, receiver, node_url):
     async def test(sender):
         with pytest.raises(KeyError):
             async with sender.begin():
@@ -102,11 +141,11 @@ def test_only_what_commits_is_delivered(run, receiver):
             await sender.layer.execute("rollback")
         assert await sender.list_outcomes() == ["ROLLED_BACK", "COMMITTED", "ROLLED_BACK", *["COMMITTED"] * 3, "ROLLED_BACK"]
 
-    run(test)
+    run(test, node_url)
     assert receiver == ["first", "second", "third", "committed behind the framework's back"]
 
 
-def test_a_transaction_may_stay_open_past_the_timeout(run, receiver, assent_client):
+def test_a_transaction_may_stay_open_past_the_timeout(run, receiver, assent_client, old_node):
     async def test(sender):
         async with sender.begin():
             await sender.send("slow", retry_base_ms=50)
@@ -116,27 +155,49 @@ def test_a_transaction_may_stay_open_past_the_timeout(run, receiver, assent_clie
             assert [(row["status"], "still open" in row["lastError"]) for row in blocked] == [("ACTIVE", True)]
         assert await sender.list_outcomes() == ["COMMITTED"]
 
-    run(test)
+    run(test, old_node.url)
     assert receiver == ["slow"]
 
 
-def test_the_order_is_that_of_the_commits(run, receiver, assent_client):
-    """Another transaction overtakes the sender between its send and its commit."""
+def test_the_order_is_that_of_the_commits(run, receiver, assent_client, node_url):
+    """Another transaction writes a row between the sender's send and its commit.  A parked row holds both until the end."""
     async def test(sender):
-        server = sender.layer.server
+        server, outbox = sender.layer.server, assent.Outbox(assent_client, sender.layer.server.name)
+        with open_session(server) as other, other.begin():
+            first = outbox.send(other, "topic://none" if holds else receiver.url, "first", key="k")
         async with sender.begin():
             await sender.send("sent first, committed last")
             with open_session(server) as other, other.begin():
-                assent.Outbox(assent_client, server.name).send(other, receiver.url, "committed first", key="k")
+                outbox.send(other, receiver.url, "committed first", key="k")
+        if holds:
+            assert assent_client.state(first, wait=100).status == "SUSPENDED"
+            assent_client.request("POST", f"resource/{server.name}/outbox/correct", {"xid": first, "url": receiver.url})
         assert await sender.list_outcomes() == ["COMMITTED"]
 
-    run(test)
-    assert receiver == ["committed first", "sent first, committed last"]
+    holds = node_url == str(assent_client._transport._nodes[0]).rstrip("/")  # a prepared message would fail behind it
+    run(test, node_url)
+    assert receiver == ["first", "committed first", "sent first, committed last"]
 
 
-def test_a_failed_requeue_rolls_back(run, receiver, proxy):
-    refusal = json.dumps({"success": False, "error": {"code": "FORBIDDEN", "message": "no"}}).encode()
-    proxy.faults["transaction/message/requeue"] = lambda forward: (403, refusal)
+def test_commits_need_no_cluster(run, receiver, assent_client, proxy):
+    """Not even in a process that starts during the outage."""
+    async def test(sender):
+        for verb in "create", "notify":
+            proxy.faults[f"resource/{sender.layer.server.name}/outbox/{verb}"] = refuse(503, "NO_LEADER")
+        until(lambda: assent_client.request("POST", f"resource/{sender.layer.server.name}/outbox/create"), "the table exists",
+              tolerate=assent.Error)
+        for number in range(2):
+            async with sender.begin():
+                await sender.send(number)
+        assert not [path for path, _ in proxy.seen if "outbox" not in path]
+        assert await sender.list_outcomes() == ["COMMITTED"] * 2
+
+    run(test, proxy.url)
+    assert receiver == [0, 1]
+
+
+def test_a_failed_requeue_rolls_back(run, receiver, old_node):
+    old_node.faults["transaction/message/requeue"] = refuse(403, "FORBIDDEN")
 
     async def test(sender):
         with pytest.raises(assent.Error, match="FORBIDDEN"):
@@ -148,7 +209,7 @@ def test_a_failed_requeue_rolls_back(run, receiver, proxy):
         assert await sender.list_outcomes() == ["ROLLED_BACK", "COMMITTED"]
         assert not sender.layer.server.run("select 1 from account where id = %s", [receiver.url])
 
-    run(test, proxy.url)
+    run(test, old_node.url)
     assert receiver == ["next"]
 
 
@@ -171,7 +232,7 @@ def open_session(server, **options):
     engine.dispose()
 
 
-def test_pending_changes_lock_their_rows_before_the_requeue(resources, receiver, proxy):
+def test_pending_changes_lock_their_rows_before_the_requeue(resources, receiver, proxy, old_node):
     server, account, free = resources[0], secrets.token_hex(8), []
     server.run("insert into account values (%s, 0)", [account])
 
@@ -202,7 +263,7 @@ def test_a_commit_of_unknown_outcome_is_looked_up(assent_client, resources, rece
     assert assent_client.state(xid, wait=100).status == ("COMMITTED" if commits else "ROLLED_BACK")
 
 
-def test_a_sender_that_is_too_slow_cannot_commit(resources, receiver, proxy):
+def test_a_sender_that_is_too_slow_cannot_commit(resources, receiver, proxy, old_node):
     def wait_for_the_query(forward):
         status, body = forward()
         assert client.state(json.loads(body)["data"]["xid"], wait=100).status == "ROLLED_BACK"
@@ -232,8 +293,12 @@ def test_another_database_is_refused(assent_client, resources, receiver):
     with open_session(postgresql) as session:
         with pytest.raises(assent.Error, match="NOT_FOUND"):
             assent.Outbox(assent_client, "unknown").send(session, receiver.url)
-        with pytest.raises(assent.Error, match="topic not found"):
-            outbox.send(session, "topic://unknown")
+        for fields in ({"url": "orders"}, {"headers": {"Host": "a"}}, {"headers": {"a": 1}}, {"headers": {"a": "\n"}},
+                       {"key": ""}, {"bogus": 1}, {"delay_ms": "soon"}, {"payload": b"7" * (2**20 + 1)}):
+            with pytest.raises(assent.Error, match="INVALID|TOO_LARGE"):
+                outbox.send(session, **{"url": receiver.url} | fields)
+        with pytest.raises(TypeError, match="cannot be a key"):
+            outbox.send(session, receiver.url, key=object())
         with pytest.raises(TypeError, match="pass a session"):
             outbox.send(session.connection(), receiver.url)
         with pytest.raises(TypeError, match="needs Outbox"):
@@ -245,7 +310,7 @@ def test_another_database_is_refused(assent_client, resources, receiver):
 
 def test_a_table_of_the_same_name_in_the_search_path_is_not_used(assent_client, resources, receiver):
     with open_session(resources[0]) as session, session.begin():
-        session.execute(sqlalchemy.text("create temporary table assent_branch (like public.assent_branch)"))
+        session.execute(sqlalchemy.text("create temporary table assent_outboxes (namespace text)"))
         xid = assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
     assert assent_client.state(xid, wait=100).status == "COMMITTED"
 
@@ -263,6 +328,94 @@ def test_a_message_follows_a_global_transaction(assent_client, bank, receiver):
     assert [assent_client.state(xid, wait=100).status for xid in xids] == ["ROLLED_BACK", "COMMITTED"]
 
 
+def test_a_message_follows_an_at_transaction(assent_client, bank, receiver):
+    for server in bank.servers:
+        outbox, xids = assent.Outbox(assent_client, server.name), []
+        assent_client.request("POST", f"resource/{server.name}/outbox/create")
+        with contextlib.suppress(KeyError), assent_client.transaction(mode="TCC") as outer:
+            with open_session(server) as session, assent_client.transaction(mode="AT", parent=outer.xid) as tx:
+                tx.join(server.name, session)
+                session.execute(sqlalchemy.text(bank.sql(1)))
+                xids.append(outbox.send(session, receiver.url, "undone", key="k"))
+            until(lambda: assent_client.request("GET", f"resource/{server.name}/outbox/rows")["rows"], "the row waits")
+            raise KeyError
+        with open_session(server) as session, assent_client.transaction(mode="AT") as tx:
+            tx.join(server.name, session)
+            session.execute(sqlalchemy.text(bank.sql(1)))
+            xids.append(outbox.send(session, receiver.url, server.name, key="k"))
+        assert [assent_client.state(xid, wait=100).status for xid in xids] == ["ROLLED_BACK", "COMMITTED"]
+        assert not assent_client.state(outer.xid, wait=100).outcome
+    assert receiver == ["postgresql", "mariadb"]
+    bank.check(101, 101)
+
+
+def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, resources, receiver):
+    def respond(request):
+        if request.target == "/refuse":
+            return 409, b""
+        with open_session(resources[0]) as session, guard.enter(session, request) as call:
+            if call.first:
+                outbox.send(session, receiver.url, f"{call.op} of {call.xid}", key="k")
+                outbox.send(session, receiver.url, "independent", independent=True)
+        return 200, b""
+
+    guard, outbox = assent.Guard(key=None), assent.Outbox(assent_client, "postgresql")
+    with servers.serve(respond) as url:
+        for xid, last in ("a", f"{url}/refuse"), ("b", ""):
+            assent_client.saga([assent.Step(url, url), assent.Step(last, "")], xid=xid, wait=100)
+    until(lambda: len(receiver) == 5, "all arrive")
+    assert [payload for payload in receiver if payload != "independent"] == ["compensate of a", "action of b"]
+
+
+def test_messages_arrive_as_they_were_sent(assent_client, resources, receiver, caplog):
+    for server in resources:
+        receiver.requests.clear()
+        outbox = assent.Outbox(assent_client, server.name)
+        with open_session(server) as session, session.begin():
+            xids = [outbox.send(session, receiver.url, payload, key=b"\xff\0", **fields) for payload, fields in [
+                (b"\0\x08\xff", {}), ('{"a": "\\\\ é"}', {"content_type": "application/json"}), ("{}", {}), (None, {}),
+                (b"", {"content_type": "text/plain"}), ({"a": "assent-sealed:1:1:x"}, {})]]
+        assert assent_client.state(xids[-1], wait=100).status == "COMMITTED"
+        assert [(request.body, request.headers["Content-Type"]) for request in receiver.requests] == [
+            (b"\0\x08\xff", "application/octet-stream"), ('{"a": "\\\\ é"}'.encode(), "application/json"),
+            (b'"{}"', "application/json"), (b"", "application/octet-stream"), (b"", "text/plain"),
+            (b'{"a":"assent-sealed:1:1:x"}', "application/json")]
+        assert {request.headers["Assent-Key"] for request in receiver.requests} == {"%FF%00"}
+        assert receiver.requests[3].headers["Assent-Tombstone"] == "true"
+    assert "content_type" in caplog.text
+
+
+def test_an_account_without_the_privilege_prepares_its_messages(assent_client, resources, receiver, caplog):
+    user = f"u{secrets.token_hex(4)}"
+    for server in resources:
+        table = assent_client.request("POST", f"resource/{server.name}/outbox/create")["table"]
+        account = user if server.name == "postgresql" else f"{user}@'127.0.0.1'"
+        server.execute(f"create user {account}; grant insert on assent_branch to {account}; "
+                       f"grant select on assent_database to {account}")
+        engine = sqlalchemy.create_engine(server.url.replace("assent@", f"{user}@").replace("root@", f"{user}@"))
+        for is_row in False, True:
+            with orm.Session(engine) as session, session.begin():
+                xid = assent.Outbox(assent_client, server.name).send(session, receiver.url, 1, key="k")
+            assert xid.startswith("ob") == is_row and assent_client.state(xid, wait=100).status == "COMMITTED"
+            server.execute(f"grant insert on {table} to {account}" if server.name == "postgresql" else
+                           f"grant select, insert, update on {table} to {account}; grant select on assent_outboxes to {account}")
+        engine.dispose()
+        assert f"on {table}" in caplog.text
+
+
+def test_a_transaction_that_is_older_than_the_table_can_send(assent_client, resources, receiver):
+    """On MariaDB a send also leaves the last generated id alone."""
+    assent_client.request("POST", "resource/mariadb/outbox")
+    outbox, xids = assent.Outbox(assent_client, "mariadb"), []
+    for _ in range(2):
+        with open_session(resources[1]) as session, session.begin():
+            session.execute(sqlalchemy.text("select last_insert_id(7), count(*) from account"))
+            xids.append(outbox.send(session, receiver.url, 1, key="k"))
+            assert session.scalar(sqlalchemy.text("select last_insert_id()")) == 7
+    assert [(xid[:2] == "ob", assent_client.state(xid, wait=100).status) for xid in xids] == [
+        (False, "COMMITTED"), (True, "COMMITTED")]
+
+
 def test_django_leaves_no_hooks_behind(assent_client, resources, receiver):
     async def test(layer):
         outbox = assent.Outbox(assent_client, "postgresql")
@@ -277,7 +430,7 @@ def test_django_leaves_no_hooks_behind(assent_client, resources, receiver):
     STACKS[4].run(resources[0], test)
 
 
-def test_senders_and_the_leader_are_killed(cluster, postgresql, mariadb, receiver):
+def test_preparing_senders_and_the_leader_are_killed(cluster, postgresql, mariadb, receiver):
     """All senders use one key, so the dead ones must not hold it up.  They have only the role `client` in one namespace."""
     token = secrets.token_hex(16)
     environment = os.environ | {"ASSENT_ENDPOINTS": ",".join(cluster.urls), "ASSENT_CA_FILE": str(cluster.ca),

@@ -147,6 +147,8 @@ class GuardedBlock:
             self._stack.enter_context(scope.delay_response())
             if verdict == "RUN":
                 self._scope = scope
+                if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
+                    local.parent = self._call
                 is_try = self._call.op == "try"  # which its cancel undoes
                 if is_joined and not is_try and outer is not None and outer.tx is not None and outer.tx._mode != "TCC":
                     outer.check_write("the connection of a guard or message")

@@ -9,10 +9,11 @@ import contextlib
 import functools
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ._blocking import resolve, shield
+from ._call import Call
 from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
 from ._errors import Error
 from ._handler import current_handler
@@ -20,6 +21,9 @@ from ._late_tasks import watch_connection
 from ._scope import members
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
+
+# By the id of the driver's connection, the transactions of blocks.
+enlisted: dict[int, "Local"] = {}
 
 
 def is_connector(handle: object) -> bool:
@@ -36,6 +40,8 @@ class Local:
         self._is_enlisted = False
         self.source: object = None  # if the connection can be kept after the block: its kind and database
         self.is_working = False  # the application's part of a branch has begun
+        self.parent: Call | None = None  # a global transaction that may undo this one after its commit
+        self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
     async def check_idle(self) -> None:
         if await self.database.has_transaction():
@@ -48,11 +54,13 @@ class Local:
     def _enlist(self) -> None:
         self._is_enlisted = True
         members.add(id(self.database.connection))
+        enlisted[id(self.database.connection)] = self
 
     def _delist(self) -> None:
         if self._is_enlisted:
             self._is_enlisted = False
             members.discard(id(self.database.connection))
+            enlisted.pop(id(self.database.connection), None)
 
     def list_handles(self) -> list[object]:
         """The objects that the block's tasks must no longer use once it has failed."""
@@ -104,8 +112,13 @@ class Local:
         """Raise a driver's error as the framework's own commit would."""
         return contextlib.nullcontext()
 
+    async def _run_last_steps(self) -> None:
+        while self.before_commit:
+            await self.before_commit.popitem()[1]()
+
     async def prepare(self) -> None:
         with self._translate_errors():
+            await self._run_last_steps()
             await self.database.prepare()
 
     async def check_at(self) -> None:
@@ -114,6 +127,7 @@ class Local:
 
     async def commit(self) -> None:
         with self._translate_errors():
+            await self._run_last_steps()
             await self.database.commit()
 
     async def rollback(self) -> None:

@@ -1,75 +1,83 @@
 """Messages that are sent from inside a framework's open transaction.
 
-    send:           prepare the message, then insert its guard row in the transaction
-    before commit:  requeue the messages that have a key, while the transaction holds all its locks
-    after the end:  submit them, whatever the outcome; the leader looks for the rows and decides
+    send:           insert a row into the outbox table
+    before commit:  on MariaDB and MySQL, give the rows their final positions
+    after the end:  notify the leader in the background; it also polls
 
-Only the first step is needed for correctness of the delivery.  Without the last, the leader looks at the timeout.
+Without a usable table, `_outbox_prepared` sends the message.
 """
 
+import asyncio
+import contextlib
+import re
 import sys
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+import threading
+import time
+from typing import TYPE_CHECKING, Any, Protocol
 
-from ._blocking import make_blocking, shield
+from ._blocking import is_blocking, make_blocking, run
+from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
-from ._json import name_fields
-from ._scope import log
-from ._transaction import REPORT_SECONDS, post_undecided
-from ._transport import Transport, quote
+from ._local import enlisted
+from ._outbox_message import Message, create_message
+from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
+from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
+from ._scope import log, warn_once
+from ._transport import quote
 
 if TYPE_CHECKING:
     from ._client import AsyncClient, BaseClient, Client
 
-# As in node/databases/identify.c.
-POSTGRESQL_LOCATION = (
-    "(select system_identifier || ':' || oid from pg_catalog.pg_control_system(), pg_catalog.pg_database "
-    "where datname = current_database())"
-)
-MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)"
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
+TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
+TRACESTATE = re.compile(r"[ -~]{1,512}")
+# How long the cluster may take before the database's own record of the table is used.
+ASK_SECONDS = 2.0
+# After a refusal, the table is not asked for again for so long.
+FALLBACK_SECONDS = 60.0
+# The leader polls often for longer than this after a notification.
+NOTIFY_SECONDS = 0.2
+OLD_CLUSTER = ("NO_ROUTE", "UNSUPPORTED", "UPGRADE_PENDING")
+UNAVAILABLE = ("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "STOPPED", "NO_SPACE", "PROTOCOL")
 
 
-class Prepared(NamedTuple):
-    transport: Transport
-    xid: str
-    has_key: bool
+class Pending:
+    """What one transaction has sent."""
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+        self.tables: dict[BaseOutbox, Table] = {}
+        self.keys: set[str | None] = set()  # of its rows
+        self.unstamped: dict[str, list[str]] = {}  # xids by table
+        self.prepared: list[Prepared] = []
+        self._requeued = 0
+
+    def has_last_step(self) -> bool:
+        return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
+
+    async def before_commit(self) -> None:
+        """Call it after the transaction's last statement.  If it fails, roll back.  It may be repeated."""
+        while self.unstamped:
+            await stamp_rows(self.database, *self.unstamped.popitem())
+        start, self._requeued = self._requeued, len(self.prepared)
+        await requeue_all(self.prepared[start:])
+
+    async def after_end(self) -> None:
+        """Never raises an Exception."""
+        for outbox, table in self.tables.items():
+            outbox._notify_leader(table)
+        await submit_all(self.prepared)
 
 
-async def requeue_all(messages: list[Prepared]) -> None:
-    for message in messages:
-        if message.has_key:
-            await post_undecided(message.transport, "transaction/message/requeue", xid=message.xid)
-
-
-async def submit_all(messages: list[Prepared]) -> None:
-    """Never raises an Exception: the transaction has ended."""
-    for transport, xid, _ in messages:
-        try:
-            with shield():
-                await transport.request("POST", "transaction/message", {"xid": xid}, timeout=REPORT_SECONDS)
-        except (Error, OutcomeUnknown) as error:
-            if not isinstance(error, Error) or error.code != "TXN_DECIDED":
-                log.warning("the cluster will decide %r and the messages after it at their timeout: %s", xid, error)
-                return
-
-
-class Sender(Protocol):
-    """The open transaction of a framework."""
-
-    database: Database
-
-    async def execute(self, sql: str, key: str | None = None) -> Any:
-        """Run a statement whose only parameter is written `{key}`, and return its first row."""
-
+class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
 
-    def add(self, message: Prepared) -> None:
-        """Call `requeue_all()` and `submit_all()` for the message at the transaction's end."""
+    def get_pending(self) -> Pending:
+        """That of the open transaction, whose end calls its methods."""
 
 
-async def open_sender(handle: object) -> Sender:
+async def open_sender(handle: object) -> FrameworkSender:
     packages = {package for package, _ in list_classes(handle)}
     if "sqlalchemy" in packages:
         from ._outbox_sqlalchemy import open_session
@@ -82,37 +90,145 @@ async def open_sender(handle: object) -> Sender:
     raise TypeError("send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()")
 
 
+async def check_transaction(sender: Sender) -> None:
+    if sender.database.is_autocommitting():
+        await sender.query("select 1")  # some frameworks begin with the first statement
+        if not await sender.database.has_transaction():
+            raise ValueError(NO_TRANSACTION)
+
+
 class BaseOutbox:
     def __init__(self, client: "BaseClient", resource: str) -> None:
         self._transport = client._transport
         self._resource = resource
-        self._set_up: Mapping[str, Any] | None = None
+        self._preparer = Preparer(self._transport, resource)
+        self._table: Table | None = None
+        self._fallback_until = 0.0
+        self._has_tombstones = False  # the cluster is known to be at level 16
+        self._notify_at = 0.0
+        self._tasks: set[asyncio.Task[None]] = set()
 
-    async def _identify(self, sender: Sender, set_up: Mapping[str, Any]) -> dict[str, Any]:
-        location = POSTGRESQL_LOCATION if isinstance(sender.database, PostgreSql) else MYSQL_LOCATION
-        columns = f"identity, {location if set_up['location'] else 'null'}"
+    async def _post(self, resource: str, verb: str, timeout: float | None) -> dict[str, Any]:
         try:
-            identity, found = await sender.execute(f"select {columns} from {set_up['identityTable']} where id = 1")
-        except Exception as error:
-            self._set_up = None
-            raise Error("INVALID", f"cannot verify that the connection is to {self._resource}: {error}") from error
-        if not await sender.database.has_transaction():
-            raise ValueError(NO_TRANSACTION)
-        return {"resource": self._resource, "database_identity": identity, "database_location": found}
+            return await self._transport.request(
+                "POST", f"resource/{quote(resource)}/outbox/{verb}", {}, timeout=timeout
+            )
+        except OutcomeUnknown as unknown:
+            raise Error("UNREACHABLE", unknown.args[0]) from unknown
 
-    async def _prepare(self, sender: Sender, fields: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:
-        """Return the table of guard rows, and the cluster's response."""
-        cached, path = self._set_up, f"resource/{quote(self._resource)}/outbox"
-        set_up = self._set_up = cached or await post_undecided(self._transport, path)
-        database = await self._identify(sender, set_up)
+    def _fall_back(self, reason: str) -> None:
+        self._fallback_until = time.monotonic() + FALLBACK_SECONDS
+        warn_once(f"the outbox of {self._resource} needs the cluster for each commit: {reason}")
+
+    async def _create_table(self, sender: Sender) -> Table | None:
+        """The cluster is asked first, since a table's record may be that of a cluster that no longer exists."""
+        namespace = self._transport.namespace
         try:
-            prepared = await post_undecided(self._transport, "transaction/message/prepare", **fields, **database)
+            created = await self._post(self._resource, "create", min(ASK_SECONDS, self._transport._timeout))
         except Error as error:
-            if error.code != "CONFLICT" or cached is None:
+            if error.code not in UNAVAILABLE:
                 raise
-            self._set_up = None  # the database may have moved since the cluster last identified it
-            return await self._prepare(sender, fields)
-        return set_up["guardTable"], prepared
+            table = await read_table(sender, namespace, None)
+            if table is not None and table.resource == self._resource:
+                return table
+            created = await self._post(self._resource, "create", None)
+        self._has_tombstones = True
+        table = await read_table(sender, namespace, created["table"])
+        return table if table is not None and table.xid_prefix == created["xidPrefix"] else None
+
+    async def _find_table(self, sender: Sender) -> Table | None:
+        """None: this transaction cannot use one."""
+        if time.monotonic() < self._fallback_until:
+            return None
+        try:
+            self._table = await self._create_table(sender) or self._table
+        except Denied as denied:
+            self._fall_back(f"grant its account {denied}")
+        except Error as error:
+            if error.code not in (*OLD_CLUSTER, "CONFLICT", "LIMIT"):
+                raise
+            self._table, self._has_tombstones = None, error.code not in OLD_CLUSTER
+            self._fall_back(str(error) if self._has_tombstones else "the cluster is not at feature level 16")
+        return self._table
+
+    def _add_trace(self, message: Message) -> None:
+        headers: dict[str, str] = {}
+        if self._transport._trace is not None and "traceparent" not in message.fields:
+            self._transport._trace(headers)
+        if TRACEPARENT.fullmatch(headers.get("traceparent", "")):
+            message.fields["traceparent"] = headers["traceparent"]
+            if TRACESTATE.fullmatch(headers.get("tracestate", "")):
+                message.fields.setdefault("tracestate", headers["tracestate"])
+
+    async def _insert(self, sender: Sender, table: Table, message: Message, parent: Call | None) -> str | None:
+        try:
+            return await table.insert(sender, message, parent)
+        except Exception as error:
+            self._table = None  # it may have been dropped
+            code = getattr(cause := getattr(error, "orig", None) or error.__cause__, "sqlstate", None)
+            if (code or getattr(cause, "pgcode", None)) in ("42P01", "3F000"):  # PostgreSQL lacks the table
+                raise Error("INVALID", f"cannot verify that the connection is to {self._resource}: {error}") from error
+            raise
+
+    async def _send_row(self, sender: Sender, pending: Pending, message: Message, parent: Call | None) -> str | None:
+        """None: the message has to be prepared.  That must not happen after a row of its key, which it would pass."""
+        has_rows = message.ordering_key is not None and message.ordering_key in pending.keys
+        if "steps" in message.fields and has_rows:
+            raise Error("INVALID", "steps: the message cannot follow an ordinary one of its key in one transaction")
+        if "steps" in message.fields or ("xid" in message.fields and not has_rows and parent is None):
+            return None  # a row has one step, and the cluster can report a rollback only for the library's own xids
+        self._add_trace(message)
+        known = table = pending.tables.get(self) or self._table
+        xid = await self._insert(sender, known, message, parent) if known else None
+        if xid is None and (table := await self._find_table(sender)) and table != known:
+            xid = await self._insert(sender, table, message, parent)
+        if xid is None or table is None:
+            if has_rows:
+                raise Error("CONFLICT", f"the outbox table of {self._resource} has changed during the transaction")
+            return None
+        pending.tables[self] = table
+        pending.keys.add(message.ordering_key)
+        if message.ordering_key is not None and not isinstance(sender.database, PostgreSql):
+            pending.unstamped.setdefault(table.name, []).append(xid)
+        return xid
+
+    def _notify_leader(self, table: Table) -> None:
+        if (now := time.monotonic()) < self._notify_at:
+            return
+        self._notify_at = now + 2 * ASK_SECONDS  # while this one is under way
+        with contextlib.suppress(RuntimeError):  # the process or the event loop ends
+            if is_blocking.get():
+                threading.Thread(
+                    target=lambda: run(self._notify(table, now)), name="assent-outbox", daemon=True
+                ).start()
+            else:
+                self._tasks.add(task := asyncio.get_running_loop().create_task(self._notify(table, now)))
+                task.add_done_callback(self._tasks.discard)
+
+    async def _notify(self, table: Table, begun: float) -> None:
+        try:
+            try:
+                await self._post(table.resource, "notify", ASK_SECONDS)
+            except Error as error:
+                if error.code != "NOT_FOUND":
+                    raise
+                await self._post(self._resource, "create", None)  # a restore has lost the table's registration
+        except Error as error:
+            if error.code not in UNAVAILABLE:
+                self._table = None
+                log.error("the rows of %s may not be delivered: %s", table.name, error)
+        except Exception as error:  # the client has been closed
+            log.debug("the leader was not notified: %s", error)
+        finally:
+            self._notify_at = begun + NOTIFY_SECONDS
+
+    def _find_parent(self, database: Database) -> Call | None:
+        local = enlisted.get(id(database.connection))
+        parent = None if local is None else local.parent
+        if parent is not None and parent.namespace != self._transport.namespace:
+            warn_once(f"a message cannot wait for a transaction of the namespace {parent.namespace!r}: use its client")
+            return None
+        return parent
 
 
 class AsyncOutbox(BaseOutbox):
@@ -122,26 +238,39 @@ class AsyncOutbox(BaseOutbox):
         super().__init__(client, resource)
 
     async def send(
-        self, /, transaction: object, url: str, payload: object = None, *, key: str | int | None = None, **fields: Any
+        self,
+        /,
+        transaction: object,
+        url: str,
+        payload: object = None,
+        *,
+        key: str | int | bytes | None = None,
+        **fields: Any,
     ) -> str:
         """Deliver `payload` to `url` if and only if the open transaction commits, and return the message's xid.
 
         `transaction` is a SQLAlchemy session, or the alias of a Django database.  Messages with the same `key` are
-        delivered in order.  Keywords are further fields of a message, such as `headers`.
+        delivered in order.  `payload` is sent as JSON, unless it is bytes, or a str with `content_type`; None with a
+        key is a tombstone.  Within a global transaction the message waits for its commit, unless `independent` is
+        true.  Other keywords are further fields of a message, such as `headers`.
         """
-        if not url:
-            raise ValueError("url is empty: the message would have no recipient")
+        is_independent = fields.pop("independent", False)
+        message = create_message(url, payload, key, fields)
         sender = await open_sender(transaction)
         if key is not None:
             await sender.flush()
-        message = {"steps": [name_fields(action_url=url, payload=payload)], **fields}
-        table, prepared = await self._prepare(sender, message | ({} if key is None else {"ordering_key": str(key)}))
-        xid: str = prepared["xid"]
-        sender.add(Prepared(self._transport, xid, "orderingKey" in prepared))
-        await sender.execute(
-            f"insert into {table} (xid, branch, state, token) values ({{key}}, '00', 1, 0)", prepared["guardKey"]
-        )
-        return xid
+        await check_transaction(sender)
+        pending = sender.get_pending()
+        if local := enlisted.get(id(sender.database.connection)):
+            local.before_commit[pending] = pending.before_commit
+        parent = None if is_independent else self._find_parent(sender.database)
+        if xid := await self._send_row(sender, pending, message, parent):
+            return xid
+        if parent is not None:
+            warn_once(f"without an outbox table in {self._resource}, a global rollback does not stop a message")
+        if message.value is None and key is not None and not self._has_tombstones and url.startswith("kafka:"):
+            warn_once("this cluster cannot send a tombstone, so the payload None becomes an empty value")
+        return await self._preparer.send(sender, message.build_request(self._has_tombstones), pending.prepared)
 
 
 class Outbox(BaseOutbox):

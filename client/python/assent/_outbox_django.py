@@ -8,18 +8,21 @@ from typing import Any
 
 from ._blocking import run
 from ._django import open_django
-from ._outbox import Prepared, requeue_all, submit_all
+from ._outbox import Pending
 
 HOOKS = "_assent_outbox"
 
 
 class Hooks:
-    def __init__(self, wrapper: Any) -> None:
-        self.messages: list[Prepared] = []
-        self.connection = wrapper.connection
+    def __init__(self, wrapper: Any, pending: Pending) -> None:
+        self.pending = pending
         self._wrapper = wrapper
         self._replaced = {name: vars(wrapper).get(name) for name in ("commit", "rollback", HOOKS)}
         vars(wrapper).update({"commit": self._commit, "rollback": self._rollback, HOOKS: self})
+
+    def is_lost(self) -> bool:
+        """Whether the transaction was lost with its connection."""
+        return self._wrapper.connection is not self.pending.database.connection
 
     def remove(self) -> None:
         for name, value in self._replaced.items():
@@ -30,8 +33,9 @@ class Hooks:
     def _commit(self) -> None:
         self._wrapper.validate_no_atomic_block()
         try:
-            if self._wrapper.connection is self.connection:  # otherwise the transaction was lost with its connection
-                run(requeue_all(self.messages))
+            if not self.is_lost():
+                with self._wrapper.wrap_database_errors:
+                    run(self.pending.before_commit())
         except BaseException:
             self._abandon()
             raise
@@ -54,7 +58,7 @@ class Hooks:
         try:
             getattr(self._wrapper, verb)()
         finally:
-            run(submit_all(self.messages))
+            run(self.pending.after_end())
 
 
 class DjangoSender:
@@ -63,18 +67,23 @@ class DjangoSender:
         self.database = local.database
         self._wrapper = local.handle
 
-    async def execute(self, sql: str, key: str | None = None) -> Any:
+    async def query(self, sql: str, *values: object) -> Any:
         with self._wrapper.cursor() as cursor:
-            cursor.execute(sql.replace("{key}", "%s"), [key] if key else None)
-            return cursor.fetchone() if cursor.description else None
+            cursor.execute(sql.replace("?", "%s"), values or None)
+            return cursor.fetchone()
+
+    async def change(self, sql: str, *values: object) -> int:
+        with self._wrapper.cursor() as cursor:
+            cursor.execute(sql.replace("?", "%s"), values)
+            return int(cursor.rowcount)
 
     async def flush(self) -> None:
         """Django writes changes at once."""
 
-    def add(self, message: Prepared) -> None:
-        hooks = vars(self._wrapper).get(HOOKS)
-        if hooks is not None and hooks.connection is not self._wrapper.connection:
+    def get_pending(self) -> Pending:
+        hooks: Hooks | None = vars(self._wrapper).get(HOOKS)
+        if hooks is not None and hooks.is_lost():
             hooks.remove()
-            run(submit_all(hooks.messages))
+            run(hooks.pending.after_end())
             hooks = None
-        (hooks or Hooks(self._wrapper)).messages.append(message)
+        return (hooks or Hooks(self._wrapper, Pending(self.database))).pending

@@ -1,37 +1,63 @@
 """Sends messages in the transaction of a SQLAlchemy session."""
 
+import functools
+import itertools
+import re
 from collections.abc import Coroutine
 from typing import Any
 
-from sqlalchemy import Connection, event, text, util
+from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc, text, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run
 from ._database import list_classes, wrap_connection
-from ._outbox import Prepared, requeue_all, submit_all
+from ._outbox import Pending
 from ._sqlalchemy import call
 from ._sqlalchemy_internals import autoflush
 
-MESSAGES = "assent.outbox"  # in Session.info: whether the session is one of asyncio, and its messages
+# In Session.info, what its transaction has sent.  In Connection.info, a list of that for all sessions that use it.
+PENDING = "assent.outbox"
 
 
-def run_hook(is_async: bool, hook: Coroutine[Any, Any, None]) -> None:
-    (util.await_only if is_async else run)(hook)
+def run_hook(pending: Pending, hook: Coroutine[Any, Any, None]) -> None:
+    (util.await_only if pending.database.is_async else run)(hook)
 
 
-@event.listens_for(Session, "before_commit")
-def requeue_messages(session: Session) -> None:
-    is_async, messages = session.info.get(MESSAGES, (False, []))
-    if any(message.has_key for message in messages) and not session.in_nested_transaction():
-        session.flush()  # pending changes take their locks
-        run_hook(is_async, requeue_all(messages))
+def take_pending(connection: Connection) -> list[Pending]:
+    return [] if connection.closed or connection.invalidated else connection.info.pop(PENDING, [])
+
+
+@event.listens_for(Engine, "begin")
+def forget_messages(connection: Connection) -> None:
+    """Those of a transaction that has rolled back."""
+    take_pending(connection)
+
+
+@event.listens_for(Engine, "commit")
+@event.listens_for(Engine, "prepare_twophase")
+def order_messages(connection: Connection, *xid: object) -> None:
+    """The session's hooks and flushes have run, so the transaction holds all its locks."""
+    for pending in filter(Pending.has_last_step, take_pending(connection)):
+        try:
+            run_hook(pending, pending.before_commit())
+        except BaseException as error:  # after a listener's error, the pool would get the open transaction
+            connection.invalidate()
+            errors = connection.dialect.loaded_dbapi.Error
+            if isinstance(error, errors):
+                raise exc.DBAPIError.instance(None, None, error, errors, dialect=connection.dialect) from error
+            raise
 
 
 @event.listens_for(Session, "after_transaction_end")
-def submit_messages(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and MESSAGES in session.info:
-        is_async, messages = session.info.pop(MESSAGES)
-        run_hook(is_async, submit_all(messages))
+def release_messages(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and (pending := session.info.pop(PENDING, None)):
+        run_hook(pending, pending.after_end())
+
+
+@functools.lru_cache(maxsize=256)
+def compile_text(sql: str) -> TextClause:
+    numbers = itertools.count()
+    return text(re.sub(r"\?", lambda _: f":v{next(numbers)}", sql))
 
 
 class SessionSender:
@@ -40,19 +66,25 @@ class SessionSender:
         self._session = session
         self._connection = connection
 
-    async def execute(self, sql: str, key: str | None = None) -> Any:
-        def execute() -> Any:
-            result = self._connection.execute(text(sql.replace("{key}", ":key")), {"key": key} if key else {})
-            return result.first() if result.returns_rows else None
+    def _execute(self, sql: str, values: tuple[object, ...]) -> CursorResult[Any]:
+        return self._connection.execute(compile_text(sql), {f"v{i}": value for i, value in enumerate(values)})
 
-        return await call(self.database.is_async, execute)
+    async def query(self, sql: str, *values: object) -> Any:
+        return await call(self.database.is_async, lambda: self._execute(sql, values).first())
+
+    async def change(self, sql: str, *values: object) -> int:
+        return await call(self.database.is_async, lambda: self._execute(sql, values).rowcount)
 
     async def flush(self) -> None:
-        """As before a query.  It orders the messages that a `before_commit` listener sends after the requeue."""
+        """As before a query."""
         await call(self.database.is_async, lambda: autoflush(self._session))
 
-    def add(self, message: Prepared) -> None:
-        self._session.info.setdefault(MESSAGES, (self.database.is_async, []))[1].append(message)
+    def get_pending(self) -> Pending:
+        if PENDING not in self._session.info:
+            self._session.info[PENDING] = Pending(self.database)
+            self._connection.info.setdefault(PENDING, []).append(self._session.info[PENDING])
+        pending: Pending = self._session.info[PENDING]
+        return pending
 
 
 async def open_session(handle: Any) -> SessionSender:

@@ -492,6 +492,7 @@ class AsyncTransaction(BaseTransaction):
         await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
             await local.database.enter_at(registered["preparedId"])
+            local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
         local.is_working = True
         self._incomplete -= 1

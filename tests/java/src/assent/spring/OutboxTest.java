@@ -12,18 +12,20 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.OutboxWriter;
+import assent.client.Payload;
 import assent.client.Step;
 import assent.spring.StarterTest.Account;
 import assent.test.LossyProxy;
 import assent.test.World;
+import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.sun.net.httpserver.HttpServer;
-import jakarta.persistence.EntityManager;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -33,10 +35,14 @@ import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
-import org.springframework.dao.OptimisticLockingFailureException;
+import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.core.SpringVersion;
+import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -72,6 +78,7 @@ class OutboxTest {
     }
 
     private void assertDelivered(Integer... payloads) throws Exception {
+        World.await("they arrive", () -> received.stream().distinct().count() >= payloads.length);
         World.await("the key is drained", () -> CLIENT.get("/ordering-keys?orderingKey=" + key).path("keys").isEmpty());
         assertEquals(List.of(payloads), received.stream().distinct().map(Integer::valueOf).toList());
     }
@@ -122,18 +129,23 @@ class OutboxTest {
         assertTrue(CLIENT.get("/ordering-keys?orderingKey=" + key).path("keys").isEmpty());
     }
 
+    /** Another cluster drains the namespace's table. */
     @Test
-    void aFailedRequeueRollsBack() throws Exception {
+    void withoutATableMessagesArePreparedAndAFailedRequeueRollsBack() throws Exception {
         DataSource source = World.plain(MARIADB);
         int account = World.openAccount(MARIADB);
+        CLIENT.post("/resource/bank-b/outbox/create", Map.of());
+        Outbox working = new Outbox(AssentClient.builder(World.NODES).namespace("tableless").build(), "bank-b", source);
+        World.sql(MARIADB).update("insert into assent_outboxes values ('tableless', 'none', '', '', '', 'other', 0, '')");
         try (LossyProxy proxy = new LossyProxy("/transaction/message/requeue", LossyProxy.Fault.FORBID)) {
-            Outbox outbox = new Outbox(AssentClient.builder(proxy.address()).build(), "bank-b", source);
+            Outbox outbox = new Outbox(AssentClient.builder(proxy.address()).namespace("tableless").build(), "bank-b", source);
             assertThrows(AssentException.class, () -> commit(new JdbcTransactionManager(source), () -> {
                 World.add(source, account, 1);
-                outbox.send(url, key, 1);
+                outbox.send(url, key, -1);
             }));
         }
-        assertDelivered();
+        commit(new JdbcTransactionManager(source), () -> assertFalse(working.send(url, key, 1).startsWith("ob")));
+        assertDelivered(1);
         assertEquals(0, World.balance(MARIADB, account));
     }
 
@@ -159,36 +171,124 @@ class OutboxTest {
         assertDelivered(3);
     }
 
-    @Test
-    void hibernateLocksItsRowsBeforeTheOrderIsFixed() throws Exception {
-        DataSource source = World.plain(POSTGRESQL);
-        JpaTransactionManager manager = new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
-        EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(manager.getEntityManagerFactory());
-        Outbox outbox = new Outbox(CLIENT, "bank-a", source);
-        int account = World.openAccount(POSTGRESQL);
-        List<Boolean> locked = new ArrayList<>();
-        Runnable look = () -> locked.add(CompletableFuture.supplyAsync(() -> World.isLocked(POSTGRESQL, account)).join());
-        commit(manager, () -> {
-            outbox.send(url, key, 1);
-            entities.find(Account.class, account).balance++;
-            look.run();
-            beforeCommit(look);
-        });
-        commit(manager, () -> {
-            entities.find(Account.class, account).balance++;
-            beforeCommit(() -> {
+    /** Both messages are held behind a parked row, so only their positions decide. */
+    @ParameterizedTest
+    @CsvSource({"bank-a, jpa", "bank-b, jpa", "bank-a, jdbc", "bank-b, jdbc", "bank-b, jta"})
+    void aLockThatAHookTakesCountsForTheOrder(String resource, String kind) throws Exception {
+        // With snapshot isolation, MariaDB would refuse the change of a row that has changed since the send.
+        String database = resource.equals("bank-a") ? POSTGRESQL : MARIADB + "?transactionIsolation=READ-COMMITTED";
+        int account = World.openAccount(database);
+        CLIENT.post("/resource/" + resource + "/outbox/create", Map.of());
+        try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
+                "assent.datasources." + resource + ".url=" + database, "assent.datasources." + resource + ".username=assent",
+                "assent.datasources." + resource + ".password=" + World.PASSWORD)) {
+            DataSource source = kind.equals("jta") ? context.getBean(DataSource.class) : World.plain(database);
+            PlatformTransactionManager manager = switch (kind) {
+                case "jpa" -> new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
+                case "jdbc" -> new JdbcTransactionManager(source);
+                default -> context.getBean(PlatformTransactionManager.class);
+            };
+            Outbox outbox = new Outbox(CLIENT, resource, source);
+            String parked = new TransactionTemplate(manager).execute(status -> outbox.send("topic://none", key, -1));
+            Runnable change = manager instanceof JpaTransactionManager jpa
+                    ? () -> SharedEntityManagerCreator.createSharedEntityManager(jpa.getEntityManagerFactory())
+                            .find(Account.class, account).balance++
+                    : () -> World.add(source, account, 1);
+            commit(manager, () -> {
                 outbox.send(url, key, 2);
-                look.run();
+                beforeCommit(() -> {
+                    CompletableFuture.runAsync(() -> commit(manager, () -> {
+                        outbox.send(url, key, 1);
+                        change.run();
+                    })).join();
+                    change.run();
+                });
             });
-        });
-        assertEquals(List.of(false, true, true), locked);
-        assertThrows(OptimisticLockingFailureException.class, () -> commit(manager, () -> {
-            entities.find(Account.class, account).balance++;
-            World.sql(POSTGRESQL).update("delete from account where id = ?", account);
-            outbox.send(url, key, -1);
-        }));
-        assertDelivered(1, 2);
-        manager.getEntityManagerFactory().close();
+            World.await("the row is parked", () -> CLIENT.status(parked).status().equals("SUSPENDED"));
+            CLIENT.post("/resource/" + resource + "/outbox/skip", Map.of("xid", parked, "reason", "a test"));
+            assertDelivered(1, 2);
+        }
+    }
+
+    record Paid(int orderId, String cardNumber) {
+    }
+
+    interface HiddenCard {
+        @JsonIgnore
+        String cardNumber();
+    }
+
+    @ParameterizedTest
+    @CsvSource(delimiter = '|', value = {"|{\"orderId\":7}", "application|{\"order_id\":7}", "library|{\"orderId\":7}"})
+    void theApplicationsMapperIsChosenOrHidesValues(String choice, String plain) throws Exception {
+        record Placed(int orderId) {
+        }
+        DataSource source = World.plain(POSTGRESQL);
+        try (GenericApplicationContext context = new GenericApplicationContext()) {
+            context.getEnvironment().getPropertySources().addFirst(
+                    new MapPropertySource("test", choice == null ? Map.of() : Map.of("assent.outbox-json", choice)));
+            context.registerBean(ObjectMapper.class, () -> new ObjectMapper().addMixIn(Paid.class, HiddenCard.class)
+                    .setPropertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE));
+            context.registerBean(Outbox.class, () -> new Outbox(CLIENT, "bank-a", source));
+            context.refresh();
+            commit(new JdbcTransactionManager(source), () -> List.of(new Placed(7), new Paid(8, "4111"), Payload.ofJson("[ 1 ]"),
+                    new byte[] {'a', 0}).forEach(payload -> context.getBean(Outbox.class).send(url, key.getBytes(), payload)));
+        }
+        World.await("they arrive", () -> received.size() >= 4);
+        assertEquals(List.of(plain, "library".equals(choice) ? "{\"orderId\":8,\"cardNumber\":\"4111\"}" : "{\"order_id\":8}",
+                "[ 1 ]", "a\0"), received);
+    }
+
+    /** A JDBC manager shows its commit only to a listener, which it has as a bean. */
+    @ParameterizedTest
+    @ValueSource(strings = {"jpa", "bean", "other"})
+    void aSendAfterTheCommitIsRefusedOrCommitted(String kind) throws Exception {
+        DataSource source = new DelegatingDataSource(World.plain(POSTGRESQL)) {
+            @Override
+            public Connection getConnection() throws SQLException {
+                Connection connection = super.getConnection();
+                connection.setAutoCommit(false);
+                return connection;
+            }
+        };
+        PlatformTransactionManager manager = !kind.equals("jpa") ? new JdbcTransactionManager(source)
+                : new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
+        Outbox outbox = new Outbox(CLIENT, "bank-a", source);
+        try (GenericApplicationContext context = new GenericApplicationContext()) {
+            context.registerBean(Outbox.class, () -> outbox);
+            if (kind.equals("bean")) {
+                context.registerBean(PlatformTransactionManager.class, () -> manager);
+            }
+            context.refresh();
+        }
+        Runnable late = () -> commit(manager, () -> TransactionSynchronizationManager.registerSynchronization(
+                new TransactionSynchronization() {
+                    @Override
+                    public void afterCommit() {
+                        outbox.send(url, key, 1);
+                    }
+                }));
+        if (kind.equals("other") || kind.equals("bean") && SpringVersion.getVersion().startsWith("6.0.")) {
+            late.run();
+            assertDelivered(1);
+        } else {
+            assertThrows(IllegalTransactionStateException.class, late::run);
+        }
+    }
+
+    @Test
+    void aMessageOfAGuardedTryWaitsForItsTransaction() throws Exception {
+        DataSource source = World.plain(POSTGRESQL);
+        Outbox outbox = new Outbox(CLIENT, "bank-a", source);
+        for (int payload : new int[] {-1, 1}) {
+            String xid = CLIENT.post("/transaction/begin", Map.of()).path("xid").asText();
+            Map<String, String> headers = Map.of("Assent-Xid", xid, "Assent-Branch", "01", "Assent-Op", "try");
+            assertEquals(200, Guard.unsigned(source).handle("POST", "/", headers::get, new byte[0],
+                    (connection, call) -> outbox.send(url, key, payload)));
+            World.await("the row waits", () -> CLIENT.get("/resource/bank-a/outbox/rows").toString().contains(xid));
+            CLIENT.post(payload > 0 ? "/transaction/commit" : "/transaction/rollback", Map.of("xid", xid));
+        }
+        assertDelivered(1);
     }
 
     private static void beforeCommit(Runnable work) {

@@ -9,7 +9,6 @@ import org.junit.jupiter.api.Test;
 class SpringInternalsTest {
     @Test
     void thisSpringHasWhatTheStarterAssumes() {
-        SpringInternals.verifyBeforeCommit();
         assertNotNull(SpringInternals.Hooks.resolve().jms());
     }
 

@@ -18,15 +18,19 @@ import static org.junit.jupiter.api.DynamicTest.dynamicTest;
 
 import assent.client.AssentException;
 import assent.jta.AssentPropagation;
+import assent.spring.Outbox;
 import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.sun.net.httpserver.HttpServer;
 import java.math.BigDecimal;
+import java.net.InetSocketAddress;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.time.OffsetDateTime;
 import java.util.ArrayList;
@@ -34,6 +38,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.IntStream;
@@ -262,6 +267,31 @@ class StepsTest {
             return CLIENT.status(xid) != null;
         } catch (AssentException e) {
             return !e.code().equals("TXN_NOT_FOUND");
+        }
+    }
+
+    @Test
+    void theMessageOfAStepWaitsForTheCommit() throws Exception {
+        Service service = SERVICES.get(0);
+        Outbox outbox = new Outbox(CLIENT, "bank-a", service.context.getBean(DataSource.class));
+        List<String> received = new CopyOnWriteArrayList<>();
+        HttpServer receiver = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        receiver.createContext("/", exchange -> {
+            received.add(new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8));
+            exchange.sendResponseHeaders(200, -1);
+            exchange.close();
+        });
+        receiver.start();
+        try {
+            String url = "http://127.0.0.1:" + receiver.getAddress().getPort() + "/";
+            for (boolean commits : List.of(false, true)) {
+                service.run(commits, () -> service.stock.runScripted(openAccount(POSTGRESQL),
+                        store(() -> outbox.send(url, "one key", commits)), 0));
+            }
+            Service.await("a message arrives", () -> !received.isEmpty());
+            assertEquals(List.of("true"), received);
+        } finally {
+            receiver.stop(0);
         }
     }
 

@@ -40,14 +40,15 @@ public final class AssentClient {
 
     private final Transport transport;
     private final String namespace;
+    private final Supplier<Map<String, String>> trace;
 
     private AssentClient(Builder b) {
         namespace = b.namespace;
         String application = b.application;
         Supplier<String> token = b.token;
-        Supplier<Map<String, String>> trace = b.trace;
+        trace = b.trace;
         transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, b.clusterIdentity, () -> {
-            Map<String, String> headers = new HashMap<>(trace.get());
+            Map<String, String> headers = new HashMap<>(getTraceContext());
             if (!namespace.isEmpty()) {
                 headers.put("X-Assent-Namespace", namespace);
             }
@@ -61,9 +62,14 @@ public final class AssentClient {
         });
     }
 
-    private AssentClient(Transport transport, String namespace) {
+    private AssentClient(Transport transport, AssentClient original) {
         this.transport = transport;
-        this.namespace = namespace;
+        this.namespace = original.namespace;
+        this.trace = original.trace;
+    }
+
+    Map<String, String> getTraceContext() {
+        return trace.get();
     }
 
     /** {@code nodes} is a comma-separated list of {@code host:port} or {@code https://host:port}. */
@@ -73,7 +79,7 @@ public final class AssentClient {
 
     /** A client with the same settings and connections that repeats its requests for {@code timeout}. */
     public AssentClient withTimeout(Duration timeout) {
-        return new AssentClient(transport.withTimeout(requirePositive(timeout)), namespace);
+        return new AssentClient(transport.withTimeout(requirePositive(timeout)), this);
     }
 
     /** The namespace; empty for the default one. */

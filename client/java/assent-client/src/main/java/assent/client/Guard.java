@@ -165,7 +165,17 @@ public final class Guard {
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {
+        OutboxParent outer = OutboxParent.get();
+        try {
+            return runTransaction(call, effect);
+        } finally {
+            OutboxParent.restore(outer);
+        }
+    }
+
+    private Verdict runTransaction(Call call, Effect effect) throws SQLException {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
+            OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
             Verdict verdict = rows.enter();
             if (verdict == Verdict.RUN && fenced) {

@@ -3,36 +3,59 @@ package assent.client;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Function;
+import java.util.regex.Pattern;
 
 /**
- * Sends messages from inside the open transactions of a registered database. It is thread-safe. With Spring, use
- * {@code assent.spring.Outbox}, which makes these calls at the right times.
+ * Sends messages from inside the open transactions of a registered database, as rows of its outbox table. It is thread-safe.
+ * With Spring, use {@code assent.spring.Outbox}, which makes these calls at the right times.
  */
 public final class OutboxWriter {
-    private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final Duration SUBMIT_TIMEOUT = Duration.ofSeconds(5);
-    /** As in node/databases/identify.c. */
-    private static final String POSTGRESQL_LOCATION = "(select system_identifier || ':' || oid "
-            + "from pg_catalog.pg_control_system(), pg_catalog.pg_database where datname = current_database())";
-    private static final String MYSQL_LOCATION =
-            "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)";
+    static final System.Logger LOG = System.getLogger("assent.client");
+    /** How long the cluster may take before the database's own record of the table is used. */
+    private static final Duration ASK_TIMEOUT = Duration.ofSeconds(2);
+    /** After a refusal, the table is not asked for again for so long. */
+    private static final long FALLBACK_NANOS = Duration.ofSeconds(60).toNanos();
+    /** The leader polls often for longer than this after a notification. */
+    private static final long NOTIFY_NANOS = Duration.ofMillis(200).toNanos();
+    private static final Set<String> OLD_CLUSTER = Set.of("NO_ROUTE", "UNSUPPORTED", "UPGRADE_PENDING");
+    private static final Set<String> UNAVAILABLE =
+            Set.of("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "STOPPED", "NO_SPACE", "PROTOCOL");
+    private static final Set<String> NO_TABLE_STATES = Set.of("42P01", "3F000");
+    private static final Pattern TRACEPARENT = Pattern.compile("00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}");
+    private static final Pattern TRACESTATE = Pattern.compile("[ -~]{1,512}");
 
     private final AssentClient client;
     private final String resource;
-    /** The cluster's names for the database's tables; null until the first message. */
-    private volatile JsonNode tables;
+    private final Function<Object, String> json;
+    private final OutboxPreparer preparer;
+    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
+    private final AtomicLong notifyTime = new AtomicLong(System.nanoTime());
+    private volatile long fallbackEnd = System.nanoTime();
+    private volatile OutboxTable table;
+    /** The cluster is known to be at feature level 16. */
+    private volatile boolean hasTombstones;
 
     public OutboxWriter(AssentClient client, String resource) {
+        this(client, resource, Payload::writeJson);
+    }
+
+    /** {@code json} writes the payloads that are neither bytes nor a {@link Payload}. */
+    public OutboxWriter(AssentClient client, String resource, Function<Object, String> json) {
         this.client = Objects.requireNonNull(client, "client");
         this.resource = Objects.requireNonNull(resource, "resource");
+        this.json = Objects.requireNonNull(json, "json");
+        this.preparer = new OutboxPreparer(client, resource);
     }
 
     /** The messages of one transaction; it starts empty and makes no request. */
@@ -42,108 +65,245 @@ public final class OutboxWriter {
 
     /** The messages of one transaction, for one thread. */
     public final class Batch {
-        private final List<String> xids = new ArrayList<>();
-        private final List<String> ordered = new ArrayList<>();
+        private final Set<String> rowKeys = new HashSet<>();
+        private final List<String> unstamped = new ArrayList<>();
+        private final List<OutboxPreparer.Prepared> prepared = new ArrayList<>();
+        private int requeued;
+        private boolean ordered;
+        /** Null until it has a row. */
+        private OutboxTable used;
+        private Connection lastConnection;
 
         private Batch() {
         }
 
         /**
-         * Delivers the step if and only if the connection's open transaction commits, and returns the message's xid.
+         * Delivers the step if and only if the connection's open transaction commits, and returns the message's xid. In a guarded
+         * try or action the message also waits for that call's transaction, unless the step has the option {@code independent}.
          *
          * @param key messages with the same key are delivered in order; null for none
          */
         public String send(Connection connection, String key, Step step) throws SQLException {
+            return sendWithKey(connection, key, step);
+        }
+
+        /** The same with a key that is a {@code byte[]}, a {@code ByteBuffer}, or an object whose text is the key. */
+        public String sendWithKey(Connection connection, Object key, Step step) throws SQLException {
             if (connection.getAutoCommit()) {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
-            if (!(step.fields().get("actionUrl") instanceof String url) || url.isEmpty()) {
-                throw new IllegalArgumentException("url: the message would have no recipient");
+            OutboxMessage message = new OutboxMessage(key, step, json);
+            Call call = message.isIndependent ? null : findCall(connection);
+            String parent = call != null ? call.xid() : message.isIndependent ? null : message.parent;
+            lastConnection = connection;
+            ordered |= key != null;
+            String xid = sendRow(connection, message, parent, call != null ? call.branch() : null);
+            if (xid != null) {
+                return xid;
             }
-            Map<String, Object> fields = Json.object("steps", List.of(step.fields()), "orderingKey", key, "resource", resource);
-            JsonNode known = tables;
-            JsonNode prepared;
-            try {
-                known = known != null ? known : setUp();
-                prepared = prepare(connection, known, fields);
-            } catch (AssentException e) {
-                if (!e.code().equals("CONFLICT") || known == null) {
-                    throw e;
+            if (parent != null) {
+                warnOnce("Without an outbox table in " + resource + ", a global rollback does not stop a message");
+            }
+            if (message.isTombstone() && !hasTombstones && message.url.startsWith("kafka:")) {
+                warnOnce("This cluster cannot send a tombstone, so the payload null becomes an empty value");
+            }
+            return preparer.send(connection, message.orderingKey, message.buildStep(hasTombstones), prepared);
+        }
+
+        /** Null: the message has to be prepared. That must not happen after a row of its key, which it would pass. */
+        private String sendRow(Connection connection, OutboxMessage message, String parent, String branch) throws SQLException {
+            OutboxTable known = used != null ? used : table;
+            OutboxTable target = known;
+            String xid = known == null ? null : insert(connection, known, message, parent, branch);
+            if (xid == null) {
+                target = findTable(connection);
+                xid = target == null || target.equals(known) ? null : insert(connection, target, message, parent, branch);
+            }
+            if (xid == null && rowKeys.contains(message.orderingKey)) {
+                throw new AssentException("CONFLICT",
+                        "the outbox table of " + resource + " has changed during the transaction", null);
+            }
+            if (xid != null) {
+                used = target;
+            }
+            if (xid != null && message.orderingKey != null) {
+                rowKeys.add(message.orderingKey);
+                if (!GuardRows.isPostgresql(connection)) {
+                    unstamped.add(xid);
                 }
-                known = setUp(); // the database may have moved since the cluster last identified it
-                prepared = prepare(connection, known, fields);
-            }
-            String xid = prepared.required("xid").asText();
-            xids.add(xid);
-            if (key != null) {
-                ordered.add(xid);
-            }
-            try (PreparedStatement insert = connection.prepareStatement("insert into " + known.required("guardTable").asText()
-                    + " (xid, branch, state, token) values (?, '00', 1, 0)")) {
-                insert.setString(1, prepared.required("guardKey").asText());
-                insert.executeUpdate();
             }
             return xid;
         }
 
         /** Whether a message has a key. */
         public boolean isOrdered() {
-            return !ordered.isEmpty();
+            return ordered;
+        }
+
+        /** Whether {@link #stampRows} has work, which it has only on MariaDB and MySQL. */
+        public boolean needsStamp() {
+            return !unstamped.isEmpty();
+        }
+
+        /** Whether {@link #requeueMessages} has work, which it has only without a usable table. */
+        public boolean needsRequeue() {
+            return prepared.subList(requeued, prepared.size()).stream().anyMatch(OutboxPreparer.Prepared::hasKey);
+        }
+
+        /** The part of {@link #beforeCommit} that uses the transaction's connection. */
+        public void stampRows(Connection connection) throws SQLException {
+            if (needsStamp()) {
+                used.stamp(connection, unstamped);
+                unstamped.clear();
+            }
+        }
+
+        /** The part of {@link #beforeCommit} that uses the cluster. */
+        public void requeueMessages() {
+            preparer.requeue(prepared.subList(requeued, prepared.size()));
+            requeued = prepared.size();
         }
 
         /** Call this last before the commit, which makes the order of each key the commit order. If it throws, roll back. */
         public void beforeCommit() {
-            for (String xid : ordered) {
-                post("/transaction/message/requeue", Map.of("xid", xid));
+            try {
+                stampRows(lastConnection);
+            } catch (SQLException e) {
+                throw new AssentException("CONFLICT", "the messages could not be ordered: " + e.getMessage(), e);
             }
+            requeueMessages();
         }
 
-        /** Call this after any end of the transaction. Without it, the cluster finds the outcome seconds later. */
+        /** Call this after any end of the transaction. Without it, the cluster finds the messages a little later. */
         public void afterCompletion() {
-            for (String xid : xids) {
-                try {
-                    client.withTimeout(SUBMIT_TIMEOUT).post("/transaction/message", Map.of("xid", xid));
-                } catch (AssentException e) {
-                    if (!e.code().equals("TXN_DECIDED")) {
-                        LOG.log(Level.WARNING, "The cluster will decide {0} and the messages after it at their timeout: {1}",
-                                xid, e.getMessage());
-                        return;
-                    }
-                }
+            if (used != null) {
+                notifyLeader(used);
             }
+            preparer.submit(prepared);
         }
     }
 
-    private JsonNode setUp() {
-        JsonNode names = post("/resource/" + AssentClient.encode(resource) + "/outbox", Map.of());
-        tables = names;
-        return names;
-    }
-
-    private JsonNode prepare(Connection connection, JsonNode names, Map<String, Object> fields) throws SQLException {
-        String location = GuardRows.isPostgresql(connection) ? POSTGRESQL_LOCATION : MYSQL_LOCATION;
-        try (PreparedStatement select = connection.prepareStatement("select identity, "
-                + (names.path("location").asText().isEmpty() ? "null" : location)
-                + " from " + names.required("identityTable").asText() + " where id = 1");
-                ResultSet row = select.executeQuery()) {
-            if (!row.next()) {
-                throw new SQLException("the table of its identity has no row");
-            }
-            fields.putAll(Json.object("databaseIdentity", row.getString(1), "databaseLocation", row.getString(2)));
-        } catch (SQLException e) {
-            tables = null;
-            throw new AssentException("INVALID",
-                    "cannot verify that the connection is to " + resource + ": " + e.getMessage(), e);
+    private Call findCall(Connection connection) {
+        OutboxParent parent = OutboxParent.get();
+        if (parent == null || parent.connection() != connection) {
+            return null;
         }
-        return post("/transaction/message/prepare", fields);
+        if (!parent.call().namespace().equals(client.namespace())) {
+            warnOnce("A message cannot wait for a transaction of another namespace than that of the outbox's client");
+            return null;
+        }
+        return parent.call();
     }
 
-    /** None of these requests can cause a delivery, so their outcome is never in question. */
-    private JsonNode post(String path, Map<String, ?> fields) {
+    private String insert(Connection connection, OutboxTable target, OutboxMessage message, String parent, String branch)
+            throws SQLException {
+        Map<String, String> trace = client.getTraceContext();
+        String state = trace.getOrDefault("tracestate", "");
+        Map<String, String> options = !TRACEPARENT.matcher(trace.getOrDefault("traceparent", "")).matches() ? Map.of()
+                : TRACESTATE.matcher(state).matches() ? Map.of("traceparent", trace.get("traceparent"), "tracestate", state)
+                : Map.of("traceparent", trace.get("traceparent"));
         try {
-            return client.post(path, fields);
-        } catch (OutcomeUnknownException e) {
-            throw new AssentException("UNREACHABLE", "the cluster did not respond to " + path, e);
+            return target.insert(connection, message, options, parent, branch);
+        } catch (SQLException e) {
+            table = null; // it may have been dropped
+            if (NO_TABLE_STATES.contains(String.valueOf(e.getSQLState()))) {
+                throw OutboxPreparer.refuseConnection(resource, e);
+            }
+            throw e;
+        }
+    }
+
+    /** Null: this transaction cannot use one. */
+    private OutboxTable findTable(Connection connection) throws SQLException {
+        if (System.nanoTime() - fallbackEnd < 0) {
+            return null;
+        }
+        try {
+            OutboxTable found = createTable(connection);
+            if (found != null) {
+                table = found;
+            }
+            return found;
+        } catch (OutboxTable.Denied denied) {
+            fallBack("grant its account " + denied.getMessage());
+        } catch (AssentException e) {
+            if (!OLD_CLUSTER.contains(e.code()) && !e.code().equals("CONFLICT") && !e.code().equals("LIMIT")) {
+                throw e;
+            }
+            hasTombstones = !OLD_CLUSTER.contains(e.code());
+            fallBack(hasTombstones ? e.getMessage() : "the cluster is not at feature level 16");
+        }
+        return null;
+    }
+
+    /** The cluster is asked first, since a table's record may be that of a cluster that no longer exists. */
+    private OutboxTable createTable(Connection connection) throws SQLException, OutboxTable.Denied {
+        JsonNode created;
+        try {
+            created = post(client.withTimeout(ASK_TIMEOUT), resource, "create");
+        } catch (AssentException e) {
+            if (!UNAVAILABLE.contains(e.code())) {
+                throw e;
+            }
+            OutboxTable recorded = OutboxTable.read(connection, client.namespace(), null);
+            if (recorded != null && recorded.resource().equals(resource)) {
+                return recorded;
+            }
+            created = post(client, resource, "create");
+        }
+        hasTombstones = true;
+        OutboxTable found = OutboxTable.read(connection, client.namespace(), created.required("table").asText());
+        return found != null && found.xidPrefix().equals(created.required("xidPrefix").asText()) ? found : null;
+    }
+
+    private static JsonNode post(AssentClient client, String resource, String verb) {
+        return OutboxPreparer.post(client, "/resource/" + AssentClient.encode(resource) + "/outbox/" + verb, Map.of());
+    }
+
+    private void fallBack(String reason) {
+        table = null;
+        fallbackEnd = System.nanoTime() + FALLBACK_NANOS;
+        warnOnce("The outbox of " + resource + " needs the cluster for each commit: " + reason);
+    }
+
+    private void warnOnce(String warning) {
+        if (warnings.size() < 100 && warnings.add(warning)) {
+            LOG.log(Level.WARNING, "{0}", warning);
+        }
+    }
+
+    private void notifyLeader(OutboxTable target) {
+        long now = System.nanoTime();
+        long due = notifyTime.get();
+        if (now - due < 0 || !notifyTime.compareAndSet(due, now + 2 * ASK_TIMEOUT.toNanos())) {
+            return;
+        }
+        Thread thread = new Thread(() -> {
+            try {
+                sendNotification(target);
+            } finally {
+                notifyTime.set(now + NOTIFY_NANOS);
+            }
+        }, "assent-outbox");
+        thread.setDaemon(true);
+        thread.start();
+    }
+
+    private void sendNotification(OutboxTable target) {
+        try {
+            try {
+                post(client.withTimeout(ASK_TIMEOUT), target.resource(), "notify");
+            } catch (AssentException e) {
+                if (!e.code().equals("NOT_FOUND")) {
+                    throw e;
+                }
+                post(client, resource, "create"); // a restore has lost the table's registration
+            }
+        } catch (RuntimeException e) {
+            if (!(e instanceof AssentException refusal) || !UNAVAILABLE.contains(refusal.code())) {
+                table = null;
+                LOG.log(Level.ERROR, "The rows of {0} may not be delivered: {1}", target.name(), e.getMessage());
+            }
         }
     }
 }

@@ -40,6 +40,7 @@ record AssentProperties(
         @DefaultValue("jms") String jmsResource,
         String datasourceResource,
         String outboxResource,
+        OutboxJson.Choice outboxJson,
         boolean strict,
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,

@@ -2,44 +2,78 @@ package assent.spring;
 
 import assent.client.AssentClient;
 import assent.client.OutboxWriter;
+import assent.client.Payload;
 import assent.client.Step;
+import assent.jta.AssentJta;
 import assent.jta.internal.OpenManagers;
-import assent.spring.web.SpringInternals;
+import jakarta.transaction.Status;
+import jakarta.transaction.Synchronization;
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
+import java.util.function.Function;
 import javax.sql.DataSource;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.ApplicationContextAware;
 import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.ConnectionProxy;
+import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.function.SingletonSupplier;
 
 /**
  * Sends messages from inside a Spring transaction: each is delivered if and only if that transaction commits. The
  * property {@code assent.outbox-resource} defines this bean for the primary data source. It is thread-safe.
  */
-public class Outbox {
+public class Outbox implements ApplicationContextAware, SmartInitializingSingleton {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final boolean HAS_LISTENERS =
+            ClassUtils.isPresent("org.springframework.transaction.TransactionExecutionListener", Outbox.class.getClassLoader());
+
     private final OutboxWriter writer;
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
+    private volatile ApplicationContext context;
+    private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
-        SpringInternals.verifyBeforeCommit();
-        this.writer = new OutboxWriter(client, resource);
+        this.writer = new OutboxWriter(client, resource, payload -> json.obtain().apply(payload));
         this.dataSource = dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource;
         this.jdbc = new JdbcTemplate(this.dataSource);
+    }
+
+    /** As a bean, it uses the application's {@code ObjectMapper}. */
+    @Override
+    public void setApplicationContext(ApplicationContext applicationContext) {
+        context = applicationContext;
+        json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext));
+    }
+
+    @Override
+    public void afterSingletonsInstantiated() {
+        json.obtain();
+        if (HAS_LISTENERS && context != null) {
+            OutboxCommits.watch(context);
+        }
     }
 
     /**
      * Returns the message's xid.
      *
      * @param url such as {@code kafka://events/orders}
-     * @param key messages with the same {@code toString()} of it are delivered in order; null for none
-     * @param payload any object that Jackson can write
+     * @param key messages with the same key are delivered in order: a {@code byte[]}, or an object whose {@code toString()}
+     *        is the key; null for none
+     * @param payload an object that is written as JSON, a {@code byte[]} or a {@link Payload}; null with a key is a tombstone
      */
     public String send(String url, Object key, Object payload) {
         return send(key, Step.of("01", url, payload));
@@ -50,21 +84,24 @@ public class Outbox {
         return send(key, Step.of("01", url, payload).option("headers", headers));
     }
 
-    /** The same with any options of a step. */
+    /** The same with any options of a step. With {@code independent}, it does not wait for the saga or TCC that it is sent in. */
     public String send(Object key, Step step) {
-        checkTransaction();
-        if (key != null && isAfterOwnHook()) {
-            flush();
-        }
-        OutboxWriter.Batch batch = findBatch();
-        return jdbc.execute((ConnectionCallback<String>) connection -> write(batch, connection, key, step));
+        AssentJta jta = OpenManagers.findOwner(dataSource);
+        checkTransaction(jta);
+        Hooks hooks = findHooks();
+        String parent = jta == null ? null : jta.findStepOwner();
+        Step sent = parent == null ? step : step.option("parent", parent);
+        String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, sent));
+        hooks.scheduleLastStep(jta);
+        return xid;
     }
 
-    private static String write(OutboxWriter.Batch batch, Connection connection, Object key, Step step) throws SQLException {
-        return batch.send(connection, key == null ? null : key.toString(), step);
+    /** The connection as the transaction has it, without the proxy of {@code JdbcTemplate}. */
+    private static Connection unwrap(Connection proxy) {
+        return ((ConnectionProxy) proxy).getTargetConnection();
     }
 
-    private void checkTransaction() {
+    private void checkTransaction(AssentJta jta) {
         if (!TransactionSynchronizationManager.isActualTransactionActive()
                 || !TransactionSynchronizationManager.isSynchronizationActive()) {
             throw new IllegalTransactionStateException("Outbox.send() needs a transaction: call it within @Transactional");
@@ -72,52 +109,133 @@ public class Outbox {
         if (TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             throw new IllegalTransactionStateException("Outbox.send() writes a row, but the transaction is read-only");
         }
-        if (!TransactionSynchronizationManager.hasResource(dataSource) && OpenManagers.findOwner(dataSource) == null) {
+        if (!TransactionSynchronizationManager.hasResource(dataSource) && jta == null) {
             throw new IllegalTransactionStateException("the transaction is not on the data source of this outbox");
+        }
+        if (HAS_LISTENERS && OutboxCommits.hasCommitted() || BootClasses.HAS_JPA && OutboxEntityManagers.hasEnded(dataSource)
+                || jta != null && jta.getStatus() != Status.STATUS_ACTIVE && jta.getStatus() != Status.STATUS_MARKED_ROLLBACK
+                        && !(TransactionSynchronizationManager.hasResource(dataSource) && isInLocalTransaction())) {
+            throw new IllegalTransactionStateException("the transaction has already committed, so the message could not be part "
+                    + "of it: call Outbox.send() before the commit, or in a new transaction");
         }
     }
 
-    private OutboxWriter.Batch findBatch() {
+    /** A pool of assent's may also serve a local transaction manager. */
+    private boolean isInLocalTransaction() {
+        return Boolean.TRUE.equals(jdbc.execute((ConnectionCallback<Boolean>) connection -> !connection.getAutoCommit()));
+    }
+
+    private Hooks findHooks() {
         for (TransactionSynchronization registered : TransactionSynchronizationManager.getSynchronizations()) {
-            if (registered instanceof Hooks hooks && hooks.owner == this) {
-                return hooks.batch;
+            if (registered instanceof Hooks hooks && hooks.isOf(this)) {
+                return hooks;
             }
         }
-        Hooks hooks = new Hooks(this, writer.batch());
+        Hooks hooks = new Hooks();
         TransactionSynchronizationManager.registerSynchronization(hooks);
-        return hooks.batch;
+        return hooks;
     }
 
     /**
-     * A listener of the phase BEFORE_COMMIT may send when it is too late for {@link Hooks#beforeCommit}. Spring does not
-     * expose the phase. A flush from within one of Hibernate's callbacks would be re-entrant.
+     * The messages of one transaction. Their last step must follow all its statements. JTA and Hibernate have a callback for
+     * that. Otherwise it is {@code beforeCompletion()}, which follows all listeners.
      */
-    private static boolean isAfterOwnHook() {
-        return BootClasses.HAS_JPA && StackWalker.getInstance().walk(frames -> frames
-                .takeWhile(frame -> !frame.getClassName().startsWith("org.hibernate."))
-                .anyMatch(frame -> frame.getMethodName().equals(SpringInternals.BEFORE_COMMIT_METHOD)));
-    }
+    private final class Hooks implements TransactionSynchronization {
+        private final OutboxWriter.Batch batch = writer.batch();
+        private boolean scheduled;
+        private boolean completing;
 
-    /** Pending changes take their locks. */
-    private static void flush() {
-        TransactionSynchronizationUtils.triggerFlush();
-        if (BootClasses.HAS_JPA) {
-            EntityManagers.flushJoined();
+        boolean isOf(Outbox outbox) {
+            return outbox == Outbox.this;
         }
-    }
 
-    private record Hooks(Outbox owner, OutboxWriter.Batch batch) implements TransactionSynchronization {
+        void scheduleLastStep(AssentJta jta) {
+            if (scheduled || !batch.needsStamp() && !batch.needsRequeue()) {
+                return;
+            }
+            if (jta != null && jta.getStatus() == Status.STATUS_ACTIVE) { // behind the synchronizations that exist by then
+                jta.registerInterposedSynchronization(
+                        new BeforeCommit(() -> jta.registerInterposedSynchronization(new BeforeCommit(this::runLastStep))));
+                scheduled = true;
+            } else if (BootClasses.HAS_JPA) {
+                scheduled = OutboxEntityManagers.runBeforeCommit(dataSource, new BeforeCommit(this::runLastStep));
+            }
+        }
+
+        private void runLastStep() {
+            scheduled = false;
+            stampRows();
+            batch.requeueMessages();
+        }
+
+        private void stampRows() {
+            if (batch.needsStamp()) {
+                jdbc.execute((ConnectionCallback<Void>) connection -> {
+                    batch.stampRows(connection);
+                    return null;
+                });
+            }
+        }
+
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (batch.isOrdered()) {
-                Outbox.flush();
-                batch.beforeCommit();
+            if (!scheduled && (batch.needsStamp() || batch.needsRequeue())) {
+                TransactionSynchronizationUtils.triggerFlush(); // pending changes take their locks
+                if (BootClasses.HAS_JPA) {
+                    EntityManagers.flushJoined();
+                }
+                batch.requeueMessages();
+            }
+        }
+
+        /** Spring only logs an exception from here. After a deadlock, it would then commit an empty transaction. */
+        @Override
+        public void beforeCompletion() {
+            completing = true;
+            try {
+                if (!scheduled) {
+                    stampRows();
+                }
+            } catch (RuntimeException e) {
+                jdbc.execute((ConnectionCallback<Void>) connection -> {
+                    connection.abort(Runnable::run);
+                    return null;
+                });
+                throw e;
             }
         }
 
         @Override
         public void afterCompletion(int status) {
+            if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
+                commitLateRows();
+            }
             batch.afterCompletion();
+        }
+
+        /** The first send came during or after the commit. Without a listener, the second case cannot be refused. */
+        private void commitLateRows() {
+            if (TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder
+                    && holder.getConnectionHandle() instanceof SimpleConnectionHandle) {
+                try {
+                    if (!holder.getConnection().getAutoCommit()) {
+                        holder.getConnection().commit();
+                    }
+                } catch (SQLException e) {
+                    LOG.log(Level.ERROR, "A message that was sent after its transaction's commit is lost", e);
+                }
+            }
+        }
+    }
+
+    private record BeforeCommit(Runnable step) implements Synchronization {
+        @Override
+        public void beforeCompletion() {
+            step.run();
+        }
+
+        @Override
+        public void afterCompletion(int status) {
         }
     }
 }

@@ -75,7 +75,6 @@ final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
-    /** Its name is {@link SpringInternals#BEFORE_COMMIT_METHOD}. */
     private void triggerBeforeCommit() {
         try {
             for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {

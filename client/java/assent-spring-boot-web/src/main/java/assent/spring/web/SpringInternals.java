@@ -4,16 +4,12 @@ import java.lang.reflect.Field;
 import org.springframework.core.SpringVersion;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
-import org.springframework.transaction.support.AbstractPlatformTransactionManager;
-import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** Not part of the API. All that the starter assumes about Spring's private members, which it verifies at the start. */
 public final class SpringInternals {
-    /** The method that is on the stack while the {@code beforeCommit} callbacks run. */
-    public static final String BEFORE_COMMIT_METHOD = "triggerBeforeCommit";
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
 
     /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
@@ -44,14 +40,6 @@ public final class SpringInternals {
     }
 
     private SpringInternals() {
-    }
-
-    /** Throws unless {@link #BEFORE_COMMIT_METHOD} exists. */
-    public static void verifyBeforeCommit() {
-        Class<?> owner = AbstractPlatformTransactionManager.class;
-        if (ReflectionUtils.findMethod(owner, BEFORE_COMMIT_METHOD, DefaultTransactionStatus.class) == null) {
-            throw refuse(owner.getName(), BEFORE_COMMIT_METHOD);
-        }
     }
 
     static Field findField(String className, String name, Class<?> type) {

@@ -1,0 +1,165 @@
+package assent.client;
+
+import com.fasterxml.jackson.databind.util.RawValue;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.util.Arrays;
+import java.util.Base64;
+import java.util.HexFormat;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Function;
+import java.util.regex.Pattern;
+
+/** The content of an outbox's message, and the checks that need no cluster. */
+final class OutboxMessage {
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final int NAME_BYTES_MAX = 128;
+    private static final int KEY_BYTES_MAX = 1024;
+    private static final int VALUE_BYTES_MAX = 1 << 20;
+    private static final int TEXT_BYTES_MAX = 2048;
+    private static final int HEADERS_MAX = 64;
+    private static final String SEALED_MARK = "assent-sealed:1:";
+    private static final Pattern URL = Pattern.compile(
+            "(?i)(?:https?|grpcs?|dns|direct|etcd|discovery|kafka|rabbitmq)://[^\\x00-\\x20\\x7f]+|topic://\\P{Cntrl}+");
+    private static final Pattern HEADER_NAME = Pattern.compile("(?i)(?!(?:host|content-length|transfer-encoding|connection|expect"
+            + "|traceparent|upgrade|te|assent-.*)$)[-!#$%&'*+.^_`|~0-9a-z]{1,128}");
+    private static final Pattern HEADER_VALUE = Pattern.compile("[\\P{Cntrl}\\t]*");
+    private static final Pattern NAME = Pattern.compile("\\P{Cntrl}+");
+    private static final Set<String> FIELDS = Set.of("branch", "timeoutMs", "protocol", "retryBaseMs", "retryCapMs",
+            "retryFactor", "retryJitter", "retryLimit", "keepResult", "payloadBase64", "keyBase64", "tombstone");
+
+    final String url;
+    final String orderingKey;
+    /** At most one of these two is not null. */
+    final String json;
+    final byte[] bytes;
+    final Map<String, String> headers = new LinkedHashMap<>();
+    /** The step's further fields. */
+    final Map<String, Object> fields;
+    final boolean isIndependent;
+    /** The global transaction that the caller has named, or null. */
+    final String parent;
+
+    OutboxMessage(Object key, Step step, Function<Object, String> jsonWriter) {
+        fields = new LinkedHashMap<>(step.fields());
+        fields.values().removeIf(value -> value == null);
+        fields.remove("branch", "01");
+        if (!(fields.remove("actionUrl") instanceof String target) || target.isEmpty()) {
+            throw new IllegalArgumentException("url: the message would have no recipient");
+        }
+        url = target;
+        check(URL.matcher(url).matches() && size(url) <= TEXT_BYTES_MAX, "url: it is not that of a service, a topic or a broker");
+        isIndependent = Boolean.TRUE.equals(fields.remove("independent"));
+        parent = (String) fields.remove("parent");
+        Object payload = fields.remove("payload");
+        takeHeaders(fields.remove("headers"), payload instanceof Payload given ? given.contentType : null);
+        fields.keySet().forEach(name -> check(FIELDS.contains(name), "a message's step has no field '" + name + "'"));
+        bytes = payload instanceof Payload given ? given.bytes : findBytes(payload);
+        json = bytes != null || payload == null ? null : jsonWriter.apply(payload);
+        if ((json != null ? size(json) : bytes != null ? bytes.length : 0) > VALUE_BYTES_MAX) {
+            throw new AssentException("TOO_LARGE", "payload: it has more than 1 MiB", null);
+        }
+        if (json != null && json.contains(SEALED_MARK) && headers.keySet().stream().noneMatch("Content-Type"::equalsIgnoreCase)) {
+            headers.put("Content-Type", "application/json"); // the cluster stores such a text as bytes
+        }
+        warnOfJsonText(payload);
+        orderingKey = key == null ? null : takeKey(encodeKey(key));
+    }
+
+    /** The step of a prepare. Only bytes need a cluster of version 0.4. */
+    Map<String, Object> buildStep(boolean hasTombstones) {
+        Map<String, Object> step = Json.object("actionUrl", url, "headers", headers.isEmpty() ? null : headers,
+                "payload", json == null ? null : new RawValue(json),
+                "payloadBase64", bytes == null ? null : Base64.getEncoder().encodeToString(bytes),
+                "tombstone", hasTombstones && isTombstone() ? true : null);
+        step.putAll(fields);
+        return step;
+    }
+
+    boolean isTombstone() {
+        return orderingKey != null && json == null && bytes == null && !fields.containsKey("payloadBase64");
+    }
+
+    private static void check(boolean holds, String refusal) {
+        if (!holds) {
+            throw new AssentException("INVALID", refusal, null);
+        }
+    }
+
+    private static int size(String text) {
+        return text.getBytes(StandardCharsets.UTF_8).length;
+    }
+
+    private void takeHeaders(Object given, String contentType) {
+        check(given == null || given instanceof Map, "headers: they must be a map");
+        if (given != null) {
+            ((Map<?, ?>) given).forEach((name, value) -> {
+                check(value instanceof CharSequence || value != null && Json.read(Json.write(value)).isTextual(),
+                        "headers: the value of " + name + " must be a text");
+                headers.put(String.valueOf(name), value instanceof String text ? text : Json.read(Json.write(value)).asText());
+            });
+        }
+        if (contentType != null) {
+            headers.keySet().removeIf("Content-Type"::equalsIgnoreCase);
+            headers.put("Content-Type", contentType);
+        }
+        check(headers.size() <= HEADERS_MAX, "headers: at most " + HEADERS_MAX);
+        headers.forEach((name, value) -> {
+            check(HEADER_NAME.matcher(name).matches(), "headers: '" + name + "' is not a header that a message may set");
+            check(size(value) <= TEXT_BYTES_MAX && HEADER_VALUE.matcher(value).matches(),
+                    "headers: " + name + " needs up to 2,048 bytes without control characters");
+        });
+    }
+
+    private static byte[] findBytes(Object value) {
+        if (value instanceof ByteBuffer buffer) {
+            byte[] copy = new byte[buffer.remaining()];
+            buffer.duplicate().get(copy);
+            return copy;
+        }
+        return value instanceof byte[] array ? array : null;
+    }
+
+    private static void warnOfJsonText(Object payload) {
+        if (payload instanceof String text && !WARNED.get() && (text.startsWith("{") || text.startsWith("["))
+                && Json.read(text.getBytes(StandardCharsets.UTF_8)).isContainerNode() && !WARNED.getAndSet(true)) {
+            OutboxWriter.LOG.log(Level.WARNING, "The outbox has encoded a String that holds JSON as a JSON string. "
+                    + "To send the text as it is, pass Payload.ofJson(text)");
+        }
+    }
+
+    private static byte[] encodeKey(Object key) {
+        byte[] encoded = findBytes(key);
+        if (encoded == null) {
+            String text = key.toString();
+            if (text.equals(key.getClass().getName() + "@" + Integer.toHexString(System.identityHashCode(key)))) {
+                throw new IllegalArgumentException("key: the text of a " + key.getClass().getTypeName()
+                        + " differs for each object; pass a text, a number or a byte[]");
+            }
+            encoded = text.getBytes(StandardCharsets.UTF_8);
+        }
+        check(encoded.length > 0 && encoded.length <= KEY_BYTES_MAX, "key: it needs 1 to " + KEY_BYTES_MAX + " bytes");
+        return encoded;
+    }
+
+    /** Returns the ordering key. The hash stands for a key that is not a name. */
+    private String takeKey(byte[] key) {
+        String text = new String(key, StandardCharsets.UTF_8);
+        if (key.length <= NAME_BYTES_MAX && NAME.matcher(text).matches() && !text.contains(SEALED_MARK)
+                && Arrays.equals(text.getBytes(StandardCharsets.UTF_8), key)) {
+            return text;
+        }
+        fields.put("keyBase64", Base64.getEncoder().encodeToString(key));
+        try {
+            return "sha256:" + HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(key));
+        } catch (NoSuchAlgorithmException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+package assent.client;
+
+import java.security.SecureRandom;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Types;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Base64;
+import java.util.Collections;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+
+/** An outbox table, as the database's row in {@code assent_outboxes} describes it; see docs/reference/outbox.md. */
+record OutboxTable(String owners, String namespace, String name, String resource, String xidPrefix, String location) {
+    /** As in node/databases/identify.c. */
+    static final String POSTGRESQL_LOCATION = "(select system_identifier || ':' || oid "
+            + "from pg_catalog.pg_control_system(), pg_catalog.pg_database where datname = current_database())";
+    static final String MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)";
+
+    private static final String OWNERS = "assent_outboxes";
+    private static final String SELECT = "select table_name, resource, xid_prefix, location";
+    private static final String COLUMNS =
+            " (xid, url, ordering_key, payload, headers, options, step_options, parent, parent_branch, payload_bytes) ";
+    private static final String VALUES = "?, ?, ?, ?, ?, ?, ?, ?, ?, ?";
+    /** Each row gets the next value of AUTO_INCREMENT. One that a savepoint has rolled back leaves a row without a message. */
+    private static final String STAMP = "insert into %s (xid, url) %s on duplicate key update position = values(position)";
+    private static final int STAMP_ROWS_MAX = 1000;
+    private static final Set<Integer> ER_DENIED = Set.of(1142, 1143);
+    /** The table is missing, or newer than the transaction's snapshot. */
+    private static final Set<Integer> ER_UNUSABLE = Set.of(1146, 1412);
+    private static final SecureRandom RANDOM = new SecureRandom();
+
+    /** The sender's account may not use the table. The message names what it needs. */
+    static final class Denied extends Exception {
+        Denied(String privileges) {
+            super(privileges);
+        }
+    }
+
+    /** The namespace's table in the connection's database, or null. {@code created} is its name if the cluster has given it. */
+    static OutboxTable read(Connection connection, String namespace, String created) throws SQLException, Denied {
+        if (GuardRows.isPostgresql(connection)) {
+            return readInPostgresql(connection, namespace, created);
+        }
+        try {
+            List<String> row = query(connection, SELECT + " from " + OWNERS + " where namespace = ?", namespace);
+            if (row == null) {
+                return null;
+            }
+            change(connection, STAMP.formatted(row.get(0), "select '', '' from dual where false"), List.of());
+            return new OutboxTable(OWNERS, namespace, row.get(0), row.get(1), row.get(2), row.get(3));
+        } catch (SQLException e) {
+            if (ER_DENIED.contains(e.getErrorCode())) {
+                throw new Denied("SELECT on " + OWNERS + ", and SELECT, INSERT and UPDATE on "
+                        + (created != null ? created : "its table"));
+            }
+            if (ER_UNUSABLE.contains(e.getErrorCode())) {
+                return null;
+            }
+            throw e;
+        }
+    }
+
+    /** Without an error, which would end the transaction. */
+    private static OutboxTable readInPostgresql(Connection connection, String namespace, String created)
+            throws SQLException, Denied {
+        List<String> owners = query(connection, "select pg_catalog.concat(relnamespace::regnamespace, '.', relname), "
+                + "pg_catalog.has_table_privilege(oid, 'select')::text from pg_catalog.pg_class "
+                + "where oid = pg_catalog.to_regclass(?)",
+                created == null ? OWNERS : created.substring(0, created.lastIndexOf('.') + 1) + OWNERS);
+        if (owners == null) {
+            return null;
+        }
+        if (!owners.get(1).equals("true")) {
+            throw new Denied("SELECT on " + owners.get(0));
+        }
+        List<String> row = query(connection, SELECT + ", pg_catalog.has_table_privilege(pg_catalog.to_regclass(table_name), "
+                + "'insert')::text from " + owners.get(0) + " where namespace = ?", namespace);
+        if (row == null || row.get(4) == null) {
+            return null;
+        }
+        if (!row.get(4).equals("true")) {
+            throw new Denied("INSERT on " + row.get(0));
+        }
+        return new OutboxTable(owners.get(0), namespace, row.get(0), row.get(1), row.get(2), row.get(3));
+    }
+
+    /**
+     * Returns the row's xid, or null if the connection does not lead to this table. A copy of the database, and one whose table
+     * another cluster has taken, have no such owner.
+     */
+    String insert(Connection connection, OutboxMessage message, Map<String, String> options, String parent, String branch)
+            throws SQLException {
+        boolean postgresql = GuardRows.isPostgresql(connection);
+        String owner = " from " + owners + " where namespace = ? and xid_prefix = ?"
+                + (location.isEmpty() ? "" : " and location = " + (postgresql ? POSTGRESQL_LOCATION : MYSQL_LOCATION));
+        String xid = drawXid();
+        List<Object> values = new ArrayList<>(Arrays.asList(xid, message.url, message.orderingKey, message.json,
+                writeObject(message.headers), writeObject(options), writeObject(message.fields), parent, branch,
+                new Bytes(message.bytes)));
+        if (postgresql) {
+            values.addAll(List.of(namespace, xidPrefix));
+            return change(connection, "insert into " + name + COLUMNS + "select " + VALUES + owner, values) > 0 ? xid : null;
+        }
+        List<String> lastId;
+        try { // INSERT ... SELECT would lock the owner's row
+            lastId = query(connection, "select last_insert_id()" + owner, namespace, xidPrefix);
+        } catch (SQLException e) {
+            if (ER_UNUSABLE.contains(e.getErrorCode())) {
+                return null;
+            }
+            throw e;
+        }
+        if (lastId == null) {
+            return null;
+        }
+        change(connection, "insert into " + name + COLUMNS + "values (" + VALUES + ")", values);
+        if (!lastId.get(0).equals("0")) { // the application may still read it
+            query(connection, "select last_insert_id(cast(? as unsigned))", lastId.get(0));
+        }
+        return xid;
+    }
+
+    /** On MariaDB and MySQL, gives the rows their final positions. PostgreSQL has a deferred trigger for that. */
+    void stamp(Connection connection, List<String> xids) throws SQLException {
+        for (int start = 0; start < xids.size(); start += STAMP_ROWS_MAX) {
+            List<String> part = xids.subList(start, Math.min(xids.size(), start + STAMP_ROWS_MAX));
+            String rows = String.join(", ", Collections.nCopies(part.size(), "(?, 'void:')"));
+            change(connection, STAMP.formatted(name, "values " + rows), part);
+        }
+    }
+
+    private String drawXid() {
+        byte[] random = new byte[9];
+        RANDOM.nextBytes(random);
+        return xidPrefix + HexFormat.of().toHexDigits((int) Instant.now().getEpochSecond())
+                + Base64.getEncoder().encodeToString(random).replace('+', '0').replace('/', '1');
+    }
+
+    private static String writeObject(Map<String, ?> members) {
+        return members.isEmpty() ? null : Payload.writeJson(members);
+    }
+
+    /** A binary parameter, which has that type even if it is null. */
+    private record Bytes(byte[] value) {
+    }
+
+    private static PreparedStatement bind(PreparedStatement statement, List<?> values) throws SQLException {
+        for (int i = 0; i < values.size(); i++) {
+            if (!(values.get(i) instanceof Bytes bytes)) {
+                statement.setString(i + 1, (String) values.get(i));
+            } else if (bytes.value() == null) {
+                statement.setNull(i + 1, Types.VARBINARY);
+            } else {
+                statement.setBytes(i + 1, bytes.value());
+            }
+        }
+        return statement;
+    }
+
+    static int change(Connection connection, String sql, List<?> values) throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(sql)) {
+            return bind(statement, values).executeUpdate();
+        }
+    }
+
+    /** The first row, or null. */
+    static List<String> query(Connection connection, String sql, String... values) throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(sql);
+                ResultSet rows = bind(statement, List.of(values)).executeQuery()) {
+            if (!rows.next()) {
+                return null;
+            }
+            List<String> row = new ArrayList<>();
+            for (int column = 1; column <= rows.getMetaData().getColumnCount(); column++) {
+                row.add(rows.getString(column));
+            }
+            return row;
+        }
+    }
+}

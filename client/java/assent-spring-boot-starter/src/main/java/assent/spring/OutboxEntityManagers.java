@@ -1,0 +1,52 @@
+package assent.spring;
+
+import jakarta.persistence.EntityManager;
+import jakarta.transaction.Synchronization;
+import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.SimpleConnectionHandle;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** The resource-local JPA transaction on an outbox's data source. This class is loaded only if JPA is present. */
+final class OutboxEntityManagers {
+    private OutboxEntityManagers() {
+    }
+
+    /** The entity manager for which Spring has begun the current transaction, or null. */
+    private static EntityManager find(DataSource source) {
+        for (var resource : TransactionSynchronizationManager.getResourceMap().entrySet()) {
+            if (resource.getValue() instanceof EntityManagerHolder holder && holder.isSynchronizedWithTransaction()
+                    && resource.getKey() instanceof EntityManagerFactoryInfo unit && unit.getDataSource() == source
+                    && !EntityManagers.isJta(unit) && holder.getEntityManager().isOpen()) {
+                return holder.getEntityManager();
+            }
+        }
+        return null;
+    }
+
+    /** An entity manager that only accompanies a JDBC transaction has none of its own, and does not lend its connection. */
+    static boolean hasEnded(DataSource source) {
+        EntityManager manager = find(source);
+        return manager != null && !manager.getTransaction().isActive()
+                && TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder holder
+                && !(holder.getConnectionHandle() instanceof SimpleConnectionHandle);
+    }
+
+    /** Runs the step between Hibernate's last flush and its commit. False if there is no such transaction. */
+    static boolean runBeforeCommit(DataSource source, Synchronization step) {
+        EntityManager manager = BootClasses.HAS_HIBERNATE ? find(source) : null;
+        return manager != null && Hibernate.register(manager, step);
+    }
+
+    private static final class Hibernate {
+        static boolean register(EntityManager manager, Synchronization step) {
+            if (!(manager.getTransaction() instanceof org.hibernate.Transaction transaction) || !transaction.isActive()) {
+                return false;
+            }
+            transaction.registerSynchronization(step);
+            return true;
+        }
+    }
+}

@@ -1,0 +1,155 @@
+"""The statements on an outbox table; docs/reference/outbox.md describes it."""
+
+import secrets
+import time
+from collections.abc import Sequence
+from typing import Any, NamedTuple, Protocol
+
+from . import _json
+from ._call import Call
+from ._database import Database, PostgreSql
+from ._outbox_message import Message
+
+# As in node/databases/identify.c.
+POSTGRESQL_LOCATION = (
+    "(select system_identifier || ':' || oid from pg_catalog.pg_control_system(), pg_catalog.pg_database "
+    "where datname = current_database())"
+)
+MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)"
+OWNERS = "assent_outboxes"
+COLUMNS = "xid, url, ordering_key, payload, payload_bytes, options, step_options, parent, parent_branch"
+POSTGRESQL_VALUES = ", ".join(
+    f"cast(? as {'bytea' if name == 'payload_bytes' else 'text'})" for name in COLUMNS.split(", ")
+)
+# Each row gets the next value of AUTO_INCREMENT.  One that a savepoint has rolled back leaves a row without a message.
+STAMP = "insert into {table} (xid, url) {rows} on duplicate key update position = values(position)"
+STAMP_ROWS_MAX = 1000
+# The table or a privilege is missing, or the table is newer than the transaction's snapshot.
+ER_DENIED = (1142, 1143)
+ER_UNUSABLE = (1146, 1412)
+
+
+class Sender(Protocol):
+    """The open transaction of a framework."""
+
+    database: Database
+
+    async def query(self, sql: str, *values: object) -> Any:
+        """Run a statement with `?` for each value, and return its first row."""
+
+    async def change(self, sql: str, *values: object) -> int:
+        """The same, but return the number of rows that it has written."""
+
+
+class Denied(Exception):
+    """The sender's account may not use the table.  The argument is the remedy."""
+
+
+class Table(NamedTuple):
+    """What the database's row in `assent_outboxes` says."""
+
+    owners: str
+    namespace: str
+    name: str
+    resource: str
+    xid_prefix: str
+    location: str
+
+    def _match_owner(self, location: str) -> str:
+        """A copy of the database, and one whose table another cluster has taken, have no such row."""
+        return f"from {self.owners} where namespace = ? and xid_prefix = ?" + (
+            f" and location = {location}" if self.location else ""
+        )
+
+    async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
+        """Return the row's xid, or None if the connection does not lead to this table."""
+        options = dict(message.fields)
+        xid = options.pop("xid", None) or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{draw_suffix()}"
+        values = (
+            xid,
+            message.url,
+            message.ordering_key,
+            message.value if isinstance(message.value, str) else None,
+            message.value if isinstance(message.value, bytes) else None,
+            _json.encode(options) if options else None,
+            _json.encode(message.step_fields) if message.step_fields else None,
+            parent and parent.xid,
+            parent and parent.branch,
+        )
+        insert, owner = f"insert into {self.name} ({COLUMNS})", (self.namespace, self.xid_prefix)
+        if isinstance(sender.database, PostgreSql):
+            sql = f"{insert} select {POSTGRESQL_VALUES} {self._match_owner(POSTGRESQL_LOCATION)}"
+            return xid if await sender.change(sql, *values, *owner) else None
+        # INSERT ... SELECT would lock the owner's row.
+        found = await query_unless(sender, f"select last_insert_id() {self._match_owner(MYSQL_LOCATION)}", *owner)
+        if found is None:
+            return None
+        await sender.change(f"{insert} values ({', '.join('?' * len(values))})", *values)
+        if found[0]:  # the application may still read it
+            await sender.database.execute("do last_insert_id(?)", found[0])
+        return xid
+
+
+def draw_suffix() -> str:
+    return secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
+
+
+def find_error_number(error: Exception) -> object:
+    return next(iter(getattr(error, "orig", error).args), None)
+
+
+async def query_unless(sender: Sender, sql: str, *values: object) -> Any:
+    """None also if MariaDB cannot read the table.  That error leaves the transaction as it was."""
+    try:
+        return await sender.query(sql, *values)
+    except Exception as error:
+        if find_error_number(error) not in ER_UNUSABLE:
+            raise
+    return None
+
+
+async def find_postgresql_owners(sender: Sender, created: str | None) -> str | None:
+    """Without an error, which would end the transaction."""
+    name = f"{created.rpartition('.')[0]}.{OWNERS}" if created else OWNERS
+    found = await sender.query(
+        "select pg_catalog.concat(cast(relnamespace as regnamespace), '.', relname), "
+        "pg_catalog.has_table_privilege(oid, 'select') "
+        "from pg_catalog.pg_class where oid = pg_catalog.to_regclass(cast(? as text))",
+        name,
+    )
+    if found and not found[1]:
+        raise Denied(f"SELECT on {found[0]}")
+    return str(found[0]) if found else None
+
+
+async def read_table(sender: Sender, namespace: str, created: str | None) -> Table | None:
+    """Find the namespace's table in the sender's database.  `created` is its name, if the cluster has given that."""
+    select = "select table_name, resource, xid_prefix, location"
+    if isinstance(sender.database, PostgreSql):
+        if not (owners := await find_postgresql_owners(sender, created)):
+            return None
+        may_insert = "pg_catalog.has_table_privilege(pg_catalog.to_regclass(table_name), 'insert')"
+        row = await sender.query(f"{select}, {may_insert} from {owners} where namespace = ?", namespace)
+        if row and row[4] is False:
+            raise Denied(f"INSERT on {row[0]}")
+        return Table(owners, namespace, *row[:4]) if row and row[4] else None
+    try:
+        row = await query_unless(sender, f"{select} from {OWNERS} where namespace = ?", namespace)
+        if row:
+            await sender.database.execute(STAMP.format(table=row[0], rows="select '', '' from dual where false"))
+    except Exception as error:
+        if find_error_number(error) in ER_DENIED:
+            raise Denied(f"SELECT on {OWNERS}, and SELECT, INSERT and UPDATE on {created or 'its table'}") from error
+        if find_error_number(error) not in ER_UNUSABLE:
+            raise
+        return None
+    return Table(OWNERS, namespace, *row) if row else None
+
+
+async def stamp_rows(database: Database, table: str, xids: Sequence[str]) -> None:
+    """On MariaDB and MySQL, give the rows their final positions.  PostgreSQL has a deferred trigger for that."""
+    for start in range(0, len(xids), STAMP_ROWS_MAX):
+        part = xids[start : start + STAMP_ROWS_MAX]
+        await database.execute(
+            STAMP.format(table=table, rows="values " + ", ".join(["(?, 'void:')"] * len(part))), *part
+        )
