@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-compare break jepsen money damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -155,6 +155,10 @@ bench-python: programs ## compare Python's steps with handwritten TCC and joined
 	@tests/python/environment.sh $(RELEASE)
 	@$(RELEASE)/python/venv/bin/python tests/python/bench.py $(RELEASE) $(addprefix --seconds ,$(BENCH_SECONDS))
 
+bench-outbox: build ## measure the outbox on PostgreSQL: rates, latency, an outage and a backlog of a million rows (minutes)
+	@deploy/setup.sh integration
+	@tests/bench/outbox.py $(RELEASE)
+
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)
 
@@ -174,6 +178,12 @@ money: ## run TRANSFERS (100000) transfers with poolers, failovers, restores and
 	@$(call preset,release)
 	@$(call progress,release) assentd assent-jepsen
 	@jepsen/money.py $(RELEASE) --transfers $(TRANSFERS) --out $(JEPSEN_OUT)
+
+outbox-faults: build ## send from Spring, SQLAlchemy and Django under each fault, on each database and broker (ROUNDS=3)
+	@deploy/setup.sh integration
+	@for database in postgresql mariadb $(if $(ASSENT_MYSQLD),mysql); do for broker in kafka rabbitmq; do \
+	  echo "$$database, $$broker"; \
+	  jepsen/senders/run.py $(RELEASE) --database $$database --broker $$broker --rounds $(or $(ROUNDS),3) || exit; done; done
 
 damage: ## flip DAMAGES (1000) bits in the files of stopped and running nodes, and check all responses and backups (SEED=1)
 	@deploy/setup.sh build guard

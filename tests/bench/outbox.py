@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""Measures the outbox on PostgreSQL with 32 senders in Java, three nodes and synced commits, in one run.
+
+Each transaction updates one of 10,000 orders and sends an event with that order's key to an HTTP service."""
+import argparse
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parent.parent
+sys.path += [str(TESTS / "lib"), str(TESTS / "java")]
+import java  # noqa: E402
+from databases import Postgres  # noqa: E402
+from isolation import isolate_network  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import until  # noqa: E402
+
+SCHEMA = """create table orders (id int primary key, version int not null); insert into orders select generate_series(0, 9999), 0;
+    create table plain (id bigint generated always as identity primary key, url text, key text, payload text);
+    grant all on orders, plain to sender; grant insert on assent_branch to sender"""
+
+
+class Benchmark:
+    def __init__(self, database: Postgres, cluster: Cluster, program: "subprocess.Popen[str]", seconds: float) -> None:
+        self.database, self.cluster, self.program, self.seconds = database, cluster, program, seconds
+        self.target, self.sent = self.read_line(), 0
+
+    def read_line(self) -> str:
+        assert self.program.stdout
+        return self.program.stdout.readline().strip() or sys.exit("the senders have ended")
+
+    def ask(self, line: str) -> str:
+        print(line, file=self.program.stdin, flush=True)
+        return self.read_line()
+
+    def send(self, way: str, seconds: float, rate: int = 0) -> int:
+        commits = int(self.ask(f"{way} {seconds} {rate}"))
+        self.sent += commits if way != "plain" else 0
+        return commits
+
+    def await_deliveries(self) -> None:
+        until(lambda: int(self.ask("delivered")) >= self.sent, "all is delivered", 3600)
+
+    def settle(self) -> None:
+        self.await_deliveries()
+        until(lambda: self.database.execute("select count(*) from assent_outbox", "shop") == "0", "the table is empty", 600)
+        self.database.execute("vacuum; checkpoint", "shop")
+
+    def measure_delivered(self, way: str) -> float:
+        """The time includes the delivery of what is left when the senders stop."""
+        self.send(way, self.seconds / 2)
+        self.settle()
+        commits = self.send(way, self.seconds)
+        stopped = time.monotonic()
+        self.await_deliveries()
+        rate = commits / (self.seconds + time.monotonic() - stopped)
+        self.settle()
+        return rate
+
+    def measure_rates(self) -> None:
+        prepared, table = self.measure_delivered("prepared"), self.measure_delivered("table")
+        print(f"sent and delivered: {table:,.0f}/s as rows, {prepared:,.0f}/s as prepared messages: "
+              f"{table / prepared:.1f} times (goal: 2)", flush=True)
+
+    def measure_latency(self) -> None:
+        commits = self.send("table", self.seconds, 1000)
+        self.settle()
+        median, tail = map(float, self.ask("latency").split())
+        print(f"from commit to delivery at {commits / self.seconds:,.0f}/s: p50 {median:.0f} ms, p99 {tail:.0f} ms "
+              "(goal: 100 ms)", flush=True)
+
+    def measure_outage(self) -> None:
+        """The two ways alternate.  The nodes stay down."""
+        for node in self.cluster.nodes:
+            node.stop()
+        self.send("plain", self.seconds / 4)
+        commits = {"plain": 0, "table": 0}
+        for way in [*commits] * 2:
+            commits[way] += self.send(way, self.seconds / 2)
+        print(f"with the cluster stopped: {commits['table'] / self.seconds:,.0f}/s, with a plain table "
+              f"{commits['plain'] / self.seconds:,.0f}/s: {commits['table'] / commits['plain']:.0%} (goal: 70%)", flush=True)
+
+    def read_memory_mb(self) -> int:
+        """The most memory of a node that no file backs."""
+        status = "".join(Path(f"/proc/{node.process.pid}/status").read_text() for node in self.cluster.nodes)
+        return max(map(int, re.findall(r"RssAnon:\s*(\d+)", status))) // 1024
+
+    def measure_backlog(self, rows: int) -> None:
+        before = int(self.ask("delivered"))
+        for start in range(self.sent - before, rows, 100_000):
+            self.database.execute(f"insert into assent_outbox (url, ordering_key, payload) select '{self.target}', i % 10000, i "
+                                  f"from generate_series({start + 1}, {min(rows, start + 100_000)}) i", "shop")
+        rows = max(rows, self.sent - before)
+        self.sent, peaks = before + rows, [0] * 5
+        self.cluster.start()
+        begun = time.monotonic()
+
+        def is_drained() -> bool:
+            done = int(self.ask("delivered")) - before
+            fifth = min(4, 5 * done // rows)
+            peaks[fifth] = max(peaks[fifth], self.read_memory_mb())
+            return done >= rows
+
+        until(is_drained, "the backlog is delivered", 3600)
+        print(f"a backlog of {rows:,} rows: {rows / (time.monotonic() - begun):,.0f}/s; "
+              f"peak memory of a node in each fifth: {', '.join(map(str, peaks))} MiB", flush=True)
+
+
+def set_up(database: Postgres, cluster: Cluster) -> None:
+    database.execute("create role sender login")
+    for name in "shop", "before":
+        database.execute(f"create database {name}")
+        cluster.call("PUT", f"/resource/{name}", database.resource | {"database": name})
+        until(lambda: cluster.call("POST", f"/resource/{name}/outbox", {}), "the guard table exists", tolerate=AssertionError)
+        database.execute(SCHEMA, name)
+    until(lambda: cluster.call("POST", "/resource/shop/outbox/create", {}), "the table exists", tolerate=AssertionError)
+    database.execute("grant insert on assent_outbox to sender", "shop")
+    # With a view in its place, no table can be created there, so the leader does as it did before there were tables.
+    database.execute("create view assent_outboxes as select 1", "before")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=os.path.abspath)
+    parser.add_argument("--seconds", type=float, default=20, help="of each measurement")
+    parser.add_argument("--backlog", type=int, default=1_000_000, help="rows")
+    parser.add_argument("--class-path", help="of the compiled Java tests, in place of Maven's")
+    options = parser.parse_args()
+    cache = Path(options.build, "java")
+    cache.mkdir(exist_ok=True)
+    os.environ["MAVEN_OPTS"] = f"{os.getenv('MAVEN_OPTS', '')} -Dmaven.repo.local={cache}/repository"
+    with tempfile.TemporaryDirectory() as folder:
+        path = options.class_path or java.compile_tests(cache, Path(folder))
+    isolate_network()
+    with Postgres(["fsync=on", "max_wal_size=4GB"]) as database, Cluster(options.build, 3) as cluster:
+        set_up(database, cluster)
+        command = ["java", "-Xmx512m", "-cp", path, "assent.senders.OutboxBenchmark", ",".join(cluster.list_addresses()),
+                   f"jdbc:postgresql://{database.address}/"]
+        program = cluster.spawn(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        benchmark = Benchmark(database, cluster, program, options.seconds)
+        benchmark.measure_rates()
+        benchmark.measure_latency()
+        benchmark.measure_outage()
+        benchmark.measure_backlog(options.backlog)
+
+
+if __name__ == "__main__":
+    main()
