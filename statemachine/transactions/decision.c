@@ -145,6 +145,18 @@ static void raise_flag(struct decision_flag *flag, enum txn_outcome outcome, con
              detail.size > 0 ? (const char *)detail.base : "");
 }
 
+/* IN_DOUBT has hidden the outcomes of skipped branches. */
+static void inherit_branch_outcomes(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                                    struct decision_flag *flag)
+{
+    struct branch_plan plan;
+    struct branch_progress progress;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
+        branch_progress_load(store, xid, i, t, &plan, &progress);
+        raise_flag(flag, progress.outcome, "the outcome is that of the branch ", plan.name);
+    }
+}
+
 /* IN_DOUBT has hidden the outcomes that rose from its children meanwhile. */
 static void inherit_outcomes(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                              struct decision_flag *flag)
@@ -184,6 +196,8 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                flag->overridden ? "an operator has overridden the evidence: "
                                 : "the evidence did not confirm an operator's action: ",
                detail);
+    if (a->level >= LEVEL_SKIP_FLAGGED && find_kind(t, d) == DECIDES_SKIP && entry == NULL)
+        raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
     if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {
         const bool voted = txn_stands(t) == TXN_PREPARING || txn_stands(t) == TXN_COMMITTING;
         raise_flag(flag, voted ? TXN_OUTCOME_HEURISTIC : TXN_OUTCOME_UNVERIFIED,
@@ -191,5 +205,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
     }
     if (t->outcome == TXN_OUTCOME_IN_DOUBT)
         inherit_outcomes(a->txn, xid, t, flag);
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT && a->level >= LEVEL_SKIP_FLAGGED)
+        inherit_branch_outcomes(a->txn, xid, t, flag);
     return ASSENT_OK;
 }

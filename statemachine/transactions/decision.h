@@ -6,12 +6,15 @@
  *     a database that might contradict it is unreadable  performed, and UNVERIFIED
  *
  * Stopping a nested transaction needs no database: the transaction around it would end without it, so it is
- * always flagged. */
+ * always flagged.  So is skipping a branch at a service, which cannot be asked. */
 #ifndef STATEMACHINE_DECISION_H
 #define STATEMACHINE_DECISION_H
 
 #include "statemachine/evidence.h"
 #include "statemachine/transactions/txn.h"
+
+/* From this level on, skipping a branch at a service leaves an outcome, on the branch too. */
+#define LEVEL_SKIP_FLAGGED 16
 
 enum decision_kind { DECIDES_NOTHING, DECIDES_COMMIT, DECIDES_ROLLBACK, DECIDES_STOP, DECIDES_SKIP };
 

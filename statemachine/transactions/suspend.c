@@ -21,6 +21,8 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/transactions/database.h"
+#include "statemachine/transactions/decision.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga/saga.h"
@@ -209,6 +211,8 @@ static void branch_skip(struct apply *a, struct assent_bytes xid, struct txn *t,
     branch_move(&k->p, branch_done(op));
     if (op == SM_OP_ACTION)
         k->p.action = SM_OUTCOME_SUCCESS;
+    if (a->level >= LEVEL_SKIP_FLAGGED && !database_has(&k->plan))
+        k->p.outcome = TXN_OUTCOME_UNVERIFIED;
     k->p.finished_us = a->now_us;
     branch_progress_put(a->txn, xid, i, t, &k->p);
 }

@@ -546,6 +546,26 @@ static void a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child(void **state)
     expect(h, "p", "COMMITTED", "HEURISTIC");
 }
 
+static void a_skipped_service_leaves_an_outcome_from_level_16(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 15, 1);
+    ok(h, COMMAND_SAGA_SUBMIT, "{'xid':'old','steps':[{'actionUrl':'http://h/a'}]}");
+    ok(h, COMMAND_SAGA_SUBMIT, "{'xid':'new','steps':[{'actionUrl':'http://h/a'}]}");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'old','act':'skip','branch':'01'," WHO "}");
+    expect(h, "old", "COMMITTED", "");
+    name_cluster(h, 16, 1);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'new','act':'skip','branch':'01'," WHO "}");
+    expect(h, "new", "COMMITTED", "UNVERIFIED");
+    assert_string_equal(sm_text(h, "lastError"), "an operator has skipped the branch 01");
+    ok(h, COMMAND_SAGA_SUBMIT,
+       "{'xid':'open','steps':[{'actionUrl':'http://h/a'},{'actionUrl':'http://h/b'}]}");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'open','act':'skip','branch':'01'," WHO "}");
+    restore(h);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'open','act':'settle','decision':'continue'," WHO "}");
+    expect(h, "open", "RUNNING", "UNVERIFIED");
+}
+
 #define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
@@ -553,6 +573,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_settle_decides_after_a_restore_in_every_mode),
+        TEST(a_skipped_service_leaves_an_outcome_from_level_16),
         TEST(decided_and_new_transactions_go_on),
         TEST(a_timeout_never_decides_what_was_open_at_a_restore),
         TEST(nested_transactions_are_settled_with_their_parent),
