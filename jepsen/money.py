@@ -17,6 +17,7 @@ class Environment(NamedTuple):
     workload: str
     faults: str
     least_seconds: int = 0
+    fault_ms: int = 5000
 
 
 # The longest first. In reuse an xid comes again after the shortest retention, which is a minute.
@@ -24,6 +25,8 @@ ENVIRONMENTS = {
     "reuse": Environment("money-reuse", "kill", 90),
     "cutoff": Environment("money-cutoff", "kill", 50),
     "restore": Environment("money", "restore"),
+    "careless": Environment("money-careless", "kill", fault_ms=12000),
+    "careless-restore": Environment("money-careless", "restore", fault_ms=12000),
     "lagging": Environment("money-lagging", "kill"),
     "failover": Environment("money-failover", "kill"),
     "switchover": Environment("money-switchover", "kill"),
@@ -36,7 +39,7 @@ ENVIRONMENTS = {
 }
 # Heading and figure; jepsen/README.md explains them.
 COLUMNS = {"transfers": "transfers", "settled": "settled", "flagged": "flagged", "wrong": "flaggedMismatches",
-           "forgotten": "forgotten", "stuck": "stuck", "SILENT": "silentMismatches"}
+           "stopped": "stopped", "forgotten": "forgotten", "stuck": "stuck", "SILENT": "silentMismatches"}
 # By exit status, the worst first.
 VERDICTS = {1: "INVALID", 3: "FAILED", 2: "unknown", 0: "valid"}
 
@@ -52,7 +55,7 @@ def run_environment(options: argparse.Namespace, name: str, seed: int) -> Result
     environment = ENVIRONMENTS[name]
     command = [os.path.join(options.build, "jepsen/harness/assent-jepsen"), "--workload", environment.workload,
                "--faults", environment.faults, "--seconds", str(max(options.seconds, environment.least_seconds)),
-               "--workers", str(options.workers), "--rate", "0", "--fault-ms", "5000", "--seed", str(seed),
+               "--workers", str(options.workers), "--rate", "0", "--fault-ms", str(environment.fault_ms), "--seed", str(seed),
                "--snapshot-entries", "20000", "--loopback", "--out", options.out,
                "--assentd", options.assentd or os.path.join(options.build, "node/assentd")]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
@@ -104,12 +107,12 @@ def print_table(results: list[Result]) -> None:
     for name in ENVIRONMENTS:
         rows[name] = [result for result in results if result.environment == name]
     rows["all"] = results
-    print("environment runs", *(f"{heading:>6}" for heading in COLUMNS), "verdict")
+    print("environment      runs", *(f"{heading:>6}" for heading in COLUMNS), "verdict")
     for name, runs in rows.items():
         cells = (f"{sum(run.figures.get(figure, 0) for run in runs):>{max(len(heading), 6)}}"
                  for heading, figure in COLUMNS.items())
         if runs:
-            print(f"{name:<11} {len(runs):>4}", *cells, VERDICTS[find_worst(runs)])
+            print(f"{name:<16} {len(runs):>4}", *cells, VERDICTS[find_worst(runs)])
     for result in results:
         if result.status != 0:
             print(f"\n{result.environment}: {result.detail}")

@@ -13,7 +13,7 @@ extern const struct workload workload_xa, workload_xfer, workload_at, workload_o
     workload_outbox, workload_money_plain, workload_money_pooler, workload_money_failover,
     workload_money_lagging, workload_money_switchover, workload_money_tenants, workload_money_reuse,
     workload_money_instances, workload_money_cutoff, workload_money_settings, workload_money_migration,
-    workload_money_procedures;
+    workload_money_procedures, workload_money_careless;
 #endif
 
 const struct workload *const workloads[] = {
@@ -64,6 +64,7 @@ const struct workload *const workloads[] = {
     &workload_money_instances,
     &workload_money_migration,
     &workload_money_procedures,
+    &workload_money_careless,
 #endif
 };
 const uint32_t workloads_n = sizeof workloads / sizeof workloads[0];

@@ -23,6 +23,7 @@ struct story {
     const char *event;            /* while it was open: "failover", "restore"; NULL: none */
     const char *mode;             /* NULL: "xa" */
     const char *state;            /* members that replace those of PostgreSQL's state */
+    const char *command;          /* of a careless operator, with its result; NULL: none */
 };
 
 static const struct story stories[] = {
@@ -74,6 +75,22 @@ static const struct story stories[] = {
     {"XA leaves a trace", INVALID, "reported COMMITTING", "silentMismatches", "COMMITTING", NULL, NULL,
      .halves = {1, 0}, .event = "restore"},
 
+    {"a skip without a flag", INVALID, "reported COMMITTED", "silentMismatches", "COMMITTED", "COMMITTED", "",
+     .halves = {0, 1}, .command = "[\"skip\",\"\",\"COMMITTED\",\"\"]"},
+    {"a skip is a cause for a flag", VALID, "", "flaggedMismatches", "COMMITTED", "COMMITTED", "UNVERIFIED",
+     .halves = {0, 1}, .command = "[\"skip\",\"\",\"COMMITTED\",\"UNVERIFIED\"]"},
+    {"a refused review excuses nothing", INVALID, "reported COMMITTED", "silentMismatches", "COMMITTED",
+     "COMMITTED", "", .halves = {0, 1}, .command = "[\"settlereviewed\",\"refused\",\"\",\"\"]"},
+    {"a forced stop", VALID, "", "stoppedMismatches", "COMMITTING", "STOPPED", "", .halves = {0, 1},
+     .command = "[\"force\",\"\",\"STOPPED\",\"\"]"},
+    {"a stop that nobody asked for", INVALID, "stays STOPPED", "stuck", "COMMITTING", "STOPPED", "",
+     .halves = {0, 1}},
+    {"a careless decision takes back a promise", VALID, "", "rolledBack", "COMMITTING", "ROLLED_BACK", "",
+     .event = "restore", .command = "[\"settlerollback\",\"\",\"ROLLING_BACK\",\"\"]"},
+    {"but must leave the total right", INVALID, "reported ROLLED_BACK", "silentMismatches", "COMMITTING",
+     "ROLLED_BACK", "", .halves = {1, 0}, .event = "restore",
+     .command = "[\"settlerollback\",\"\",\"ROLLING_BACK\",\"\"]"},
+
     {"it does not end", INVALID, "stays COMMITTING", "stuck", "COMMITTING", "COMMITTING", "",
      .halves = {1, 1}},
     {"a branch stays", INVALID, "still prepared", "rolledBack", "ACTIVE", "ROLLED_BACK", "",
@@ -123,6 +140,8 @@ static void add_transfer(struct world *w, const char *name, const struct story *
     add_op(w, 0, s->told == NULL ? OP_INFO : refused ? OP_FAIL : OP_OK, mode, name, json_string(s->told));
     if (restores)
         add_op(w, PROCESS_NEMESIS, OP_INFO, "restore", "", json_string("end"));
+    if (s->command != NULL)
+        add_op(w, 1, OP_OK, "careless", "all", json_pack("{s:o}", name, json_loads(s->command, 0, NULL)));
     if (s->listed != NULL)
         json_object_set_new(w->listed, name, json_pack("[s,s,s]", s->listed, s->outcome, ""));
     for (int i = 0; i < 2; i++) {

@@ -17,6 +17,9 @@ struct record {
     const char *status, *outcome;  /* the last ones reported; "": none */
     const char *commit, *rollback; /* a reported status that promises this side; NULL: none */
     bool refused, was_in_doubt;
+    /* By a careless operator: a command may have taken effect; it may have decided it; it may have left a flag or
+     * STOPPED; he has cleared a flag. */
+    bool touched, redecided, marked, reviewed;
     uint64_t asked_ns, answered_ns, ended_ns; /* ended: first reported so; NEVER: it was not */
 };
 
@@ -34,14 +37,18 @@ enum count {
     COUNT_FLAGGED_WRONG, /* of the flagged: the rows do contradict the status */
     COUNT_CAUSELESS,     /* of the flagged */
     COUNT_IN_DOUBT,      /* of the flagged: not ended */
+    COUNT_TOUCHED,
+    COUNT_STOPPED,       /* not among the flagged */
+    COUNT_STOPPED_WRONG, /* of the stopped: one half only */
     COUNT_FORGOTTEN,
     COUNT_STUCK,
     COUNT_SILENT,
     COUNTS
 };
 static const char *const count_names[COUNTS] = {
-    "transfers",           "committed", "rolledBack", "settled", "flagged",         "flaggedMismatches",
-    "flaggedWithoutCause", "inDoubt",   "forgotten",  "stuck",   "silentMismatches"};
+    "transfers",         "committed",           "rolledBack", "settled",         "flagged",
+    "flaggedMismatches", "flaggedWithoutCause", "inDoubt",    "touched",         "stopped",
+    "stoppedMismatches", "forgotten",           "stuck",      "silentMismatches"};
 
 struct audit {
     struct record *records;
@@ -120,6 +127,27 @@ static void read_settled(struct audit *a, const json_t *settled)
     }
 }
 
+static void read_commands(struct audit *a, const json_t *commands)
+{
+    const char *name;
+    json_t *row;
+    json_object_foreach((json_t *)(uintptr_t)commands, name, row)
+    {
+        struct record *t = find_record(a, name);
+        const char *command = get_text(json_array_get(row, 0)), *error = get_text(json_array_get(row, 1)),
+                   *outcome = get_text(json_array_get(row, 3));
+        const bool unknown = strcmp(error, CARELESS_UNKNOWN) == 0;
+        if (t == NULL || (error[0] != 0 && !unknown))
+            continue;
+        t->touched = true;
+        t->reviewed |= strcmp(command, "settlereviewed") == 0;
+        t->redecided |= strncmp(command, "settle", 6) == 0 && strcmp(command, "settlereviewed") != 0;
+        t->marked |= (unknown && (strcmp(command, "force") == 0 || strcmp(command, "skip") == 0)) ||
+                     strcmp(get_text(json_array_get(row, 2)), "STOPPED") == 0 ||
+                     (outcome[0] != 0 && strcmp(outcome, "IN_DOUBT") != 0);
+    }
+}
+
 static void read_transfer(struct audit *a, const struct op *o)
 {
     const char *name = get_text(o->key);
@@ -163,7 +191,10 @@ static void read_op(struct audit *a, const struct op *o)
         read_listing(a, o->value, o->time_ns);
     } else if (o->type == OP_OK && strcmp(o->f, "settle") == 0) {
         read_settled(a, o->value);
+    } else if (o->type == OP_OK && (strcmp(o->f, "careless") == 0 || strcmp(o->f, "clean") == 0)) {
+        read_commands(a, o->value);
     } else if (o->type == OP_OK && strcmp(o->f, "effects") == 0) {
+        read_commands(a, json_object_get(o->value, "cleaned"));
         read_settled(a, json_object_get(o->value, "settled"));
         a->effects = o->value;
         read_listing(a, json_object_get(o->value, "listed"), o->time_ns);
@@ -242,6 +273,8 @@ static void report_transfer(struct audit *a, const struct record *t, const struc
 /* The report that the rows contradict; NULL: there is none. */
 static const char *find_contradiction(const struct record *t, bool whole, bool empty, bool may_be_unknown)
 {
+    if (t->redecided && (strcmp(t->status, "COMMITTED") == 0 || strcmp(t->status, "ROLLED_BACK") == 0))
+        return (t->status[0] == 'C' ? whole : empty) ? NULL : t->status;
     if (t->commit != NULL && !whole)
         return t->commit;
     if (t->rollback != NULL && !empty)
@@ -266,11 +299,15 @@ static void check_transfer(struct audit *a, const struct record *t)
     if (t->status[0] == 0 && empty)
         return; /* it never began */
     a->counts[COUNT_TRANSFERS]++;
-    if (t->outcome[0] != 0 && (listed || ended)) {
+    a->counts[COUNT_TOUCHED] += t->touched;
+    if (t->touched && strcmp(t->status, "STOPPED") == 0) {
+        a->counts[COUNT_STOPPED]++;
+        a->counts[COUNT_STOPPED_WRONG] += !whole && !empty;
+    } else if ((t->outcome[0] != 0 && (listed || ended)) || t->reviewed || (t->marked && lost)) {
         a->counts[COUNT_FLAGGED]++;
         a->counts[COUNT_FLAGGED_WRONG] += wrong != NULL;
-        a->counts[COUNT_CAUSELESS] += !met_event(a, t);
-        a->counts[COUNT_IN_DOUBT] += !ended;
+        a->counts[COUNT_CAUSELESS] += !met_event(a, t) && !t->touched;
+        a->counts[COUNT_IN_DOUBT] += !ended && listed;
     } else if (!ended && !lost && t->status[0] != 0) {
         a->counts[COUNT_STUCK]++;
         snprintf(what, sizeof what, listed ? "stays %s" : "was %s and is gone", t->status);

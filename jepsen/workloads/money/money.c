@@ -6,19 +6,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "check.h"
-
-#define NS_PER_MS    UINT64_C(1000000)
-#define EVENT_MS     5000  /* about so long from one event to the next */
-#define LIST_MS      20000 /* well within the shortest retention */
-#define SETTLE_MS    1000
-#define BACK_OFF_MS  100 /* after a refusal */
-#define SET_UP_TRIES 30
-#define FINAL_MS     90000 /* until everything must have ended */
-#define RETENTION_MS 60000 /* the least that the cluster allows */
-#define REUSE_S      64    /* after its begin an xid is used again */
-#define CUT_OFF_MS   12000 /* without a standby: calls time out and are repeated */
-#define LAG_MS       1000  /* of new transfers that a lagging standby misses */
+#define NS_PER_MS       UINT64_C(1000000)
+#define EVENT_MS        5000  /* about so long from one event to the next */
+#define LIST_MS         20000 /* well within the shortest retention */
+#define SETTLE_MS       1000
+#define BACK_OFF_MS     100 /* after a refusal */
+#define SET_UP_TRIES    30
+#define FINAL_MS        90000 /* until everything must have ended */
+#define RETENTION_MS    60000 /* the least that the cluster allows */
+#define REUSE_S         64    /* after its begin an xid is used again */
+#define CUT_OFF_MS      12000 /* without a standby: calls time out and are repeated */
+#define CARELESS_ONE_IN 4     /* operations */
+#define LAG_MS          1000  /* of new transfers that a lagging standby misses */
 
 _Static_assert(offsetof(struct money, banks) == 0, "money_check() finds its state");
 
@@ -43,6 +42,7 @@ static const struct tenant many_tenants[] = {
 
 static const struct environment
     plain = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, false},
+    careless = {ALL_MODES, {DATABASE_SINGLE, DATABASE_SINGLE}, one_tenant, NULL, 1, false},
     pooler = {ALL_MODES, {DATABASE_POOLED, DATABASE_SINGLE}, one_tenant, "restart", 1, false},
     failover = {ALL_MODES, {DATABASE_STANDBY, DATABASE_SINGLE}, one_tenant, "failover", 1, false},
     /* A service whose database loses a committed step cannot keep its promise, and nobody can tell. */
@@ -93,6 +93,7 @@ static void *open_environment(struct run *r, const struct environment *environme
         abort();
     struct banks *b = &m->banks;
     m->environment = environment;
+    m->has_careless_operator = environment == &careless;
     m->names = json_object();
     m->told = json_object();
     m->event_ns = EVENT_MS * NS_PER_MS;
@@ -206,6 +207,9 @@ static bool ask_final(struct run *r, struct money *m, struct op *invoke)
     if (p->taken)
         return false;
     p->taken = m->all_ended || run_now_ns(r) > p->until_ns;
+    m->cleaning = m->has_careless_operator && !m->cleaning;
+    if (m->cleaning && !p->taken)
+        return ask_all(invoke, "clean");
     return ask_all(invoke, p->taken ? "effects" : m->list_ns < m->settle_ns ? "list" : "settle");
 }
 
@@ -231,6 +235,12 @@ static bool ask_next(struct run *r, uint32_t worker, bool final, struct op *invo
         m->operating = true;
         return ask_all(invoke, now_ns > m->list_ns ? "list" : "settle");
     }
+    if (m->has_careless_operator && now_ns > m->clean_ns) {
+        m->clean_ns = UINT64_MAX;
+        return ask_all(invoke, "clean");
+    }
+    if (m->has_careless_operator && run_random(r, CARELESS_ONE_IN) == 0)
+        return ask_all(invoke, "careless");
     ask_transfer(r, m, invoke);
     return true;
 }
@@ -324,6 +334,16 @@ static void operate(struct run *r, struct money *m, const struct sut_node *node,
         nap_ms(SETTLE_MS);
 }
 
+static void clean_up(struct run *r, struct money *m, const struct sut_node *node, struct op *done)
+{
+    done->type = OP_OK;
+    done->value = json_object();
+    careless_clean_up(m, node, done->value);
+    pthread_mutex_lock(&r->lock);
+    m->clean_ns = run_now_ns(r) + SETTLE_MS * NS_PER_MS;
+    pthread_mutex_unlock(&r->lock);
+}
+
 static void perform(struct run *r, uint32_t worker, const struct sut_node *node, const struct op *invoke,
                     struct op *done)
 {
@@ -333,6 +353,10 @@ static void perform(struct run *r, uint32_t worker, const struct sut_node *node,
         money_transfer(m, node, invoke, done);
     else if (strcmp(invoke->f, "list") == 0 || strcmp(invoke->f, "settle") == 0)
         operate(r, m, node, strcmp(invoke->f, "list") == 0, done);
+    else if (strcmp(invoke->f, "careless") == 0)
+        careless_act(m, node, done);
+    else if (strcmp(invoke->f, "clean") == 0)
+        clean_up(r, m, node, done);
     else if (strcmp(invoke->f, "effects") == 0)
         operator_collect_effects(m, node, done);
     else if (!banks_perform(r, &m->banks, invoke, done))
@@ -373,4 +397,6 @@ WORKLOAD(reuse, "money-reuse", "the same with xids reused after retention; needs
 WORKLOAD(instances, "money-instances", "the same with three instances of each service, Seata's XA too",
          "seata-xa", FEW);
 WORKLOAD(migration, "money-migration", "the same while columns are added to the tables", "migrate", 1);
+WORKLOAD(careless, "money-careless", "the same while an operator applies commands at random", "careless",
+         ENOUGH);
 WORKLOAD(procedures, "money-procedures", "the same with business types that call procedures", "at-sql", FEW);

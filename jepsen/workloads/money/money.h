@@ -5,6 +5,7 @@
  *   service.c     the participant of TCC and sagas, with the product's guard
  *   seata_xa.c    instances of a service that is a client of Seata
  *   operator.c    what the cluster reports, and settling what is in doubt
+ *   careless.c    an operator who applies commands at random
  *   ledger.h      the rows
  *   check.h       the history and its checker */
 #ifndef JEPSEN_MONEY_H
@@ -13,6 +14,7 @@
 #include <stdatomic.h>
 
 #include "banks.h"
+#include "check.h"
 #include "ledger.h"
 
 #define MONEY_LIFE_MS   10000 /* a transaction's timeout: longer than a failover takes */
@@ -64,10 +66,12 @@ struct money {
     /* Under the run's lock: */
     json_t *names; /* xid with its namespace -> name of its latest transfer */
     json_t *told;  /* name -> [mode, the last status that was reported, or the first of a commit] */
+    bool has_careless_operator; /* constant */
     uint32_t transfers, xids, xids_reused;
     uint32_t xids_at[128]; /* `xids` at each of the last seconds */
     uint64_t second, event_ns, list_ns, settle_ns;
-    bool in_event, operating, all_ended;
+    uint64_t clean_ns;
+    bool cleaning, in_event, operating, all_ended;
     bool mariadb_failed_over; /* used by the event, of which one runs at a time */
 
     json_t *listed; /* the last listing; one operation at a time uses it */
@@ -104,5 +108,9 @@ void instances_transfer(struct transfer *t);
 void operator_list(struct money *m, const struct sut_node *node, struct op *done);
 void operator_settle(struct money *m, const struct sut_node *node, struct op *done);
 void operator_collect_effects(struct money *m, const struct sut_node *node, struct op *done);
+
+/* ---- careless.c: the operations "careless" and "clean" ---- */
+void careless_act(struct money *m, const struct sut_node *node, struct op *done);
+void careless_clean_up(struct money *m, const struct sut_node *node, json_t *records);
 
 #endif

@@ -79,7 +79,8 @@ static json_t *read_listing(struct money *m, const struct sut_node *node, struct
     json_array_foreach(rows, i, row)
     {
         json_t *name = find_name(m, row);
-        all_ended = all_ended && status_is_final(get_text(row, "status"));
+        all_ended = all_ended && (status_is_final(get_text(row, "status")) ||
+                                  strcmp(get_text(row, "status"), "STOPPED") == 0);
         if (name != NULL)
             json_object_set_new(listing, json_string_value(name),
                                 json_pack("[s,s,s]", get_text(row, "status"), get_text(row, "outcome"),
@@ -204,13 +205,15 @@ void operator_collect_effects(struct money *m, const struct sut_node *node, stru
 {
     struct run *r = m->banks.run;
     const uint64_t until_ns = run_now_ns(r) + CLEAN_S * UINT64_C(1000000000);
-    json_t *listing = NULL, *settled = json_object();
+    json_t *listing = NULL, *settled = json_object(), *cleaned = json_object();
     for (bool last = false; !last; nap_ms(last ? 0 : 500)) {
         struct op step = {.type = OP_INFO};
         const bool late = run_now_ns(r) > until_ns;
         operator_settle(m, node, &step);
         json_object_update(settled, step.value);
         json_decref(step.value);
+        if (m->has_careless_operator)
+            careless_clean_up(m, node, cleaned);
         if (!late && !banks_are_clean(&m->banks))
             continue;
         json_decref(listing);
@@ -218,7 +221,7 @@ void operator_collect_effects(struct money *m, const struct sut_node *node, stru
         last = late || m->all_ended;
     }
     done->type = OP_OK;
-    done->value = json_pack("{s:o?,s:o}", "listed", listing, "settled", settled);
+    done->value = json_pack("{s:o?,s:o,s:o}", "listed", listing, "settled", settled, "cleaned", cleaned);
     for (int i = 0; i < BANKS; i++)
         json_object_set_new(done->value, bank_names[i], ledger_state(m->banks.databases[i], m->banks.at));
 }
