@@ -117,10 +117,6 @@ static void try(struct databases_request *r)
     r->call.may_commit = call_may_commit(r);
     script_reset(&r->script);
     task_write(r, DIALECT_AT_BEGIN);
-    if (texts(r)->count != NULL) {
-        text_cstr(&r->script.text, texts(r)->count);
-        script_add(&r->script, &(struct conn_statement){.prepared = false});
-    }
     text_cstr(&r->script.text, texts(r)->begin);
     bool whole = value_write(r, xid_value(r)) && value_write(r, branch_value(r)) &&
                  value_write(r, (struct conn_value){CONN_NUMBER, bytes_of(token)});
@@ -205,10 +201,12 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
         task_end(r, SM_OUTCOME_ERROR);
     } else if (strcmp(result, "UNRECORDED") == 0) {
         r->answer.heuristic = DATABASES_WITHOUT_TRACE;
-        task_say(r, "only recorded changes were restored: the branch may have written a table that is not "
-                    "enrolled, perhaps through a trigger or a cascade (enrol it, or give it the comment "
-                    "assent:no-rollback), or that was replaced (see assentctl at verify), or run DDL or a "
-                    "procedure that commits");
+        task_say(r,
+                 "only recorded changes were restored: the branch may have written a table that is not "
+                 "enrolled, perhaps through a trigger or a cascade (enrol it, or give it the comment "
+                 "assent:no-rollback), or that was replaced (see assentctl at verify), or run DDL or a "
+                 "procedure that commits%s",
+                 r->slot->kind == DIALECT_POSTGRESQL ? "" : ", or it did not call assent_at_check");
         task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;

@@ -69,13 +69,6 @@ void call_again(struct databases_request *r, const struct conn_answer *a)
 
 /* ---- preparing ---- */
 
-/* A part of it would name other tables. */
-static void seen_keep(struct pool *pool, const char *seen)
-{
-    bool fits = strlen(seen) < sizeof pool->at_seen;
-    snprintf(pool->at_seen, sizeof pool->at_seen, "%s", fits ? seen : "");
-}
-
 static void on_prepare_found(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class != CONN_DONE) {
@@ -112,8 +105,6 @@ static void on_prepared(struct databases_request *r, const struct conn_answer *a
         r->slot->holds = !r->call.at && r->slot->kind != DIALECT_POSTGRESQL;
         r->slot->held = r->call.name;
         r->dirty = r->slot->kind != DIALECT_POSTGRESQL;
-        if (r->call.at && r->dirty)
-            seen_keep(r->pool, rows_text(a->rows, 0, 0));
         r->replicated = r->call.at || !r->slot->conn->prepares_unreplicated;
         r->begin = find_prepare;
         if (r->replicated)

@@ -76,7 +76,6 @@ struct pool {
     bool defined;
     uint32_t max;
     uint64_t bare_until_ms; /* loop time; the account can neither write guard rows nor make their table */
-    char at_seen[128];      /* for DIALECT_AT_BEGIN */
     uint32_t open;          /* slots that are not closed */
     uint32_t tries;         /* of them used by requests that may wait for locks */
     uint64_t tenant;        /* of the last branch; 0: there was none */

@@ -58,7 +58,7 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
 #define MARIADB_PUT(state) MARIADB_UPSERT(state) "; " GUARD_READ " for update"
 #define MARIADB_FIRST                                                                                        \
     MARIADB_SET                                                                                              \
-        "{isolation}xa start {name}; " GUARD_SQL_INSERT("{table}", "{xid}", "{branch}", "1", "{token}")
+    "{isolation}xa start {name}; " GUARD_SQL_INSERT("{table}", "{xid}", "{branch}", "1", "{token}")
 #define MARIADB_CREATE(collation) GUARD_SQL_MYSQL_CREATE("{table}", GUARD_SQL_MYSQL_COLUMNS, collation)
 
 /* A branch that an application has prepared may have its state in the plain row
@@ -90,9 +90,8 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
     /* Nobody would hear what at/postgresql.sql watches for. */
     [DIALECT_AT_BEGIN] = {"begin{isolation}\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",
-                          MARIADB_SET "set {seen}; {isolation}{start}"},
-    [DIALECT_AT_COMMIT] = {"commit; discard temp" POSTGRESQL_CLEAN,
-                           "{commit}; select concat(@assent_at_second, @assent_at_seen)"},
+                          MARIADB_SET "set @assent_at_managed = 1; {isolation}{start}"},
+    [DIALECT_AT_COMMIT] = {"commit; discard temp" POSTGRESQL_CLEAN, "{commit}"},
     [DIALECT_COMMIT] = {"commit prepared {name}", "xa commit {name}"},
     [DIALECT_ROLLBACK] = {"rollback prepared {name}", "xa rollback {name}"},
     [DIALECT_LISTED] = {"select gid from pg_prepared_xact() where gid in ({spellings})", "xa recover"},
@@ -200,17 +199,6 @@ static void put_spellings(struct text *out, const struct dialect_branch *b)
     }
 }
 
-/* Which tables need not be looked at again in this second: the session was reset since (at/mariadb.sql). */
-static void seen_put(struct text *out, const char *seen)
-{
-    size_t second = strcspn(seen, ",");
-    if (second > 0 && seen[strspn(seen, "0123456789,")] == 0)
-        text_printf(out, "@assent_at_second = %.*s, @assent_at_seen = '%s'", (int)second, seen,
-                    seen + second);
-    else
-        text_cstr(out, "@assent_at_seen = null");
-}
-
 /* Within an XA transaction the server refuses whatever would commit it early. */
 static void put_local_transaction(struct text *out, bool start, const struct dialect_branch *b)
 {
@@ -268,9 +256,7 @@ static void key_put(struct text *out, enum dialect_kind kind, const char *key, s
             literal_put(out, kind, literals[i].value);
             return;
         }
-    if (key_is(key, size, "seen"))
-        seen_put(out, b->seen);
-    else if (key_is(key, size, "start") || key_is(key, size, "commit"))
+    if (key_is(key, size, "start") || key_is(key, size, "commit"))
         put_local_transaction(out, *key == 's', b);
     else if (key_is(key, size, "isolation"))
         put_isolation(out, kind, b->isolation);

@@ -69,7 +69,6 @@ struct dialect_branch {
     struct assent_bytes xid, branch; /* key of the guard row */
     uint64_t token;
     const char *table;       /* of guard rows; a name that sql_check_table_name() takes */
-    const char *seen;        /* what the last DIALECT_AT_COMMIT gave on MariaDB; "": none */
     const char *transaction; /* digits: PostgreSQL's number of the branch's transaction */
     const char *isolation;   /* of a try, in SQL; NULL: the session's default */
     uint32_t wait_ms;        /* for a lock */

@@ -303,7 +303,6 @@ void task_write(struct databases_request *r, enum dialect_text text)
                                           .token = r->call.token,
                                           .table = r->call.table,
                                           .isolation = choose_isolation(r),
-                                          .seen = r->pool->at_seen,
                                           .may_commit = r->call.may_commit,
                                           .pooled = r->slot->conn->pooled,
                                           .transaction = r->call.transaction,

@@ -199,13 +199,16 @@ static bool commit_at_branch(struct transfer *t, int bank, const char *id)
 {
     struct database *d = t->money->banks.databases[bank];
     void *c = database_acquire(d);
-    const bool done = c != NULL && database_run(d, c, NULL, "begin") == 0 &&
-                      database_run(d, c, NULL,
-                                   bank == DATABASE_MARIADB ? "call assent_at_begin('%s', null, null)"
-                                                            : "select assent_at.begin('%s')",
-                                   id) == 0 &&
-                      ledger_book(d, c, &t->half[bank]) == DATABASE_DONE &&
-                      database_run(d, c, NULL, "commit") == 0;
+    const bool done =
+        c != NULL && database_run(d, c, NULL, "begin") == 0 &&
+        database_run(d, c, NULL,
+                     bank == DATABASE_MARIADB ? "call assent_at_begin('%s', null, null)"
+                                              : "select assent_at.begin('%s')",
+                     id) == 0 &&
+        ledger_book(d, c, &t->half[bank]) == DATABASE_DONE &&
+        (bank != DATABASE_MARIADB ||
+         database_run(d, c, NULL, "call assent_at_check('insert into entry; update account')") == 0) &&
+        database_run(d, c, NULL, "commit") == 0;
     database_release(d, c, done);
     return done;
 }

@@ -48,19 +48,6 @@ static const struct at_sql postgresql = {
     .tables = postgresql_tables,
 };
 
-/* What assent_at_read_counters() reads.  It calls no routine, so that it also works before their upgrade. */
-#define COUNT_WRITES(source, more)                                                                           \
-    "select sum(if(variable_name like 'HANDLER%E', variable_value, 0)), "                                    \
-    "sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)), "                    \
-    "sum(if(variable_name like '%ROLLBACK', variable_value, 0)), "                                           \
-    "sum(if(variable_name like 'CREATED%', variable_value, 0)) "                                             \
-    "into @assent_at_writes, @assent_at_changes, @assent_at_undone, @assent_at_temporaries "                 \
-    "from " source ".session_status "                                                                        \
-    "where variable_name in ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', "      \
-    "'HANDLER_SAVEPOINT_ROLLBACK'" more ")"
-static const char count_mariadb[] = COUNT_WRITES("information_schema", "");
-static const char count_mysql[] = COUNT_WRITES("performance_schema", ", 'CREATED_TMP_TABLES'");
-
 /* MySQL has the same routines as MariaDB.  `unlimited` lifts the account's time limit, which on MySQL applies to no
  * procedure. */
 #define MARIADB_SQL(kind, unlimited)                                                                         \
@@ -73,7 +60,7 @@ static const char count_mysql[] = COUNT_WRITES("performance_schema", ", 'CREATED
                          "binary) = '" AT_DIGEST_##kind "' having count(*) >= " AT_ROUTINES_##kind           \
             " and max(last_altered) = "                                                                      \
             "max(if(routine_name = 'assent_at_installed', last_altered, null))",                             \
-            .begin = "call assent_at_enter(?, ?, ?)", .end = "call assent_at_end()", .count = count_##kind,  \
+            .begin = "call assent_at_enter(?, ?, ?)", .end = "call assent_at_end()",                         \
             .check_try = "call assent_at_check(?)", .release = "call assent_at_release_rows(?)",             \
             .clear = unlimited "call assent_at_clear(?)",                                                    \
             .restore = unlimited "call assent_at_restore_exactly(?, ?)", .scan = "call assent_at_scan(?)",   \

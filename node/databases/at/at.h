@@ -50,13 +50,12 @@ struct at_sql {
 
     /* (xid, branch, token) in the open transaction, before the work.  With an empty branch `xid` is the
      * whole name, its last part the branch.  A branch is one transaction, and begins once.  After that
-     * transaction reset the session, or call `end`, before anybody else uses it. */
+     * transaction reset the session, or call `end`, before anybody else uses it.  On MariaDB a session that
+     * promises this can set @assent_at_managed to 1, which makes its statements faster. */
     const char *begin, *end;
     /* (text of the branch's statements) before the commit: fails if a rollback would not undo them.  NULL: the
      * commit itself fails then, with ZA004. */
     const char *check_try;
-    /* () just before `begin`: check_try counts the session's writes from here on.  NULL: not needed. */
-    const char *count;
 
     /* The next two commit by themselves: call them outside a transaction.  They wait at most about
      * 2 s for a lock, and may be repeated. */

@@ -33,7 +33,7 @@ begin not atomic
 create or replace procedure assent_at_check_release() reads sql data
 begin
 --end
-    if (select max(number) from assent_at_release) > 7 then
+    if (select max(number) from assent_at_release) > 8 then
         signal sqlstate 'ZA004' set message_text = 'a newer version of assent has installed its procedures here';
     end if;
 end
@@ -44,7 +44,7 @@ call assent_at_check_release()
 --//
 -- Columns and states are those of the guard row (include/assent/guard.h).  State 7: see assent_at_release_rows();
 -- state 8: see assent_at_flag_unrecorded().  `calls` is 0 once assent_at_check() has passed the branch, and -1 if the
--- branch may have made a change that no rollback undoes (mariadb_unrecorded.sql).
+-- branch may have made a change that no rollback undoes (mariadb_unrecorded.sql).  In state 1, `update_time` is in UTC.
 create table if not exists assent_at_branch (
     xid varchar(128) not null, branch varchar(128) not null, state smallint not null, token bigint not null,
     calls int not null default 1, create_time datetime(6) not null default now(6),
@@ -192,41 +192,54 @@ begin
 end
 --//
 --if mariadb
--- What assent_at_enter() does where not all is as usual.
-create or replace procedure assent_at_enter_slowly(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4,
-    token bigint) modifies sql data
-begin
-    declare exit handler for 1048, 1062 call assent_at_was_here(@assent_at_xid, @assent_at_branch);
-    if @assent_at_xid <> '' or not @@in_transaction then
-        call assent_at_cannot_enter(x, b);
-    end if;
-    set @assent_at_branch = if(b <> '', b, substring_index(x, ':', -1)), @assent_at_turns = null,
-        @assent_at_xid = if(b <> '', x, left(x, char_length(x) - char_length(@assent_at_branch) - 1));
-    insert into assent_at_branch (xid, branch, state, token, owner)
-        values (nullif(@assent_at_xid, ''), nullif(@assent_at_branch, ''), 1, ifnull(token, 0), session_user());
-end
---//
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  Without a branch: `x` is the whole name of the branch, and its last part is the branch.
--- The caller promises to call assent_at_end() before the session begins another transaction, or to
--- reset the session.
 --
--- A condition that sets variables takes a third of the time of SET, and everybody waits for this.
+-- Nodes set @assent_at_managed, because they let nothing commit within a branch and reset the session after it.  That
+-- spares their statements the comparison of @assent_at_turns.
 create or replace procedure assent_at_enter(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
 modifies sql data
 begin
-    declare exit handler for 1062 call assent_at_was_here(@assent_at_xid, @assent_at_branch);
-    if @assent_at_xid is null and @@in_transaction
-            and (@assent_at_branch := ifnull(b, substring_index(x, ':', -1))) <> ''
-            and (@assent_at_xid := if(b is null, left(x, char_length(x) - char_length(@assent_at_branch) - 1), x)) <> ''
-            and isnull(@assent_at_turns := null) then
-        insert into assent_at_branch (xid, branch, state, token, owner)
-            values (@assent_at_xid, @assent_at_branch, 1, ifnull(token, 0), session_user());
-    else
-        call assent_at_enter_slowly(x, b, token);
+    declare turns, writes, changes, undone, firings bigint;
+    declare exit handler for 1048, 1062 call assent_at_was_here(@assent_at_xid, @assent_at_branch);
+    -- What assent_at_turns() gives, and where assent_at_check() counts from.
+    select sum(if(variable_name like 'COM%', variable_value, 0)), sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
+           sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)),
+           sum(if(variable_name like 'HANDLER%ROLLBACK', variable_value, 0)), sum(if(variable_name like 'EXEC%', variable_value, 0))
+        into turns, writes, changes, undone, firings from information_schema.session_status where variable_name in (
+            'COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START', 'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE',
+            'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK', 'EXECUTED_TRIGGERS');
+    if @assent_at_turns <> turns then
+        set @assent_at_xid = null;
+    end if;
+    if @assent_at_xid <> '' or not @@in_transaction then
+        call assent_at_cannot_enter(x, b);
+    end if;
+    -- Without @assent_at_second the triggers compare the columns of their tables again.
+    set @assent_at_branch = if(b <> '', b, substring_index(x, ':', -1)),
+        @assent_at_xid = if(b <> '', x, left(x, char_length(x) - char_length(@assent_at_branch) - 1)),
+        @assent_at_turns = if(@assent_at_managed, null, turns), @assent_at_second = null, @assent_at_writes = writes,
+        @assent_at_changes = changes, @assent_at_undone = undone, @assent_at_firings = firings, @assent_at_checked = false,
+        @assent_at_saved = @assent_at_turns is not null;
+    insert into assent_at_branch (xid, branch, state, token, owner, update_time)
+        values (nullif(@assent_at_xid, ''), nullif(@assent_at_branch, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
+    if @assent_at_saved then
+        savepoint assent_at_branch; -- see assent_at_assess()
     end if;
 end
 --//
+-- The name in the manual.  On MySQL it has one more requirement.
+create or replace procedure assent_at_begin(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
+modifies sql data
+begin
+    declare exit handler for sqlexception begin
+        set @assent_at_xid = null;
+        resignal;
+    end;
+    call assent_at_enter(x, b, token);
+end
+--//
+--end
 -- Begins the transaction too, and assent_at_commit() ends it: then no call is needed but these two.
 create or replace procedure assent_at_start(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
 modifies sql data
@@ -236,55 +249,11 @@ begin
         set @assent_at_xid = null;
         resignal;
     end;
-    declare exit handler for 1062 begin
-        rollback;
-        call assent_at_was_here(@assent_at_xid, @assent_at_branch);
-    end;
     start transaction; -- an open one is committed
-    if (@assent_at_branch := ifnull(b, substring_index(x, ':', -1))) <> ''
-            and (@assent_at_xid := if(b is null, left(x, char_length(x) - char_length(@assent_at_branch) - 1), x)) <> ''
-            and isnull(@assent_at_turns := null) then
-        insert into assent_at_branch (xid, branch, state, token, owner)
-            values (@assent_at_xid, @assent_at_branch, 1, ifnull(token, 0), session_user());
-    else
-        set @assent_at_xid = null;
-        call assent_at_enter_slowly(x, b, token);
-    end if;
-end
---//
-create or replace procedure assent_at_commit() modifies sql data
-begin
-    commit;
-    if @assent_at_xid := null then
-        do 0;
-    end if;
-end
---//
--- The same without a promise.  It takes longer, as does the first row of each statement.
-create or replace procedure assent_at_begin(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
-modifies sql data
-begin
-    declare turns bigint;
-    declare exit handler for sqlexception begin
-        set @assent_at_xid = null; -- nobody has promised to do it
-        resignal;
-    end;
-    -- What assent_at_turns() gives, and where assent_at_check() counts from.
-    select sum(if(variable_name like 'COM%', variable_value, 0)), sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
-           sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)),
-           sum(if(variable_name like 'HANDLER%ROLLBACK', variable_value, 0))
-        into turns, @assent_at_writes, @assent_at_changes, @assent_at_undone from information_schema.session_status where variable_name in (
-            'COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START', 'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE',
-            'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK');
-    if @assent_at_turns <> turns then
-        set @assent_at_xid = null;
-    end if;
+    set @assent_at_xid = null;
     call assent_at_enter(x, b, token);
-    set @assent_at_turns = turns, @assent_at_second = null; -- the triggers compare the columns of their tables again
-    savepoint assent_at_branch; -- see assent_at_check()
 end
 --//
---end
 -- The session's further changes belong to no branch.
 create or replace procedure assent_at_end() no sql
     if @assent_at_xid := null then

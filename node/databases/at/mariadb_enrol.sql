@@ -396,6 +396,9 @@ begin
     start transaction;
     set t = (select tbl from assent_at_enrolled where number > 0 and not assent_at_is_log(tbl) and case
                  when shape <> assent_at_shape(tbl) then assent_at_has_triggers(tbl, id) and assent_at_obstacle(tbl) is null
+--if mysql
+                 when assent_at_lacks_json_test(tbl) then assent_at_has_triggers(tbl, id)
+--end
                  when number < 4 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')
                      then assent_at_has_triggers(tbl, id) end order by rand() limit 1);
     if t is not null then

@@ -433,6 +433,8 @@ create or replace procedure assent_at_restore(x varchar(128) charset utf8mb4, b 
 modifies sql data
     call assent_at_restore_exactly(x, b)
 --//
+drop procedure if exists assent_at_enter_slowly
+--//
 drop procedure if exists assent_at_take_back
 --//
 drop procedure if exists assent_at_compare
@@ -442,4 +444,4 @@ drop procedure if exists assent_at_put
 drop procedure if exists assent_at_restore_rows
 --//
 --end
-insert ignore into assent_at_release (number) values (7)
+insert ignore into assent_at_release (number) values (8)

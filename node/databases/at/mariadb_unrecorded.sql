@@ -32,16 +32,17 @@ end
 --//
 -- The session's counters.  writes: attempts to insert, update or delete a row, in any table.  changes: those to update or
 -- delete.  undone: statements and savepoints that were rolled back.  temporaries: the internal tables of queries, if their
--- rows are counted too.  assent_at_begin() and at.c have the same query.
+-- rows are counted too.  On MariaDB, @assent_at_fired counts triggers, and assent_at_enter() has the same query.
 create or replace procedure assent_at_read_counters(out writes bigint, out changes bigint, out undone bigint, out temporaries bigint)
 reads sql data
     select sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
            sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)),
            sum(if(variable_name like '%ROLLBACK', variable_value, 0)), sum(if(variable_name like 'CREATED%', variable_value, 0))
-        into writes, changes, undone, temporaries
 --if mariadb
-        from information_schema.session_status where variable_name in (
+           , sum(if(variable_name like 'EXEC%', variable_value, 0)) into writes, changes, undone, temporaries, @assent_at_fired
+        from information_schema.session_status where variable_name in ('EXECUTED_TRIGGERS',
 --else
+        into writes, changes, undone, temporaries
         from performance_schema.session_status where variable_name in ('CREATED_TMP_TABLES',
 --end
         'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK')
@@ -112,48 +113,58 @@ end
 --//
 -- What may the statements write, through any procedure, function, view or trigger?  This errs towards too much: every table
 -- that an UPDATE or DELETE joins counts, unless the counters show `only_inserts`, and with `any_function` so do the
--- functions that the statements do not name.
+-- functions that the statements do not name.  Triggers count unless the counters show `no_triggers`.
 --   target     a table without records that a rollback should restore; '' if its name is not known
 --   direct     one of the statements has it as its target
---   allowed    they can add to the counters without harm: in a table that need not be restored, or by a duplicate key
-create or replace procedure assent_at_find_target(statements longtext charset utf8mb4, any_function bool, only_inserts bool,
-    out target varchar(64) charset utf8mb4, out direct bool, out allowed bool) reads sql data
+--   allowed    they can add to the counters without harm: in a table that need not be restored, or by a duplicate key.
+--              1: by inserts alone; 2: also by updates and deletes
+--   seen       what they reach, as `<verb name>` for each table
+create or replace procedure assent_at_trace_writes(statements longtext charset utf8mb4, any_function bool, only_inserts bool,
+    no_triggers bool, out target varchar(64) charset utf8mb4, out direct bool, out allowed int,
+    out seen longtext charset utf8mb4 collate utf8mb4_nopad_bin) reads sql data
 search: begin
     declare part text charset utf8mb4 default '(?:`[^`]+`|[\\w$]+)';
     declare name text charset utf8mb4 default concat(part, '(?:\\s*[.]\\s*', part, ')?');
     declare pattern text charset utf8mb4 default concat('(?i)\\b(?:(?:insert|replace|into\\s+table|call)\\b',
         '(?:\\s+(?:low_priority|delayed|high_priority|ignore|into)\\b)*+\\s*', name,
-        '|(?:update|delete)\\b[^;]*?(?=\\b(?:set|where)\\b|;))');
+        '|update\\b(?:`[^`]*`|[^;])*?(?=\\bset\\b|;)|delete\\b(?:`[^`]*`|[^;(])*?(?:[(][^;]*|(?=\\bwhere\\b|;)))');
+    declare noise text charset utf8mb4 default concat('(?si)(`[^`]*`)|''(?:[^''\\\\]++|\\\\.)*+''(?![a-z])|"(?:[^"\\\\]++|\\\\.)*+"|',
+        '/[*](?!M?!).*?[*]/|(?:--\\s|#)[^\\n]*|\\b(?:for|key)\\s+update\\b');
     declare functions, more, head, word, body longtext charset utf8mb4;
-    declare seen longtext charset utf8mb4 collate utf8mb4_nopad_bin default '';
     declare verb, kind varchar(64) charset utf8mb4;
     declare s, t varchar(64) charset utf8mb4;
     declare depth, place, found int default 0;
     declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
     declare named bool default true;
-    declare recorded bool;
-    set group_concat_max_len = 16777216, direct = false, allowed = false;
+    declare recorded, is_table, exempt, plain_inserts bool;
+    set group_concat_max_len = 16777216, direct = false, allowed = false, seen = '';
     select group_concat(convert(routine_name using utf8mb4) separator ' ') into functions from information_schema.routines
         where routine_schema = database() and routine_type = 'FUNCTION' and routine_name not like 'assent\_at\_%';
     while statements is not null do
 --if mariadb
-        set statements = regexp_replace(statements, '"([\\w$]+)"', ' \\1 '); -- ANSI_QUOTES
+        set body = regexp_replace(regexp_replace(statements, '"([\\w$]+)"', ' \\1 '), noise, '\\1 '); -- ANSI_QUOTES first
 --else
-        set statements = regexp_replace(statements, '"([\\w$]+)"', ' $1 ');
+        set body = regexp_replace(regexp_replace(statements, '"([\\w$]+)"', ' $1 '), noise, '$1 ');
 --end
-        set statements = concat(regexp_replace(statements, concat('(?si)''(?:[^''\\\\]++|\\\\.)*+''|"(?:[^"\\\\]++|\\\\.)*+"|',
-            '/[*](?!M?!).*?[*]/|(?:--\\s|#)[^\\n]*|\\b(?:for|key)\\s+update\\b'), ' '), ';'), more = null;
-        if named and statements regexp '(?i)(?<![.`])\\bexecute\\s' then
+        -- Where a string ends can depend on the SQL mode, and the catalog shows routines without their escapes.
+        set statements = concat(body, ';', if(locate('''', body) or locate('\\''', statements), concat(statements, ';'), '')), more = null;
+        set plain_inserts = statements regexp '(?i)\\b(values?|select)\\b' and not statements regexp '(?i)\\bduplicate\\b';
+        if named and statements regexp '(?i)(?<![.`])\\bexecute\\s|(^|;)\\s*use\\b' then
+            set target = '';
+        end if;
+        -- The routines of other databases are not followed.
+        if regexp_replace(replace(statements, '`', ''), concat('(?i)\\b(?:(?:insert|replace|ignore|into)\\s+[\\w$]+|\\Q',
+                convert(database() using utf8mb4), '\\E)\\s*[.]'), ' ') regexp '[a-zA-Z_$][0-9]*\\s*[.]\\s*[\\w$]+\\s*[(]' then
             set target = '';
         end if;
         if functions is not null then
             select group_concat(convert(routine_definition using utf8mb4) separator '\n;'),
                    concat_ws(' ', seen, group_concat('<', convert(routine_name using utf8mb4), '>')),
-                   max(routine_definition is null and sql_data_access = 'MODIFIES SQL DATA') into more, seen, found
+                   max(routine_definition is null and routine_comment not like '%assent:no-rollback%') into more, seen, found
                 from information_schema.routines where routine_schema = database() and routine_type = 'FUNCTION'
                 and routine_name not like 'assent\_at\_%' and not locate(concat('<', convert(routine_name using utf8mb4), '>'), seen)
                 and statements regexp concat('(?i)\\b\\Q', convert(routine_name using utf8mb4), '\\E\\b');
-            set target = if(found and named, '', target);
+            set target = if(found, '', target); -- the server does not enforce READS SQL DATA
         end if;
         each_head: loop
             set head = regexp_substr(statements, pattern);
@@ -161,15 +172,16 @@ search: begin
                 leave each_head;
             end if;
             set statements = substring(statements, regexp_instr(statements, pattern) + char_length(head));
-            set verb = lower(regexp_substr(head, '^\\w+')), place = 0;
+            set verb = lower(regexp_substr(head, '^\\w+')), place = 0, is_table = true;
             each_name: loop
                 set word = regexp_substr(head, name);
                 if ifnull(word, '') = '' then
                     leave each_name;
                 end if;
                 set head = substring(head, regexp_instr(head, name) + char_length(word));
-                if word regexp concat('(?i)^(', verb, '|low_priority|delayed|high_priority|quick|ignore|into|table|from|using|',
-                                      'inner|left|outer|join|on|as|and)$') then
+                if lower(word) in (verb, 'low_priority', 'delayed', 'high_priority', 'quick', 'ignore', 'into', 'table', 'from', 'using',
+                                   'inner', 'left', 'outer', 'join', 'on', 'as', 'and', 'select', 'where') then
+                    set is_table = lower(word) in ('from', 'join') or is_table and lower(word) not in ('on', 'select', 'where');
                     iterate each_name;
                 end if;
                 set word = regexp_replace(replace(word, '`', ''), '\\s*[.]\\s*', '.'), place = place + 1;
@@ -180,42 +192,61 @@ search: begin
                 end if;
                 set seen = concat(seen, word);
                 if verb = 'call' then
-                    select max(convert(routine_definition using utf8mb4)) into body from information_schema.routines
-                        where routine_schema = s and routine_name = t and routine_type = 'PROCEDURE';
-                    set target = if(body is null and named, '', target), more = concat_ws('\n;', more, body);
+                    select max(ifnull(convert(routine_definition using utf8mb4), if(routine_comment like '%assent:no-rollback%', '', null)))
+                        into body from information_schema.routines
+                        where routine_schema = database() and s = database() and routine_name = t and routine_type = 'PROCEDURE';
+                    set target = if(body is null, '', target), allowed = if(named and body <=> '', 2, allowed), more = concat_ws('\n;', more, body);
                     iterate each_name;
                 end if;
                 -- Reading a table's triggers takes long, and its locks prove that it has ours.
                 select exists (select 1 from assent_at_enrolled e straight_join assent_at_lock l force index (xid)
                                on l.xid = x and l.tbl = e.id where e.tbl = t and s = database()) into recorded;
-                select max(table_type) into kind from information_schema.tables where table_schema = s and table_name = t;
-                if kind = 'VIEW' then
+                set kind = 'BASE TABLE', exempt = true;
+                if not recorded then
+                    select max(table_type), max(table_comment like '%assent:no-rollback%') into kind, exempt
+                        from information_schema.tables where table_schema = s and table_name = t;
+                end if;
+                if kind is null and s <> database() and is_table then -- hidden from this account
+                    set target = '';
+                elseif kind = 'VIEW' then
                     select max(convert(view_definition using utf8mb4)) into body from information_schema.views
                         where table_schema = s and table_name = t;
                     set target = if(ifnull(body, '') = '', '', target);
                     set more = concat_ws('\n;', more, concat(if(verb = 'delete', 'delete ', 'update '), substring(body, locate(' from ', body))));
                     set only_inserts = only_inserts and verb in ('update', 'delete');
-                    set allowed = allowed or named and verb in ('insert', 'replace');
+                    set allowed = if(named and verb in ('insert', 'replace'), 2, allowed);
                     iterate each_name;
                 end if;
-                select if(recorded, false, assent_at_is_unrecorded(s, t)) into found;
+                set found = false;
+                if not exempt then
+                    select assent_at_is_unrecorded(s, t) into found;
+                end if;
                 if found and only_inserts and verb in ('update', 'delete') then
                     iterate each_name;
                 elseif found then
                     set target = t, direct = depth = 0 and place = 1;
                     leave search;
                 end if;
-                select count(*) into found from assent_at_enrolled
-                    where tbl = t and s = database() and if(recorded, true, not assent_at_is_log(t));
-                set allowed = allowed or named and place = 1 and (not found or verb not in ('update', 'delete'));
-                if not found and kind is not null and verb in ('delete', 'replace') then -- its cascades are not counted
+                select count(*) into found from assent_at_enrolled where tbl = t and s = database();
+                if found and not recorded then
+                    select not assent_at_is_log(t) into found;
+                end if;
+                if named and place = 1 and (not found or verb not in ('update', 'delete')) then
+                    set allowed = greatest(allowed, if(verb = 'insert' and plain_inserts, 1, 2));
+                end if;
+                -- Its cascades are not counted.
+                if not found and kind is not null and (verb in ('delete', 'replace') or not only_inserts) then
                     select if(count(*) > 0, '', target) into target from information_schema.referential_constraints r
-                        where constraint_schema = s and referenced_table_name = t and delete_rule not in ('RESTRICT', 'NO ACTION')
+                        where constraint_schema = s and referenced_table_name = t
+                        and if(verb in ('delete', 'replace'), delete_rule, update_rule) not in ('RESTRICT', 'NO ACTION')
                         and if(referenced_table_name = t, assent_at_is_unrecorded(s, table_name)
                                or exists (select 1 from assent_at_enrolled e where binary e.tbl = r.table_name), false);
                 end if;
-                call assent_at_read_triggers(s, t, case verb when 'update' then 'u' when 'delete' then 'd' when 'insert' then 'iu'
-                                                   else 'iud' end, more);
+                if not no_triggers and kind is not null then
+                    call assent_at_read_triggers(s, t, case verb when 'update' then 'u' when 'delete' then 'd' when 'insert' then 'iu'
+                                                       else 'iud' end, body);
+                    set target = if(body is not null and s <> database(), '', target), more = concat_ws('\n;', more, body);
+                end if;
             end loop;
         end loop;
         set statements = nullif(more, ''), depth = depth + 1;
@@ -224,60 +255,6 @@ search: begin
         end if;
     end while;
 end
---//
--- Call it last in a branch that has run `statements`.  It marks a branch that a rollback would not undo, or refuses it:
---   ZA004  it has written a table that has replaced an enrolled one
---   ZA005  it has recorded nothing
--- The counters are those since assent_at_begin() or the statement `count` of at.h.  Otherwise they are those since the
--- session was reset, and a surplus beside records needs no explanation.
-create or replace procedure assent_at_check(statements longtext charset utf8mb4) modifies sql data
-begin
-    declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
-    declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
-    declare said text charset utf8mb4;
-    declare target varchar(64) charset utf8mb4;
-    declare surplus, changes, undone, temporaries, records, slack bigint;
-    declare direct, allowed, replaced, explained bool;
-    declare unrecorded bool default false;
-    if x is null then
-        signal sqlstate 'ZA004' set message_text =
-            'the branch has ended early, so later changes were not recorded: do not commit inside it or write to another database';
-    end if;
-    call assent_at_read_counters(surplus, changes, undone, temporaries);
-    set surplus = surplus - ifnull(@assent_at_writes, 0), changes = changes - ifnull(@assent_at_changes, 0);
-    call assent_at_subtract_recorded(x, b, surplus, changes, records, slack);
-    if surplus > 0 then
-        call assent_at_find_target(ifnull(statements, ''), true, changes <= 0, target, direct, allowed);
-        set explained = allowed or ifnull(surplus <= slack, true) or ifnull(undone > @assent_at_undone, records > 0)
-            or temporaries > ifnull(@assent_at_temporaries, 0) and (records > 0 or target is null);
-        set unrecorded = target is not null or not explained;
-        select count(*) > 0 and (direct or not allowed) into replaced from assent_at_enrolled
-            where tbl = if(@@lower_case_table_names = 1, lower(target), target);
-        if replaced then
-            set said = concat('table ', target, ' has lost its triggers of AT mode: enrol it again');
-            signal sqlstate 'ZA004' set message_text = said;
-        elseif records = 0 and (direct or not explained) then
-            set said = if(target <> '', concat('table ', target, ' is not enrolled, so a rollback would not restore it: run assentctl at enrol'),
-                'the branch has changed rows, but no trigger has recorded them for a rollback: enrol its tables (assentctl at enrol)');
-            signal sqlstate 'ZA005' set message_text = said;
-        end if;
-    end if;
-    -- TRUNCATE and DDL are not counted, but they commit the transaction, and with that its savepoints are gone.
-    if @assent_at_turns is not null and @assent_at_undone is not null then
-        begin
-            declare exit handler for 1305 set unrecorded = true;
-            release savepoint assent_at_branch;
-        end;
-    end if;
-    set @assent_at_undone = null;
-    update assent_at_branch set calls = if(unrecorded, -1, least(calls, 0)) where xid = x and branch = b;
-end
---//
--- The name that nodes of release 5 call.
-create or replace procedure assent_at_check_try(statements longtext charset utf8mb4) modifies sql data
-    call assent_at_check(statements)
---//
-drop procedure if exists assent_at_expand_calls
 --//
 -- The bodies of the user's triggers that the recorded changes of `x` have fired; NULL: there are none.  `whose`:
 --   any          for every event, also those that have not occurred
@@ -313,9 +290,17 @@ begin
         call assent_at_read_fired_triggers(x, 'rollback', more);
     end if;
     if bodies is not null or more is not null then
-        call assent_at_find_target(concat_ws('\n;', bodies, more), false, false, target, direct, allowed);
+        call assent_at_trace_writes(concat_ws('\n;', bodies, more), false, false, false, target, direct, allowed, more);
     end if;
 end
+--//
+-- Does a record delete its row, or change the column that begins with `cell` (,`name`=) in an image?  Images lack generated
+-- columns.
+create or replace function assent_at_changes_cell(old longtext charset utf8mb4, new longtext charset utf8mb4,
+    cell text charset utf8mb4 collate utf8mb4_nopad_bin) returns bool deterministic
+    return old is not null and (new is null or not locate(binary cell, binary concat(',', old))
+        or binary substring_index(substring_index(concat(',', old), cell, -1), ',', 1)
+           <> binary substring_index(substring_index(concat(',', new), cell, -1), ',', 1))
 --//
 -- Mark the open branches of `x`, or of all transactions (NULL), that have deleted a row of the enrolled table `n`
 -- (`col` is NULL) or changed its column `col`.
@@ -325,17 +310,16 @@ begin
     declare cell text charset utf8mb4 collate utf8mb4_nopad_bin default concat(',', assent_at_quote(col), '=');
     declare holder, b varchar(128) charset utf8mb4;
     declare branches cursor for select distinct xid, branch from (
-            select xid, branch, concat(',', old) old, concat(',', new) new from assent_at_undo where tbl = n and (x is null or xid = x)
+            select xid, branch, old, new from assent_at_undo where tbl = n and (x is null or xid = x)
 --if mariadb
-            union all select xid, branch, concat(',', old), concat(',', new) from assent_at_lock where tbl = n and (x is null or xid = x)
+            union all select xid, branch, old, new from assent_at_lock where tbl = n and (x is null or xid = x)
 --end
         ) u where old is not null and case
 --if mariadb
             when new is null then true -- its key may have changed instead
 --end
             when new is null or col is null then new is null and col is null
-            else not locate(cell, old) or substring_index(substring(old, locate(cell, old) + char_length(cell)), ',', 1)
-                                       <> substring_index(substring(new, locate(cell, new) + char_length(cell)), ',', 1) end;
+            else assent_at_changes_cell(old, new, cell) end;
     declare exit handler for not found begin end;
     open branches;
     loop
@@ -352,32 +336,39 @@ modifies sql data
 begin
     declare s, child, parent, name, col varchar(64) charset utf8mb4;
     declare event varchar(6) charset utf8mb4;
-    declare said, cascades, outdated longtext charset utf8mb4;
-    declare n, place, changes, inserts, checked int;
+    declare said, cascades, outdated, checks, checks_of longtext charset utf8mb4;
+    declare n, place, changes, inserts int;
     declare foreign_keys cursor for
         select r.constraint_schema, r.table_name, r.referenced_table_name, r.constraint_name, e.event_name
         from information_schema.referential_constraints r, (select 'update' event_name union all select 'delete') e
         where r.constraint_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys')
         and r.unique_constraint_schema = database()
-        and if(e.event_name = 'update', r.update_rule, r.delete_rule) not in ('RESTRICT', 'NO ACTION');
+        and if(e.event_name = 'update', r.update_rule, r.delete_rule) not in ('RESTRICT', 'NO ACTION')
+        order by 3, 5;
     declare exit handler for not found begin end;
+    set group_concat_max_len = 16777216;
     open foreign_keys;
     each_key: loop
         fetch foreign_keys into s, child, parent, name, event;
-        select max(id) into n from assent_at_enrolled where tbl = parent and not assent_at_is_log(parent);
-        select count(*), sum(op = 'i') into changes, inserts from assent_at_undo where xid = x and tbl = n;
+        select max(id) into n from assent_at_enrolled where tbl = parent;
+        select count(*) into changes from assent_at_lock force index (xid) where xid = x and tbl = n;
         -- InnoDB refuses an update that would cascade to its own table.
         if n is null or x is not null and changes = 0 or event = 'update' and s = database() and binary child = parent then
             iterate each_key;
+        elseif assent_at_is_log(parent) then
+            iterate each_key;
+        end if;
+        if not binary checks_of <=> concat(event, parent) then
+            select group_concat(convert(regexp_replace(action_statement, '[''\\\\]', '') using utf8mb4)), concat(event, parent)
+                into checks, checks_of from information_schema.triggers where event_object_schema = database()
+                and event_object_table = parent and trigger_name like 'assent\_at\_cascade\_%' and lower(event_manipulation) = event;
         end if;
         -- The message of assent_at_check_cascades(), however its literal is quoted.
         set said = regexp_replace(concat('the foreign key ', name, ' would cascade to ', child, ','), '[''\\\\]', '');
-        select count(*) into checked from information_schema.triggers where event_object_schema = database()
-            and event_object_table = parent and trigger_name like 'assent\_at\_cascade\_%' and lower(event_manipulation) = event
-            and s = database() and locate(binary said, binary convert(regexp_replace(action_statement, '[''\\\\]', '') using utf8mb4));
-        if checked then
+        if s = database() and locate(binary said, binary checks) then
             iterate each_key;
         end if;
+        select count(*) into inserts from assent_at_undo where xid = x and tbl = n and op = 'i' and @assent_at_branch = '';
         -- The rollback would delete rows to which others may refer.  The leader renews the triggers and tries again.
         if inserts > 0 and event = 'delete' and s = database() then
             call assent_at_plan_cascades(parent, 0, cascades, outdated);
@@ -402,17 +393,198 @@ begin
     end loop;
 end
 --//
--- Could a branch without records have changed something?  It could in a table without triggers, also of another database,
--- or after a procedure had committed it.
+-- Has `x` deleted a row or changed an indexed column?  Nothing else can set off a cascade.
+create or replace procedure assent_at_find_key_change(x varchar(128) charset utf8mb4, out found bool) reads sql data
+begin
+    declare n int default 0;
+    declare t varchar(64) charset utf8mb4;
+    declare cells, cell text charset utf8mb4 collate utf8mb4_nopad_bin;
+    set found = false, group_concat_max_len = 16777216;
+    -- No cursor, union or join with the catalog: each would need a temporary table, and every branch waits for this.
+    each_table: while not found do
+        select min(tbl) into n from assent_at_lock force index (xid) where xid = x and tbl > n;
+        if n is null then
+            leave each_table;
+        end if;
+        select max(tbl) into t from assent_at_enrolled where id = n;
+        select group_concat(hex(convert(column_name using utf8mb4))) into cells from information_schema.statistics
+            where table_schema = database() and table_name = t;
+        while cells <> '' and not found do
+            set cell = concat(',`', replace(convert(unhex(substring_index(cells, ',', 1)) using utf8mb4), '`', '``'), '`='),
+                cells = substring(cells, char_length(substring_index(cells, ',', 1)) + 2);
+            select exists (select 1 from assent_at_undo where xid = x and tbl = n and assent_at_changes_cell(old, new, cell))
+--if mariadb
+                or exists (select 1 from assent_at_lock force index (xid) where xid = x and tbl = n and assent_at_changes_cell(old, new, cell))
+--end
+                into found;
+        end while;
+    end while;
+end
+--//
+--if mysql
+-- MySQL shows a transaction the catalog of its snapshot, so a check can miss a table, trigger or foreign key that is newer.
+-- A branch whose check has relied on the catalog keeps this number, which is above 1, in `calls`, and the rollback compares
+-- it.  The tables that the branch has changed are left out: the server refuses to write one that is newer than the snapshot.
+-- The remainder modulo 40,000 depends only on names, because a copy from a dump has other times.
+create or replace procedure assent_at_digest_catalog(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4, out digest int)
+reads sql data
+    select ifnull(sum(crc32(name)), 0) % 40000 + 40000 * (1 + ifnull(sum(crc32(concat(name, unix_timestamp(changed)))), 0) % 50000)
+    into digest from (
+        select convert(table_name using binary) name, create_time changed from information_schema.tables
+            where table_schema = database() and table_name not like 'assent\_at\_%' and binary table_name not in (
+                select binary e.tbl from assent_at_undo u join assent_at_enrolled e on e.id = u.tbl where u.xid = x and u.branch = b)
+        union all select convert(trigger_name using binary), created from information_schema.triggers
+            where trigger_schema = database() and trigger_name not like 'assent\_at\_%'
+        union all select convert(routine_name using binary), last_altered from information_schema.routines
+            where routine_schema = database() and routine_name not like 'assent\_at\_%') c
+--//
+create or replace procedure assent_at_compare_catalog(x varchar(128) charset utf8mb4) modifies sql data
+begin
+    declare b varchar(128) charset utf8mb4;
+    declare digest int;
+    declare installed datetime;
+    declare branches cursor for select branch from assent_at_branch force index (primary) where xid = x and state = 1 and calls > 1;
+    declare exit handler for not found begin end;
+    open branches;
+    loop
+        fetch branches into b;
+        call assent_at_digest_catalog(x, b, digest);
+        select max(create_time) into installed from information_schema.tables where table_schema = database() and table_name = 'assent_at_branch';
+        update assent_at_branch set calls = if(calls = digest or installed + interval 1 second > update_time and (calls - digest) % 40000 = 0, 0, -1)
+            where xid = x and branch = b;
+    end loop;
+end
+--//
+--end
+-- Set `calls` of the session's branch, which has run `statements`.  It stays 1, as for a branch without a check, if only the
+-- statements could explain a surplus and they are NULL or do not name all recorded tables.  `said`: why the branch should
+-- not commit, because it has written a table that has `replaced` an enrolled one, or has recorded nothing; NULL: it may.
+create or replace procedure assent_at_assess(statements longtext charset utf8mb4, out said text charset utf8mb4, out replaced bool)
+modifies sql data
+begin
+    declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
+    declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
+    declare seen longtext charset utf8mb4;
+    declare target varchar(64) charset utf8mb4;
+    declare surplus, changes, undone, temporaries, records, slack bigint;
+    declare direct, explained, changes_keys bool;
+    declare allowed int;
+    declare no_triggers bool default false;
+    declare verdict int default 0;
+    call assent_at_read_counters(surplus, changes, undone, temporaries);
+    set surplus = surplus - ifnull(@assent_at_writes, 0), changes = changes - ifnull(@assent_at_changes, 0);
+    call assent_at_subtract_recorded(x, b, surplus, changes, records, slack);
+    if surplus > 0 and statements is null then
+        set verdict = 1;
+    elseif surplus > 0 then
+--if mariadb
+        -- Each record proves that one of our triggers has fired; the two of a changed key prove it once.
+        select @assent_at_fired - ifnull(@assent_at_firings, 0) <= count(*) - least(count(*) - count(old), count(*) - count(new))
+            into no_triggers from assent_at_lock force index (xid) where xid = x and branch = b and seq is not null;
+--end
+        call assent_at_trace_writes(statements, true, changes <= 0, no_triggers, target, direct, allowed, seen);
+        set explained = allowed > ifnull(changes > slack, false) or ifnull(surplus <= slack, true)
+            or ifnull(undone > @assent_at_undone, records > 0)
+            or temporaries > ifnull(@assent_at_temporaries, 0) and (records > 0 or target is null);
+        if target is not null or not explained then
+            set verdict = -1;
+            select count(*) > 0 and (direct or not allowed) into replaced from assent_at_enrolled
+                where tbl = if(@@lower_case_table_names = 1, lower(target), target);
+            set said = case when replaced then concat('table ', target, ' has lost its triggers of AT mode: enrol it again')
+                when records > 0 or explained and not direct then null
+                when target <> '' then concat('table ', target, ' is not enrolled, so a rollback would not restore it: run assentctl at enrol')
+                else 'the branch has changed rows, but no trigger has recorded them for a rollback: enrol its tables (assentctl at enrol)' end;
+        else
+            select count(*) > 0 into verdict
+--if mariadb
+                from assent_at_lock u force index (xid)
+--else
+                from assent_at_undo u
+--end
+                straight_join assent_at_enrolled e on e.id = u.tbl
+                where u.xid = x and u.branch = b and not locate(lower(concat(e.tbl, '>')), lower(seen) collate utf8mb4_nopad_bin);
+        end if;
+    end if;
+    -- TRUNCATE and DDL are not counted, but they commit the transaction, and with that its savepoints are gone.
+    if @assent_at_saved then
+        begin
+            declare exit handler for 1305 set verdict = -1;
+            release savepoint assent_at_branch;
+            savepoint assent_at_branch;
+        end;
+    end if;
+    -- A foreign key may be gone again when the branch is rolled back.
+    call assent_at_find_key_change(x, changes_keys);
+    if changes_keys and verdict >= 0 then
+        call assent_at_compare_keys(x, seen);
+    end if;
+--if mysql
+    if verdict = 0 and (changes_keys or surplus > 0) then
+        call assent_at_digest_catalog(x, b, verdict);
+    end if;
+--end
+    update assent_at_branch set calls = verdict where xid = x and branch = b and calls >= 0 and calls <> verdict;
+    set @assent_at_writes = @assent_at_writes + row_count(), @assent_at_checked = true; -- for a repeated check
+end
+--//
+-- Call it last in a branch that has run `statements`.  It marks a branch that a rollback would not undo, or refuses it:
+--   ZA004  it has written a table that has replaced an enrolled one
+--   ZA005  it has recorded nothing
+create or replace procedure assent_at_check(statements longtext charset utf8mb4) modifies sql data
+begin
+    declare said text charset utf8mb4;
+    declare replaced bool;
+    if @assent_at_xid is null then
+        signal sqlstate 'ZA004' set message_text =
+            'the branch has ended early, so later changes were not recorded: do not commit inside it or write to another database';
+    end if;
+    call assent_at_assess(ifnull(statements, ''), said, replaced);
+    if replaced then
+        signal sqlstate 'ZA004' set message_text = said;
+    elseif said is not null then
+        signal sqlstate 'ZA005' set message_text = said;
+    end if;
+end
+--//
+-- The name that nodes of release 5 call.
+create or replace procedure assent_at_check_try(statements longtext charset utf8mb4) modifies sql data
+    call assent_at_check(statements)
+--//
+-- Commit the branch.  One without a check gets it here, but is never refused, because its statements are not known.
+create or replace procedure assent_at_commit() modifies sql data
+begin
+    declare said text charset utf8mb4;
+    declare replaced bool;
+    if @assent_at_xid is not null and not @assent_at_checked then
+        call assent_at_assess(null, said, replaced);
+    end if;
+    commit;
+    set @assent_at_xid = null;
+end
+--//
+drop procedure if exists assent_at_expand_calls
+--//
+drop procedure if exists assent_at_find_target
+--//
+-- Could a branch have changed something without a record?  It could in a table without triggers, also of another database,
+-- in an enrolled table that assent_at_holder() cannot protect from TRUNCATE, or after a procedure had committed it.
 create or replace function assent_at_may_miss_changes() returns bool reads sql data
 begin
     declare s, t varchar(64) charset utf8mb4;
+    declare holders longtext charset utf8mb4 collate utf8mb4_nopad_bin;
     declare found bool;
+    -- Enrolled tables come last, because reading their triggers takes long.
     declare all_tables cursor for select table_schema, table_name from information_schema.tables
-        where table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys');
-    select count(*) > 0 into found from information_schema.routines where routine_schema = database()
+        where table_schema not in ('information_schema', 'performance_schema', 'mysql', 'sys') and table_name not like 'assent\_at\_%'
+        order by binary table_name in (select binary tbl from assent_at_enrolled);
+    set group_concat_max_len = 16777216;
+    select ifnull(group_concat(substring(table_name, 16)), '') into holders from information_schema.tables
+        where table_schema = database() and table_name like 'assent\_at\_hold\_%';
+    select count(*) > 0 into found from assent_at_enrolled where if(find_in_set(id, holders), false, not assent_at_is_log(tbl));
+    select found or count(*) > 0 into found from information_schema.routines where routine_schema = database()
         and routine_type = 'PROCEDURE' and routine_name not like 'assent\_at\_%'
-        and lower(routine_definition) regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;';
+        and ifnull(lower(routine_definition) regexp 'start[[:space:]]+transaction|[[:space:];]commit( work)?[[:space:]]*;',
+                   routine_comment not like '%assent:no-rollback%');
     open all_tables;
     begin
         declare exit handler for not found begin end;
@@ -424,32 +596,31 @@ begin
     return found;
 end
 --//
--- No trigger runs when a branch commits.  One that has not passed assent_at_check() gets state 8 if it may have made
--- changes that no rollback undoes: it has no records, or an enrolled table has lost its triggers.
+-- No trigger runs when a branch commits.  So one that has not passed assent_at_check() gets state 8 if it can have made
+-- changes that no rollback undoes: now, before a table was enrolled (assent_at_note_gap()), or along a foreign key that is
+-- gone.  Dropping one sets the `create_time` of its table.  The session's time zone must be UTC.
 create or replace procedure assent_at_flag_unrecorded(x varchar(128) charset utf8mb4) modifies sql data
 work: begin
-    declare gap int;
+    declare began datetime;
     declare doubtful bool;
-    declare idle longtext charset utf8mb4;
-    if not exists (select 1 from assent_at_branch where xid = x and state = 1 and calls > 0) then
+--if mysql
+    call assent_at_compare_catalog(x);
+--end
+    select min(update_time - interval microsecond(update_time) microsecond) into began from assent_at_branch force index (primary)
+        where xid = x and state = 1 and calls > 0;
+    if began is null then
         leave work;
     end if;
-    select least(0, ifnull(min(tbl), 0)) into gap from assent_at_lock force index (xid) where xid = x;
-    select gap = -2 or count(*) > 0 into doubtful from assent_at_enrolled e where case
-        when number = 0 or exists (select 1 from assent_at_lock l force index (xid) where l.xid = x and l.tbl = e.id) then false
-        else assent_at_is_unrecorded(database(), e.tbl) end;
-    set group_concat_max_len = 16777216;
-    select group_concat(hex(g.branch)) into idle from assent_at_branch g where g.xid = x and g.state = 1 and g.calls > 0
---if mariadb
-        and not exists (select 1 from assent_at_lock l force index (xid)
-                        where l.xid = x and l.seq is not null and ifnull(l.branch, g.branch) = g.branch)
---end
-        and not exists (select 1 from assent_at_undo u where u.xid = x and u.branch = g.branch);
-    if idle is not null and gap = 0 then
-        select if(assent_at_may_miss_changes(), idle, null) into idle;
+    call assent_at_find_key_change(x, doubtful);
+    if doubtful then
+        select count(*) > 0 into doubtful from information_schema.tables
+            where table_schema = database() and table_name not like 'assent\_at\_%' and create_time >= began;
     end if;
-    if doubtful or idle is not null then
-        update assent_at_branch force index (primary) set state = 8, update_time = now(6)
-            where xid = x and state = 1 and calls > 0 and (doubtful or find_in_set(hex(branch), idle));
+    select doubtful or count(*) > 0 into doubtful from assent_at_lock force index (xid) where xid = x and tbl < 0;
+    if not doubtful then
+        select assent_at_may_miss_changes() into doubtful;
+    end if;
+    if doubtful then
+        update assent_at_branch force index (primary) set state = 8, update_time = now(6) where xid = x and state = 1 and calls > 0;
     end if;
 end

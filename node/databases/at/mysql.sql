@@ -26,12 +26,15 @@ create or replace procedure assent_at_report_missing_turns() no sql
     signal sqlstate 'ZA004' set message_text =
         'performance_schema.events_transactions_current must be enabled, and the account of the resource needs SELECT on it'
 --//
--- See mariadb.sql for the next four.
+-- See mariadb.sql for the next two.
 create or replace procedure assent_at_enter(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
 modifies sql data
 begin
     declare said text charset utf8mb4;
     declare exit handler for 1048, 1062 call assent_at_was_here(x, b);
+    if @assent_at_turns is not null then
+        set @assent_at_xid = if(@assent_at_turns <=> assent_at_turns(), @assent_at_xid, null);
+    end if;
     if ifnull(b, '') = '' then
         set b = substring_index(x, ':', -1), x = left(x, char_length(x) - char_length(b) - 1);
     end if;
@@ -46,27 +49,15 @@ begin
     if said is not null then
         signal sqlstate 'ZA004' set message_text = said;
     end if;
-    insert into assent_at_branch (xid, branch, state, token, owner)
-        values (nullif(x, ''), nullif(b, ''), 1, ifnull(token, 0), session_user());
-    set @assent_at_xid = x, @assent_at_branch = b, @assent_at_turns = null;
-end
---//
-create or replace procedure assent_at_start(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
-modifies sql data
-begin
-    declare exit handler for sqlexception begin
-        rollback;
-        resignal;
-    end;
-    start transaction;
-    set @assent_at_xid = null;
-    call assent_at_enter(x, b, token);
-end
---//
-create or replace procedure assent_at_commit() modifies sql data
-begin
-    commit;
-    set @assent_at_xid = null;
+    call assent_at_read_counters(@assent_at_writes, @assent_at_changes, @assent_at_undone, @assent_at_temporaries);
+    insert into assent_at_branch (xid, branch, state, token, owner, update_time)
+        values (nullif(x, ''), nullif(b, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
+    set @assent_at_xid = x, @assent_at_branch = b, @assent_at_turns = null, @assent_at_second = null, @assent_at_checked = false,
+        @assent_at_saved = @assent_at_managed is null;
+    if @assent_at_saved then
+        set @assent_at_turns = assent_at_turns(); -- without autocommit the transaction may only just have begun
+        savepoint assent_at_branch;
+    end if;
 end
 --//
 create or replace procedure assent_at_begin(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
@@ -76,23 +67,35 @@ begin
         set @assent_at_xid = null;
         resignal;
     end;
-    if @assent_at_turns is not null and not @assent_at_turns <=> assent_at_turns() then
-        set @assent_at_xid = null;
-    end if;
-    call assent_at_read_counters(@assent_at_writes, @assent_at_changes, @assent_at_undone, @assent_at_temporaries);
     call assent_at_enter(x, b, token);
-    set @assent_at_turns = assent_at_turns(); -- without autocommit the transaction may only just have begun
     if @assent_at_turns is null then
         call assent_at_report_missing_turns();
     end if;
-    set @assent_at_second = null;
-    savepoint assent_at_branch;
 end
 --//
 -- The JSON value that an image holds as text.  As in a dump, the text does not tell a DECIMAL from a double or a date
 -- from a string.  So a column that has this value already keeps what it has.
 create or replace function assent_at_parse_json(present json, wanted longtext charset utf8mb4) returns json deterministic
     return if(binary cast(cast(concat(present) as json) as char charset utf8mb4) = wanted, present, cast(wanted as json))
+--//
+-- The condition that this event removes a JSON value that its text would not give back; NULL: it cannot.
+create or replace function assent_at_loses_json(t varchar(64) charset utf8mb4, event varchar(6) charset utf8mb4)
+returns longtext charset utf8mb4 reads sql data
+begin
+    declare differ text charset utf8mb4 default 'not (old.? <=> # and binary concat(old.?) <=> binary concat(#))';
+    declare test text charset utf8mb4 default concat(if(event = 'update', concat(replace(differ, '#', 'new.?'), ' and '), ''),
+        replace(differ, '#', 'cast(concat(old.?) as json)'));
+    set group_concat_max_len = 16777216;
+    return (select group_concat(replace(test, '?', assent_at_quote(column_name)) separator ' or ') from information_schema.columns
+            where table_schema = database() and table_name = t and data_type = 'json' and is_generated = 'NEVER' and event <> 'insert');
+end
+--//
+-- Triggers up to release 7 do not test that.
+create or replace function assent_at_lacks_json_test(t varchar(64) charset utf8mb4) returns bool reads sql data
+    return assent_at_loses_json(t, 'delete') is not null and exists (
+        select 1 from information_schema.triggers where event_object_schema = database() and event_object_table = t
+        and action_timing = 'AFTER' and event_manipulation <> 'INSERT' and trigger_name like 'assent\_at\_%'
+        and action_statement not like '%set calls = -1%')
 --//
 -- A trigger cannot be replaced in one statement.  It has two names in turn, so that the table is never without it.
 -- While both exist, changes are recorded twice, which a rollback tolerates.
@@ -191,7 +194,7 @@ begin
             signal sqlstate ''ZA004'' set message_text = ''the row is too large to be kept: raise max_allowed_packet'';
         end if;
         insert into assent_at_undo (xid, branch, tbl, shape, op, old_key, new_key, old, new)
-            values (own, @assent_at_branch, ASSENT_ID, ASSENT_SHAPE, left(''ASSENT_EVENT'', 1), key_before, key_after, row_before, row_after);
+            values (own, @assent_at_branch, ASSENT_ID, ASSENT_SHAPE, left(''ASSENT_EVENT'', 1), key_before, key_after, row_before, row_after);ASSENT_FLAG_JSON
     elseif @assent_at_seata is not null then
         ASSENT_NOTE
     end if;
@@ -206,6 +209,8 @@ end';
         set new_key = assent_at_image(t, 'new.', true), new_row = assent_at_image(t, 'new.', false),
             new_class = assent_at_key_class(t, 'new.');
     end if;
+    set body = replace(body, 'ASSENT_FLAG_JSON', ifnull(concat(' if ', assent_at_loses_json(t, event),
+        ' then update assent_at_branch set calls = -1 where xid = own and branch = @assent_at_branch; end if;'), ''));
     set body = replace(body, 'ASSENT_NOTE', assent_at_note_keys(old_key, new_key, old_class, new_class));
     set body = replace(replace(body, 'ASSENT_MOVED', 'moved'), 'ASSENT_TURNS', assent_at_turns_query());
     set body = replace(body, 'ASSENT_LOCKS', if(ifnull(old_class, new_class) is null, 2, 4));

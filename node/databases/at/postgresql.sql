@@ -17,7 +17,7 @@
 -- of a table stay as they are until it is enrolled again.  A line of `--//` separates the statements.
 do $$ begin
     if to_regclass('assent_at.release') is not null then
-        if (select max(number) from assent_at.release) > 7 then
+        if (select max(number) from assent_at.release) > 8 then
             raise exception 'a newer version of assent has installed its functions here' using errcode = 'ZA004';
         end if;
     end if;
@@ -183,23 +183,44 @@ begin
     return current_query() ~* '^\s*select\s[^;(]*assent_at"?\."?begin[^;]*;?\s*$';
 end $$
 --//
+-- Has the open transaction changed an enrolled table?  See find_unrecorded().
+create or replace function assent_at.has_written() returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+    return exists (select from pg_locks l join pg_trigger t on t.tgrelid = l.relation and t.tgname = 'RI_assent_at_capture'
+        where l.pid = pg_backend_pid() and l.mode = 'RowExclusiveLock' and (not current_setting('track_counts')::boolean
+            or pg_stat_get_xact_tuples_inserted(l.relation) + pg_stat_get_xact_tuples_updated(l.relation)
+               + pg_stat_get_xact_tuples_deleted(l.relation) > 0));
+end $$
+--//
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  An empty `branch`: `xid` is the whole name of the branch, and its last part is the branch.
 create or replace function assent_at.enter(xid text, branch text default '', token bigint default 0)
 returns void language plpgsql security definer as $$
+declare
+    late pg_catalog.bool := false;
+    catalog refcursor;
 begin
+    if pg_catalog.txid_current_if_assigned() is not null
+       and (pg_catalog.current_setting('assent_at.xid', true) operator(pg_catalog.<>) '') is not true then
+        late := assent_at.has_written();
+    end if;
     if (branch operator(pg_catalog.<>) '') is not true then
         branch := pg_catalog.reverse(pg_catalog.split_part(pg_catalog.reverse(xid), ':', 1));
         xid := pg_catalog.left(xid, -1 operator(pg_catalog.-) pg_catalog.length(branch));
     end if;
-    insert into assent_at.branch (xid, branch, state, token)
-        values (coalesce(xid, ''), coalesce(branch, ''), 1, coalesce(token, 0)) on conflict do nothing;
+    insert into assent_at.branch (xid, branch, state, token, calls)
+        values (coalesce(xid, ''), coalesce(branch, ''), 1, coalesce(token, 0), case when late then -1 else 1 end) on conflict do nothing;
     if not found or (xid operator(pg_catalog.<>) '' and branch operator(pg_catalog.<>) '') is not true
        or coalesce(nullif(pg_catalog.current_setting('assent_at.xid', true), ''), xid) operator(pg_catalog.<>) xid then
         perform assent_at.cannot_begin(xid, branch);
     end if;
     perform pg_catalog.set_config('assent_at.xid', xid, true), pg_catalog.set_config('assent_at.branch', branch, true),
-            pg_catalog.set_config('assent_at.lone_begin', assent_at.is_lone_begin()::pg_catalog.text, true);
+            pg_catalog.set_config('assent_at.lone_begin', assent_at.is_lone_begin()::pg_catalog.text, true),
+            pg_catalog.set_config('assent_at.created', pg_catalog.pg_stat_get_xact_tuples_inserted(1259)::pg_catalog.text, true);
+    -- A cursor goes on seeing the rows of pg_class (1259) that its transaction deletes.  It runs only in read_former_relations().
+    catalog := pg_catalog.concat('assent_at_', pg_catalog.hashtextextended(pg_catalog.concat(xid, ':', branch), 0));
+    open catalog no scroll for select c.oid, c.relpersistence from pg_catalog.pg_class c where c.oid operator(pg_catalog.=) any (
+        (select pg_catalog.current_setting('assent_at.relations'))::pg_catalog.oid[]);
 end $$
 --//
 -- The name that applications call.  psql 14 and later count the words BEGIN, CASE and END in CREATE FUNCTION
@@ -246,33 +267,85 @@ begin
         and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
         and (c.relkind = 'f' or not current_setting('track_counts')::boolean or pg_stat_get_xact_tuples_inserted(c.oid)
              + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
-        and not exists (select from pg_trigger t where t.tgrelid = c.oid and t.tgenabled in ('O', 'A')
+        and not exists (select from pg_trigger t where t.tgrelid = c.oid
+                        and (t.tgenabled = 'A' or t.tgenabled = 'O' and current_setting('session_replication_role') <> 'replica')
                         and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged')) offset 0) u
         where not assent_at.is_exempt(w));
 end $$
 --//
--- Has it changed data in a way that fires no row trigger?  TRUNCATE and ALTER TABLE leave rows of its own in the catalogs,
--- which tells them from LOCK TABLE.  A new partition or large object harms nobody.  A relation that is gone may have been
--- a temporary one.
-create or replace function assent_at.has_bypassed_rows(for_rows oid[], exclusive oid[]) returns boolean language plpgsql
-set search_path = pg_catalog, pg_temp as $$
+-- Which of these relations existed when the branch began, and which of those were temporary?  NULL: its cursor was closed.
+create or replace function assent_at.read_former_relations(xid text, branch text, relations oid[],
+    out existing oid[], out temporary oid[]) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+    catalog refcursor := 'assent_at_' || hashtextextended(xid || ':' || branch, 0);
+    c record;
+begin
+    if not exists (select from pg_cursors where name = catalog::text) then
+        return;
+    end if;
+    perform set_config('assent_at.relations', relations::text, true);
+    existing := '{}';
+    temporary := '{}';
+    loop
+        fetch catalog into c;
+        exit when not found;
+        existing := existing || c.oid;
+        if c.relpersistence = 't' then
+            temporary := temporary || c.oid;
+        end if;
+    end loop;
+end $$
+--//
+-- Has the open transaction written the visible row that has this xmin?  Those of others have committed.
+create or replace function assent_at.is_own(xmin xid) returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+    return age(xmin) <= 0 and txid_status(txid_current() + ((xmin::text::bigint - txid_current()) & 4294967295)) = 'in progress';
+exception when invalid_parameter_value then -- a frozen row
+    return false;
+end $$
+--//
+-- Has the branch changed data in a way that fires no row trigger?  TRUNCATE and ALTER TABLE leave rows of its own in the
+-- catalogs, which tells them from LOCK TABLE.  A new partition or large object harms nobody, unless it is attached with rows.
+create or replace function assent_at.has_bypassed_rows(xid text, branch text, for_rows oid[], exclusive oid[]) returns boolean
+language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
     objects oid := 'pg_largeobject'::regclass;
+    former record;
+    created boolean;
 begin
-    if objects = any (exclusive)
-       or objects = any (for_rows) and pg_stat_get_xact_tuples_updated(objects) + pg_stat_get_xact_tuples_deleted(objects) > 0 then
+    if objects = any (exclusive) or objects = any (for_rows) and (
+            pg_stat_get_xact_tuples_updated(objects) + pg_stat_get_xact_tuples_deleted(objects) > 0
+            or pg_stat_get_xact_tuples_inserted(objects) > 0 and pg_stat_get_xact_tuples_inserted('pg_largeobject_metadata'::regclass) = 0) then
+        return true;
+    elsif pg_stat_get_xact_tuples_updated('pg_enum'::regclass) > 0 and exists (select from pg_enum e where assent_at.is_own(e.xmin)) then
+        return true;
+    -- The rest of a cursor WITH HOLD is computed after the last trigger, and may call functions that write.
+    elsif exists (select from pg_cursors where is_holdable and creation_time >= now()) then
+        return true;
+    -- At repeatable read the catalog is that of the snapshot.  It lacks newer tables, and has triggers that were changed since.
+    elsif current_setting('transaction_isolation') not like 'read %' and exists (select from unnest(for_rows) l
+            where pg_stat_get_xact_tuples_inserted(l) + pg_stat_get_xact_tuples_updated(l) + pg_stat_get_xact_tuples_deleted(l) > 0
+            and (not exists (select from pg_class c where c.oid = l) and pg_relation_filenode(l) is not null
+                 and not exists (select from assent_at.enrolled e where e.tbl = pg_partition_root(l))
+                 or exists (select from pg_trigger t where t.tgrelid = l and t.tgname = 'RI_assent_at_capture'
+                            and age(t.xmax) <= txid_current() - txid_snapshot_xmin(txid_current_snapshot())))) then
         return true;
     elsif exclusive is null then
         return false;
     end if;
+    former := assent_at.read_former_relations(xid, branch, exclusive);
+    -- Are the relations that did not exist then all its own?  Another session may have created one meanwhile.
+    created := (select count(distinct l) from unnest(exclusive) l where l >= 16384 and l <> all (former.existing))
+        <= pg_stat_get_xact_tuples_inserted('pg_class'::regclass) - nullif(current_setting('assent_at.created', true), '')::bigint;
     return exists (select from unnest(exclusive) l left join pg_class c on c.oid = l where l >= 16384 and case
-        when c.oid is null then pg_my_temp_schema() = 0
+        when c.oid is null then (l = any (former.temporary) or l <> all (former.existing) and created) is not true
         when c.relkind not in ('r', 'p', 'm') or c.relpersistence = 't' or c.relnamespace = 'assent_at'::regnamespace
             or assent_at.is_exempt(l) then false
-        when c.relispartition and exists (select from assent_at.enrolled e where e.tbl = pg_partition_root(l)) then false
-        else c.relkind = 'm' or c.relkind = 'r' and age(c.xmin) <= 0
-            or exists (select from pg_attribute a where a.attrelid = l and age(a.xmin) <= 0)
-            or exists (select from pg_trigger t where t.tgrelid = l and t.tgname = 'RI_assent_at_capture' and age(t.xmin) <= 0) end);
+        when c.relispartition and l <> all (former.existing) and exists (select from assent_at.enrolled e, pg_inherits i
+            where e.tbl = pg_partition_root(l) and i.inhrelid = l and i.inhparent = any (exclusive)) then false
+        else c.relkind = 'm' or c.relkind = 'r' and assent_at.is_own(c.xmin)
+            or exists (select from pg_attribute a where a.attrelid = l and assent_at.is_own(a.xmin))
+            or exists (select from pg_trigger t where t.tgrelid = l and t.tgname = 'RI_assent_at_capture' and assent_at.is_own(t.xmin)) end);
 end $$
 --//
 -- A row here queues check_commit() once more, and is deleted at once.
@@ -315,7 +388,8 @@ create or replace function assent_at.check_commit() returns trigger language plp
 set search_path = pg_catalog, pg_temp as $$
 declare
     recorded boolean := coalesce(current_setting('assent_at.worked', true), '') <> '';
-    queued text := new.xid || ':' || new.branch;
+    progress text := 'assent_at.queued_' || to_hex(hashtextextended(new.branch, 0)); -- a transaction may have several branches
+    queued text;
     locks record;
     written regclass[];
     rel regclass;
@@ -330,11 +404,13 @@ begin
         return null;
     end if;
     locks := assent_at.read_locks();
-    -- The user's deferred triggers were queued after this one, and may write too.
-    if current_setting('assent_at.queued_last', true) is distinct from queued and exists (
-            select from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
-            where t.tgdeferrable and not t.tgisinternal and t.tgname <> 'check_commit') then
-        perform set_config('assent_at.queued_last', queued, true);
+    -- The user's deferred triggers were queued after this one.  They may write too, and queue others, so the check goes to the
+    -- end of the queue until their tables have had no further write.
+    select sum(pg_stat_get_xact_tuples_inserted(l) + pg_stat_get_xact_tuples_updated(l) + pg_stat_get_xact_tuples_deleted(l))
+        into queued from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
+        where t.tgdeferrable and not t.tgisinternal and t.tgfoid <> 'assent_at.check_commit'::regproc;
+    if queued <> coalesce(current_setting(progress, true), '') then
+        perform set_config(progress, queued, true);
         perform assent_at.queue_check(new.xid, new.branch, false);
         return null;
     end if;
@@ -347,7 +423,9 @@ begin
         raise exception 'the branch has changed %, which has no triggers of AT mode, so it could not be rolled back: '
             'enrol that table (assentctl at enrol)', coalesce(pg_partition_root(rel), rel) using errcode = 'ZA004',
             hint = 'If its rows should survive a rollback, put assent:no-rollback into the comment of the table.';
-    elsif cardinality(written) > 0 or assent_at.has_bypassed_rows(locks.for_rows, locks.exclusive) then
+    elsif cardinality(written) > 0 or assent_at.has_bypassed_rows(new.xid, new.branch, locks.for_rows, locks.exclusive)
+          or current_setting('assent_at.xid', true) is distinct from new.xid -- RESET ALL has ended the recording
+          or queued is not null and not current_setting('track_counts')::boolean then
         update assent_at.branch g set calls = -1 where g.xid = new.xid and g.branch = new.branch;
     elsif recorded then
         return null;
@@ -496,6 +574,10 @@ set search_path = pg_catalog, pg_temp as $$
 begin
     if current_setting('assent_at.shape_' || rel, true) <> '' then
         return current_setting('assent_at.shape_' || rel);
+    end if;
+    if not exists (select from pg_class where oid = rel) then
+        raise exception 'the partition % is newer than the snapshot of this transaction', rel::regclass
+            using errcode = 'serialization_failure';
     end if;
     if assent_at.lacks_truncate_check(rel) then
         begin

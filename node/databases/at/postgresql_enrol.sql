@@ -350,6 +350,10 @@ begin
                                        where conrelid = rel or conrelid in (select assent_at.leaves(rel)));
 end $$
 --//
+-- ENABLE TRIGGER ALL, as loaders of fixtures run it, makes an ordinary trigger of the one that records.
+create or replace function assent_at.skips_replicas(rel regclass) returns boolean language sql stable as $$
+    select exists (select from pg_catalog.pg_trigger where tgrelid = rel and tgname = 'RI_assent_at_capture' and tgenabled = 'O') $$
+--//
 -- Give an enrolled table what this release has for it.  Unlike create_triggers() it does not keep readers out.
 create or replace function assent_at.renew_table(id integer) returns void language plpgsql set lock_timeout = '1s' as $$
 declare
@@ -361,6 +365,9 @@ begin
         perform assent_at.create_triggers(e.tbl, e.id);
     end if;
     perform assent_at.add_truncate_check(p) from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p);
+    if assent_at.skips_replicas(e.tbl) then
+        execute format('alter table %s enable always trigger "RI_assent_at_capture"', e.tbl);
+    end if;
     perform assent_at.correct_cascade_check(e.tbl);
     update assent_at.enrolled r set number = 3 where r.id = e.id;
 end $$
@@ -370,7 +377,7 @@ end $$
 create or replace function assent_at.renew() returns setof text language sql as $$
     select format('select assent_at.renew_table(%s)', e.id) from assent_at.enrolled e
     where e.pk = assent_at.key_columns(e.tbl, '') and (e.number < 3 or assent_at.has_wrong_cascade_check(e.tbl)
-        or assent_at.lacks_row_checks(e.tbl)
+        or assent_at.lacks_row_checks(e.tbl) or assent_at.skips_replicas(e.tbl)
         or exists (select from assent_at.leaves(e.tbl) p where assent_at.lacks_truncate_check(p))
         or not exists (select from pg_catalog.pg_proc f where f.oid = to_regproc('assent_at.capture_' || e.id)
                        and strpos(f.prosrc, 'shape_known(' || e.tbl::oid || '::') > 0))

@@ -365,7 +365,8 @@ do $$ declare f regprocedure; begin
     end loop;
 end $$
 --//
-drop function if exists assent_at.replay_changes(text), assent_at.is_written_by_trigger, assent_at.unrecorded_writes
+drop function if exists assent_at.replay_changes(text), assent_at.is_written_by_trigger, assent_at.unrecorded_writes,
+    assent_at.has_bypassed_rows(oid[], oid[])
 --//
 -- These wait for open branches, so they come after all that a rollback needs.  Releases up to 4 checked only one
 -- commit a second, by means of the table `watched`, which had no key.
@@ -375,6 +376,10 @@ do $$ begin
         create constraint trigger check_commit after insert on assent_at.branch deferrable initially deferred for each row
             when (new.state = 1 and new.branch <> '') execute function assent_at.check_commit();
     end if;
+    if exists (select from pg_catalog.pg_trigger where tgfoid = 'assent_at.check_commit'::regproc and tgenabled <> 'A') then
+        alter table assent_at.branch enable always trigger check_commit; -- also with session_replication_role = replica
+        alter table assent_at.recheck enable always trigger check_commit;
+    end if;
 end $$
 --//
 do $$ begin
@@ -383,4 +388,4 @@ do $$ begin
     drop function if exists assent_at.watch, assent_at.branch_commits cascade;
 end $$
 --//
-insert into assent_at.release (number) values (7) on conflict do nothing
+insert into assent_at.release (number) values (8) on conflict do nothing

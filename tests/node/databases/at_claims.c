@@ -131,13 +131,28 @@ void at_upgrade(void *conn)
         assert_true(tables < 50);
 }
 
+void at_commit(void *conn, const char *statements)
+{
+    struct at_reply reply = {.rows = 0};
+    if (!at_is_postgresql())
+        at_db->ask(conn, at_texts->check_try, &statements, 1, &reply);
+    if (reply.state[0] != '\0' &&
+        strstr(reply.error, "assent_at_check does not exist") == NULL) /* older releases */
+        fail_msg("%s %s: %.2000s", reply.state, reply.error, statements);
+    at_reply_free(&reply);
+    at_do(conn, "commit");
+}
+
 void at_branch(void *conn, const char *xid, const char *name, const char *const *work)
 {
+    const char *statements = "";
     at_do(conn, "begin");
     at_call(conn, at_db->begin, xid, name, "1");
-    for (; *work != NULL; work++)
+    for (; *work != NULL; work++) {
         at_do(conn, *work);
-    at_do(conn, "commit");
+        statements = at_format("%s%s;", statements, *work);
+    }
+    at_commit(conn, statements);
 }
 
 void at_restore(void *conn, const char *xid)

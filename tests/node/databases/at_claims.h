@@ -73,6 +73,8 @@ void at_enrol(void *conn, const char *table);
 void at_drop(void *conn, const char *table);
 /* `begin transaction` and the begin of branch "b" of `xid`. */
 void at_begin(void *conn, const char *xid);
+/* Commit a branch that has run these statements, after the check that MariaDB needs. */
+void at_commit(void *conn, const char *statements);
 /* A whole branch that commits and waits for its decision; NULL ends the statements. */
 void at_branch(void *conn, const char *xid, const char *name, const char *const *work);
 #define AT_BRANCH(conn, xid, name, ...)                                                                      \

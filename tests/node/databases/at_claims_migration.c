@@ -34,6 +34,14 @@ static const char *fail_to_restore(void *conn, const char *xid)
     return at_call_fails(conn, at_texts->restore, xid, "b", NULL, "ZA004");
 }
 
+static void commit_unchecked(void *conn, const char *xid, const char *name, const char *work)
+{
+    at_do(conn, "begin");
+    at_call(conn, at_db->begin, xid, name, "1");
+    at_do(conn, work);
+    at_do(conn, "commit");
+}
+
 static void replace_by_copy(void *conn, const char *name)
 {
     at_do(conn,
@@ -122,7 +130,7 @@ static void a_replaced_table_is_reported_and_can_be_enrolled(void **state)
     } else {
         at_restore(conn, "x:open");
         assert_string_equal(at_do(conn, "select v from swapped where id = 1"), "10\n");
-        AT_BRANCH(conn, "x:unseen", "b", "update swapped set v = 0 where id = 3");
+        commit_unchecked(conn, "x:unseen", "b", "update swapped set v = 0 where id = 3");
         for (int again = 0; again < 2; again++)
             expect_text(restore(conn, "x:unseen"), "UNRECORDED");
     }
@@ -226,7 +234,7 @@ static void an_unchecked_branch_is_not_reported_as_restored(void **state)
     create_table(conn, "known");
     at_do(conn, "create table stray (id int primary key)");
     AT_BRANCH(conn, "x:stray", "b", "update known set v = 0 where id = 1");
-    AT_BRANCH(conn, "x:stray", "c", "insert into stray values (1)");
+    commit_unchecked(conn, "x:stray", "c", "insert into stray values (1)");
     at_restore(conn, "x:stray");
     expect_text(at_call(conn, at_texts->restore, "x:stray", "c", NULL), "UNRECORDED");
 
@@ -238,8 +246,10 @@ static void an_unchecked_branch_is_not_reported_as_restored(void **state)
 
     at_enrol(conn, "stray");
     replace_by_copy(conn, "stray");
-    AT_BRANCH(conn, "x:half", "b", "update known set v = 0 where id = 1", "insert into stray values (2)");
-    AT_BRANCH(conn, "x:mended", "b", "update known set v = 0 where id = 2", "insert into stray values (3)");
+    commit_unchecked(conn, "x:half", "b",
+                     "update known set v = 0 where id = 1; insert into stray values (2)");
+    commit_unchecked(conn, "x:mended", "b",
+                     "update known set v = 0 where id = 2; insert into stray values (3)");
     expect_text(restore(conn, "x:half"), "UNRECORDED");
     at_enrol(conn, "stray");
     expect_text(restore(conn, "x:mended"), "UNRECORDED");

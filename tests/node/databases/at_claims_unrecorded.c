@@ -11,7 +11,8 @@ static const char *const result_names[] = {"restored", "flagged", "refused"};
 /* What assent_at_check() is given on MariaDB and MySQL. */
 enum check { WITH_TEXT, WITHOUT_TEXT, NO_CHECK };
 
-/* `|` separates statements.  UPGRADE stands for the leader's periodic renewal.  The tables item, word and
+/* `|` separates statements.  UPGRADE stands for the leader's periodic renewal, and another session runs a statement
+ * that begins with `!`.  The tables item, word and
  * part are enrolled, stock is not, and attempt need not be restored. */
 struct way {
     const char *name;
@@ -19,6 +20,7 @@ struct way {
     enum result result;
     const char *before;         /* a migration after the enrolment */
     const char *event, *action; /* of a trigger */
+    const char *early;          /* in the transaction, before the branch begins */
     const char *between;        /* after the branch and before its rollback */
     bool needs_text;            /* which explains writes that do no harm */
     bool needs_no_check;        /* the rollback finds out by itself */
@@ -36,11 +38,16 @@ struct way {
 #define PROCEDURE(body)                                                                                      \
     AT_PG("create procedure run() language plpgsql as $$ begin " body "; end $$",                            \
           "create procedure run() begin " body "; end")
-#define CHILD(key) "create table extra (id int primary key, v int, foreign key (v) references item " key ")"
-#define LINES      CHILD("(id) on delete cascade") "|insert into extra values (1, 1)"
+#define CHILD(key)  "create table extra (id int primary key, v int, foreign key (v) references item " key ")"
+#define LINES       CHILD("(id) on delete cascade") "|insert into extra values (1, 1)"
+#define ADD_KEY     "alter table extra add constraint k foreign key (v) references item (id) on delete cascade"
+#define DROP_KEY    AT_PG("alter table extra drop constraint k", "alter table extra drop foreign key k")
+#define NAMED_LINES "create table extra (id int primary key, v int)|insert into extra values (1, 1)|" ADD_KEY
 #define UPSERT                                                                                               \
     AT_PG("insert into item values (1, 0, 0) on conflict (id) do update set v = 7",                          \
           "insert into item values (1, 0, 0) on duplicate key update v = 7")
+
+static void *other;
 
 /* False: the server has refused one of them with an error of ours. */
 static bool run_statements(void *conn, const char *statements)
@@ -52,6 +59,8 @@ static bool run_statements(void *conn, const char *statements)
         struct at_reply reply = {.rows = 0};
         if (strcmp(sql, UPGRADE) == 0)
             at_upgrade(conn);
+        else if (*sql == '!')
+            at_do(other, sql + 1);
         else if (*sql != '\0')
             at_db->ask(conn, sql + (*sql == '?'), NULL, 0, &reply);
         accepted = strncmp(reply.state, "ZA00", 4) != 0;
@@ -74,9 +83,11 @@ static const char *read_rows(void *conn)
                      AT_PG(at_do(conn, "select data from pg_largeobject"), ""));
 }
 
-static bool run_branch(void *conn, const char *xid, const char *work, enum check check)
+static bool run_branch(void *conn, const char *xid, const char *early, const char *work, enum check check)
 {
-    at_begin(conn, xid);
+    at_do(conn, "begin");
+    assert_true(run_statements(conn, early));
+    at_call(conn, at_db->begin, xid, "b", "1");
     if (!run_statements(conn, work))
         return false;
     if (!at_is_postgresql() && check != NO_CHECK) {
@@ -144,7 +155,7 @@ static bool try_way(void *conn, const struct way *way, enum check check)
         at_trigger(conn, "fire", way->event, way->action);
     const char *before = read_rows(conn);
     enum result result = REFUSED;
-    if (run_branch(conn, xid, way->work, check)) {
+    if (run_branch(conn, xid, way->early, way->work, check)) {
         assert_true(run_statements(conn, way->between));
         result = roll_back(conn, xid);
     } else {
@@ -183,6 +194,7 @@ static void try_all(void *conn, const struct way *ways, size_t n)
 static void create_tables(void **state)
 {
     void *conn = *state;
+    other = at_db->connect();
     at_install(conn);
     run_statements(conn, "create table item (id int primary key, v int, code int unique)|"
                          "create table word (id varchar(9) primary key, v int)|"
@@ -207,36 +219,39 @@ static void writes_to_enrolled_tables_are_restored(void **state)
 {
     const struct way ways[] = {
         {"direct", DEBIT "insert into item values (4, 4, 4)|delete from item where id = 2",
-         .result = RESTORED},
+         .result = RESTORED, .needs_text = true},
         {"repeated", DEBIT DEBIT "update item set v = 0|delete from item", .result = RESTORED},
         {"no change", "update item set v = v", .result = RESTORED},
         {"no row", DEBIT "delete from extra", .result = RESTORED, "create table extra (v int)"},
         {"new key", DEBIT "update item set id = 7 where id = 1|update item set id = 8 where id = 7",
          .result = RESTORED},
         {"text key", "insert into word values ('c', 3)|update word set v = 0|delete from word where id = 'a'",
-         .result = RESTORED},
+         .result = RESTORED, .needs_text = true},
         {"new text key", "update word set id = 'A' where id = 'a'|update word set id = 'z' where id = 'A'",
-         .result = RESTORED},
+         .result = RESTORED, .needs_text = true},
         {"partition", "update part set v = 0|insert into part values (2, 2)|delete from part where id = 11",
-         .result = RESTORED},
-        {"other partition", "update part set id = 12 where id = 1", .result = RESTORED},
+         .result = RESTORED, .needs_text = true},
+        {"other partition", "update part set id = 12 where id = 1", .result = RESTORED, .needs_text = true},
         {"view", "update shown set v = 0", .result = RESTORED, "create view shown as select * from item"},
         {"function", "select take()", .result = RESTORED, FUNCTION("update item set v = 0")},
         {"procedure", "call run()", .result = RESTORED, PROCEDURE("update item set v = 0")},
         {"trigger", DEBIT, .result = RESTORED, .event = "after update on item",
-         .action = "update word set v = v + 1", .needs_no_check = true},
+         .action = "update word set v = v + 1"},
         {"join that only reads",
          AT_PG("update item set v = s.v + 1 from stock s where s.id = item.id",
                "update item join stock s using (id) set item.v = s.v + 1"),
-         .result = RESTORED},
+         .result = RESTORED, .needs_text = at_is_mysql()},
         {"table lock", AT_PG(DEBIT "lock table stock", NULL), .result = RESTORED},
         {"join beside an allowed table",
          AT_PG(NULL, LOG "update item join stock s using (id) set item.v = s.v + 1"), .result = RESTORED,
          .needs_text = true},
         {"locking read", DEBIT "select * from stock for update", .result = RESTORED},
-        {"grouping query", DEBIT "select count(*) from stock group by v + 1", .result = RESTORED},
-        {"savepoint", DEBIT "savepoint s|update item set v = 0|rollback to savepoint s", .result = RESTORED},
-        {"failed statement", AT_PG(NULL, DEBIT "?update item set code = 9"), .result = RESTORED},
+        {"grouping query", DEBIT "select count(*) from stock group by v + 1", .result = RESTORED,
+         .needs_text = at_is_mysql()},
+        {"savepoint", DEBIT "savepoint s|update item set v = 0|rollback to savepoint s", .result = RESTORED,
+         .needs_text = true},
+        {"failed statement", AT_PG(NULL, DEBIT "?update item set code = 9"), .result = RESTORED,
+         .needs_text = true},
         {"upsert", UPSERT, .result = RESTORED, .needs_text = true},
         {"replace", AT_PG(NULL, "replace into item values (1, 0, 2)"), .result = RESTORED,
          .needs_text = true},
@@ -250,10 +265,26 @@ static void writes_to_enrolled_tables_are_restored(void **state)
         {"trigger whose condition is false", DEBIT, .result = RESTORED, .event = "after update on item",
          .action = "if new.code <> old.code then " TAKE "; end if", .needs_text = true},
         {"trigger for another event", DEBIT, .result = RESTORED, .event = "after delete on item",
-         .action = TAKE, .needs_no_check = true},
+         .action = TAKE},
+        {"temporary table that is dropped", AT_PG(DEBIT "drop table scratch", NULL), .result = RESTORED,
+         "create temporary table scratch (v text primary key)"},
+        {"temporary table of the branch",
+         AT_PG(DEBIT "create temporary table scratch (v text primary key)|drop table scratch", NULL),
+         .result = RESTORED},
+        {"lock before the branch", DEBIT, .result = RESTORED, .early = "select * from item for update"},
+        {"partition that the branch creates",
+         AT_PG("create table part_4 partition of part for values from (30) to (40)|insert into part values "
+               "(31, 1)",
+               NULL),
+         .result = RESTORED},
+        {"partition that another session attaches",
+         AT_PG(DEBIT "!create table part_5 (like part)|!alter table part attach partition part_5 for values "
+                     "from (40) to (50)|"
+                     "insert into part values (41, 1)",
+               NULL),
+         .result = RESTORED},
         {"new foreign key that nothing sets off", DEBIT, .result = RESTORED,
-         CHILD("(code) on delete cascade on update cascade") "|insert into extra values (1, 1)",
-         .needs_no_check = true},
+         CHILD("(code) on delete cascade on update cascade") "|insert into extra values (1, 1)"},
     };
     try_ways(*state, ways);
 }
@@ -264,6 +295,7 @@ static void other_writes_are_flagged_or_refused(void **state)
         {"direct", DEBIT TAKE, .result = FLAGGED},
         {"insert", DEBIT "insert into stock values (3, 3)", .result = FLAGGED},
         {"delete", DEBIT "delete from stock where id = 1", .result = FLAGGED},
+        {"without the check", DEBIT TAKE, .result = FLAGGED, .needs_no_check = true},
         {"nothing else", TAKE, .result = REFUSED},
         {"comment", DEBIT "-- one item\n" TAKE, .result = FLAGGED},
         {"view", DEBIT "update shown set v = 0", .result = FLAGGED, VIEW},
@@ -276,15 +308,13 @@ static void other_writes_are_flagged_or_refused(void **state)
         {"several tables",
          AT_PG("with s as (" TAKE ") update item set v = 0",
                "update item join stock using (id) set item.v = 0, stock.v = 0"),
-         .result = FLAGGED,
-         .needs_text = at_is_mysql() /* which counts the rows of its temporary table too */},
+         .result = FLAGGED},
         {"delete from several tables", AT_PG(NULL, "delete item, stock from item join stock using (id)"),
          .result = FLAGGED},
         {"beside a partition", "update part set v = 0|" TAKE, .result = FLAGGED},
-        {"beside an update that changes nothing", "update item set v = v|" TAKE, .result = FLAGGED,
-         .needs_text = true},
+        {"beside an update that changes nothing", "update item set v = v|" TAKE, .result = FLAGGED},
         {"beside a savepoint", DEBIT "savepoint s|update item set v = 0|rollback to savepoint s|" TAKE,
-         .result = FLAGGED, .needs_text = true},
+         .result = FLAGGED},
         {"view beside an allowed table", DEBIT LOG "update shown set v = 0", .result = FLAGGED, VIEW},
         {"function beside an allowed table", DEBIT LOG "select take()", .result = FLAGGED, FUNCTION(TAKE)},
         {"function in a view beside an allowed table", DEBIT LOG "select * from shown", .result = FLAGGED,
@@ -293,6 +323,21 @@ static void other_writes_are_flagged_or_refused(void **state)
          AT_PG(NULL,
                DEBIT LOG "set sql_mode = 'ANSI_QUOTES'|update \"stock\" set v = 0|set sql_mode = default"),
          .result = FLAGGED},
+        {"join after a subquery",
+         AT_PG(NULL, DEBIT LOG
+               "update (select id from item where id = 1) d join stock s on s.id = d.id set s.v = 0"),
+         .result = FLAGGED},
+        {"backslash that escapes nothing",
+         AT_PG(NULL, DEBIT LOG "set sql_mode = 'NO_BACKSLASH_ESCAPES'|do '\\'|insert into stock values (3, "
+                               "3)|do ''|set sql_mode = default"),
+         .result = FLAGGED},
+        {"cursor that outlives the branch",
+         AT_PG(DEBIT "declare late cursor with hold for select take()", NULL), .result = FLAGGED,
+         FUNCTION(TAKE), .between = "close late"},
+        {"triggers that are disabled after the snapshot",
+         AT_PG("update word set v = 0|!alter table item disable trigger all|" DEBIT, NULL), .result = FLAGGED,
+         .early = "set transaction isolation level repeatable read",
+         .between = "alter table item enable trigger all|" UPGRADE},
         {"trigger of an allowed table", DEBIT LOG, .result = FLAGGED, .event = "after insert on attempt",
          .action = TAKE},
         {"trigger", "insert into item values (4, 4, 4)", .result = FLAGGED, .event = "after insert on item",
@@ -305,6 +350,42 @@ static void other_writes_are_flagged_or_refused(void **state)
          "create function take() returns trigger language plpgsql as 'begin " TAKE "; return null; end'|"
          "create constraint trigger late after insert on item initially deferred for each row "
          "execute function take()"},
+        {"deferred triggers that queue each other", AT_PG(DEBIT, NULL), .result = FLAGGED,
+         "create table extra (v int)|comment on table extra is 'assent:no-rollback'|"
+         "create function take() returns trigger language plpgsql as $$ begin "
+         "if current_setting('assent_at.restoring', true) <> '' then null; "
+         "elsif new.v < 12 then insert into extra values (new.v + 1); else " TAKE
+         "; end if; return null; end $$|"
+         "create constraint trigger late after update on item initially deferred for each row execute "
+         "function take()|"
+         "create constraint trigger late after insert on extra initially deferred for each row execute "
+         "function take()",
+         .between = "delete from extra"},
+        {"before the branch", AT_PG("update word set v = v + 1", NULL), .result = FLAGGED, .early = DEBIT},
+        {"after RESET ALL",
+         AT_PG("update word set v = v + 1|reset all|" DEBIT "set assent_at.report_unrecorded = on", NULL),
+         .result = FLAGGED},
+        {"as a replica", AT_PG(DEBIT TAKE, NULL), .result = FLAGGED,
+         .early = "set local session_replication_role = replica"},
+        {"dropped table beside a temporary one", AT_PG(DEBIT "drop table scratch, extra", NULL),
+         .result = FLAGGED,
+         "create temporary table scratch (v int)|create table extra (v int)|insert into extra values (1)"},
+        {"truncated partition",
+         AT_PG(DEBIT "truncate part_6", DEBIT "alter table part truncate partition p2"), .result = FLAGGED,
+         AT_PG("create table part_6 partition of part for values from (50) to (60)|insert into part values "
+               "(51, 1)",
+               NULL),
+         .needs_text = true},
+        {"partition that is attached with rows",
+         AT_PG(DEBIT "create table part_7 (like part)|insert into part_7 values (61, 1)|"
+                     "alter table part attach partition part_7 for values from (60) to (70)",
+               NULL),
+         .result = FLAGGED},
+        {"disabled triggers of a partition",
+         AT_PG(DEBIT "alter table part_1 disable trigger all|update part set v = v + 1|alter table part_1 "
+                     "enable trigger all",
+               NULL),
+         .result = FLAGGED},
         {"rule", AT_PG("insert into item values (4, 4, 4)", NULL), .result = FLAGGED,
          "create function take() returns int language sql as '" TAKE " returning 1'|"
          "create rule also as on insert to item do also select take()"},
@@ -366,13 +447,18 @@ static void migrations_after_the_enrolment_hide_nothing(void **state)
                    "references item (id) on delete cascade",
                    AT_PG("constraint", "foreign key")),
          .needs_text = true},
+        {"foreign key that is dropped again", "delete from item where id = 1", .result = FLAGGED, NAMED_LINES,
+         .between = DROP_KEY},
+        {"foreign key that is newer than the snapshot",
+         "select * from word|!" ADD_KEY "|delete from item where id = 1", .result = FLAGGED,
+         "create table extra (id int primary key, v int)|insert into extra values (1, 1)",
+         .between = AT_PG(DROP_KEY, "do sleep(1)|alter table extra drop foreign key k"), .needs_text = true},
+        {"table that is newer than the snapshot",
+         DEBIT "!create table extra (v int)|insert into extra values (1)", .result = FLAGGED, .between = "",
+         .early = AT_PG("set transaction isolation level repeatable read", "select * from item")},
         {"new partition", "insert into part values (21, 21)", .result = RESTORED,
          AT_PG("create table part_3 partition of part for values from (20) to (30)",
                "alter table part add partition (partition p3 values less than (30))"),
-         .needs_text = true},
-        {"column that was just added", AT_PG(NULL, "update word set w = 1"), .result = REFUSED,
-         "begin|call assent_at_begin('x:warm:b', null, null)|update word set v = 0|rollback|alter table word "
-         "add w int",
          .needs_text = true},
         {"new index", DEBIT, .result = RESTORED, .between = "create index item_v on item (v)",
          .needs_text = true},
@@ -383,7 +469,7 @@ static void migrations_after_the_enrolment_hide_nothing(void **state)
 static void a_rollback_does_not_cascade_to_the_rows_of_others(void **state)
 {
     void *conn = *state;
-    assert_true(run_branch(conn, "x:way-parent", "insert into item values (4, 4, 4)", WITH_TEXT));
+    assert_true(run_branch(conn, "x:way-parent", NULL, "insert into item values (4, 4, 4)", WITH_TEXT));
     run_statements(conn, CHILD("(id) on delete cascade") "|insert into extra values (1, 4)");
     assert_int_equal(roll_back(conn, "x:way-parent"), FLAGGED);
     assert_string_equal(at_table(conn, "extra"), "1|4\n");
@@ -409,7 +495,7 @@ static void large_and_repeated_branches_are_counted_exactly(void **state)
     for (int hidden = 0; hidden < 2; hidden++) {
         const char *xid = at_format("x:way-twice-%d", hidden), *work = hidden ? TAKE : "select 1";
         AT_BRANCH(conn, xid, "a", "update item set v = 0");
-        assert_true(run_branch(conn, xid, at_format(DEBIT "%s", work), WITH_TEXT));
+        assert_true(run_branch(conn, xid, NULL, at_format(DEBIT "%s", work), WITH_TEXT));
         assert_int_equal(roll_back(conn, xid), hidden ? FLAGGED : RESTORED);
     }
 }
@@ -420,6 +506,7 @@ static void drop_tables(void **state)
     for (size_t i = 0; i < sizeof enrolled / sizeof *enrolled; i++)
         at_drop(*state, enrolled[i]);
     at_do(*state, "drop table item, word, part, stock, attempt");
+    at_db->disconnect(other);
 }
 
 int at_claims_unrecorded_run(void)
