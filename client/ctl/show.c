@@ -143,10 +143,12 @@ struct table {
 
 static void split_columns(struct table *t, const char *columns, struct piece rows)
 {
-    if (columns == NULL) { /* those of the first row */
-        struct piece key, value, rest = piece_enter(rows);
-        if (piece_next(&rest, &key, &value))
-            rest = piece_enter(value);
+    if (columns == NULL) { /* those of the first row, or of the first branch that is a step */
+        struct piece key, value, rest = piece_enter(rows), model = {NULL, 0};
+        while (piece_member(model, "step").size == 0 && piece_next(&rest, &key, &value))
+            if (model.size == 0 || piece_member(value, "step").size > 0)
+                model = value;
+        rest = piece_enter(model);
         while (t->columns < COLUMNS_MAX && piece_next(&rest, &key, &value))
             (void)snprintf(t->names[t->columns++], sizeof t->names[0], "%.*s",
                            key.size > 2 ? (int)key.size - 2 : 0, key.at + 1);

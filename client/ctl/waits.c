@@ -10,8 +10,12 @@
 
 static bool is_unfinished(const char *status)
 {
-    return status != NULL && strcmp(status, "COMMITTED") != 0 && strcmp(status, "ROLLED_BACK") != 0 &&
-           strcmp(status, "STOPPED") != 0;
+    static const char *const unfinished[] = {"ACTIVE",     "RUNNING",      "PREPARING",
+                                             "COMMITTING", "ROLLING_BACK", "SUSPENDED"};
+    for (size_t i = 0; status != NULL && i < sizeof unfinished / sizeof unfinished[0]; i++)
+        if (strcmp(status, unfinished[i]) == 0)
+            return true;
+    return false;
 }
 
 /* Gives the list of waits.  NULL: it is not known, and the user was warned. */

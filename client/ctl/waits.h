@@ -11,7 +11,7 @@ enum exit_code waits_show_transaction(const struct ctl *ctl, const struct answer
 enum exit_code waits_show_list(const struct ctl *ctl, const struct answer *a);
 
 #define WAITS_LIST_COLUMNS                                                                                   \
-    "xid status waitingFor mode businessType businessKey owner branchCount pendingCount failures createdUs " \
+    "xid status mode waitingFor businessType businessKey owner branchCount pendingCount failures createdUs " \
     "lastError"
 
 #endif /* CTL_WAITS_H */

@@ -187,7 +187,7 @@ groups:
         annotations:
           summary: A transaction has been unfinished for {{ humanizeDuration $value }}.
           description: >-
-            Its calls keep failing, or it is undecided. See `assentctl txn list -A order=oldest olderThanMs=3600000`.
+            See what it waits for in `assentctl txn list -A order=oldest olderThanMs=3600000`.
             Raise this threshold if your transactions may take longer.
           runbook: docs/how-to/alerts.md#assenttransactionhangs
       - alert: AssentCallsQueue

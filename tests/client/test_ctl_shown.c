@@ -152,15 +152,18 @@ static const struct reply wide_names = {
     "{\"xid\":\"two\",\"status\":\"COMMITTED\",\"mode\":\"SAGA\",\"businessType\":\"pay\","
     "\"businessKey\":\"order-17\"}],\"next\":null}}"};
 
+static const struct reply one_wait = {
+    200, "{\"success\":true,\"data\":{\"waits\":[{\"xid\":\"\u8ba2\u5355-1\",\"reason\":\"LOCK\"}]}}"};
+
 static void wide_characters_take_two_columns(void **state)
 {
     (void)state;
     struct node n;
-    node_start(&n, wide_names, wide_names);
+    node_start(&n, wide_names, one_wait);
     assert_int_equal(run(T("--endpoints"), n.address, T("txn"), T("list")), 0);
-    shows("XID     STATUS     MODE  BUSINESS_TYPE  BUSINESS_KEY  BRANCH_COUNT");
-    shows("\u8ba2\u5355-1  ACTIVE     TCC   \u4ed8\u6b3e           \u738b\u5c0f\u660e        -");
-    shows("two     COMMITTED  SAGA  pay            order-17      -");
+    shows("XID     STATUS     MODE  WAITING_FOR  BUSINESS_TYPE  BUSINESS_KEY  OWNER");
+    shows("\u8ba2\u5355-1  ACTIVE     TCC   LOCK         \u4ed8\u6b3e           \u738b\u5c0f\u660e        -");
+    shows("two     COMMITTED  SAGA  -            pay            order-17      -");
     node_stop(&n);
 }
 
@@ -192,14 +195,16 @@ static void a_table_fits_a_narrow_terminal(void **state)
                                      "\"\u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac\","
                                      "\"status\":\"ACTIVE\"}]}}"};
     node_start(&n, nodes, wide_names);
-    n.script[2] = nodes;
-    n.scripted = 3;
+    n.script[2] = one_wait;
+    n.script[3] = nodes;
+    n.scripted = 4;
     run_on_terminal(40, (char *[]){ctl_path, T("--endpoints"), n.address, T("node"), T("list"), NULL});
     shows("NODE  ADDRESS       STATUS  HEARTBEAT_US\r\n");
     shows("a     \u5317\u4eac\u5317\u4eac\u5317\u2026   ACTIVE  -\r\n");
-    run_on_terminal(51, (char *[]){ctl_path, T("--endpoints"), n.address, T("txn"), T("list"), NULL});
-    shows("XID     STATUS     MODE  BUSINESS_TY\u2026  BUSINESS_KEY\r\n");
-    shows("(this terminal is too narrow for BRANCH_COUNT PENDING_COUNT FAILURES CREATED_US LAST_ERROR)");
+    run_on_terminal(64, (char *[]){ctl_path, T("--endpoints"), n.address, T("txn"), T("list"), NULL});
+    shows("XID     STATUS     MODE  WAITING_FOR  BUSINESS_TY\u2026  BUSINESS_KEY\r\n");
+    shows("(this terminal is too narrow for OWNER BRANCH_COUNT PENDING_COUNT FAILURES CREATED_US "
+          "LAST_ERROR)");
     run_on_terminal(80, (char *[]){ctl_path, T("--endpoints"), n.address, T("node"), T("list"), NULL});
     shows("a     \u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac  ACTIVE  -\r\n");
     node_stop(&n);

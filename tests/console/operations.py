@@ -133,20 +133,18 @@ def a_bulk_action_affects_only_its_preview(w: World) -> None:
 
 def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
     def prepare(xid: str, committed: bool) -> None:
-        begun = begin(w, xid, mode="XA", branches=[
-            {"branch": "debit", "resource": "bank", "payload": {"guard": "assent_branch"}}])
-        pg.execute(f"begin; insert into assent_branch (xid, branch, state, token) values ('{xid}' || chr(31) || "
-                   f"'{begun['incarnation']}', 'debit', 1, 0); prepare transaction '{begun['preparedIds']['debit']}'")
+        key = w.api("POST", "/transaction/message/prepare", {
+            "xid": xid, "resource": "bank", "timeoutMs": 3600000, "steps": [{"actionUrl": f"{w.bank_a}/action"}],
+            "databaseLocation": w.api("POST", "/resource/bank/outbox", {})["location"],
+            "databaseIdentity": pg.execute("select identity from assent_database")})["guardKey"]
         if committed:
-            pg.execute(f"commit prepared '{begun['preparedIds']['debit']}'")
+            pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
 
     def override() -> None:
         w.click(".override input", "")
         w.click("dialog [type=submit]", "")
 
     with Postgres() as pg, w.use_single_node():
-        pg.execute("create table assent_branch (xid text, branch text, state smallint, token bigint, calls int default 1, "
-                   "create_time timestamptz default now(), update_time timestamptz default now(), primary key (xid, branch))")
         w.api("PUT", "/resource/bank", pg.resource)
         for xid, committed in ("one", True), ("many-1", True), ("many-2", False):
             prepare(xid, committed)
@@ -155,7 +153,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
             sign_dialog(w)
             assert not w.find(".override input")
             w.click("dialog [type=submit]", "")
-            w.text(".override", "debit at bank is COMMITTED")
+            w.text(".override", "at bank is COMMITTED")
         assert list_xids(w, "status=ACTIVE") == ["many-1", "many-2", "one"]
         override()
         w.text(".title .badge", "Heuristic")
@@ -166,7 +164,7 @@ def a_refusal_shows_its_evidence_and_offers_the_override(w: World) -> None:
         w.select("act", "back")
         sign_dialog(w)
         w.click("dialog [type=submit]", "")
-        w.text(".override", "many-1: debit at bank is COMMITTED")
+        assert "COMMITTED" in w.text(".override", "many-1: ").text
         w.text("dialog", "Transactions affected: 1")
         w.save_screenshot("en-bulk-override")
         override()

@@ -206,7 +206,7 @@ def cause_failing_transactions():
         for _ in range(2):
             cluster.call("POST", "/transaction/saga", {"concurrent": True, "steps": [
                 {"actionUrl": f"{bank}/action", "payload": {"account": "alice", "amount": -1}}] * 600})
-        watch.expect_firing("AssentCallsQueue", shows=rf"(?s)RATE_PER_SECOND\n{bank}.*QUEUED\n{bank}.* 1\d\d\d\n")
+        watch.expect_firing("AssentCallsQueue", shows=rf"(?s)QUEUED +OPEN_PATHS\n{bank}.* 1\d\d\d +\[\]\n.*CALL_LIMIT")
         cluster.ctl("limit", "remove", bank, *WHY, check=True)
         watch.expect_cleared("AssentTransactionsFail", "AssentTransactionsSuspended", "AssentCallsQueue")
 
@@ -246,7 +246,7 @@ def cause_prepared_branches():
         watch.expect_firing("AssentOrphans", shows="forgotten.*ROLLBACK", NAME="bank")
         set_clock(clock, 7200000, 7200)
         watch.expect_firing("AssentPreparedLong", shows="undecided.*WAIT", NAME="bank")
-        watch.expect_firing("AssentTransactionHangs", shows="shop +undecided")
+        watch.expect_firing("AssentTransactionHangs", shows="shop +undecided.*APPLICATION", XID="undecided")
         watch.run_remedy("AssentTransactionHangs", XID="undecided")
         watch.expect_cleared("AssentOrphans", "AssentPreparedLong", "AssentTransactionHangs")
         assert pg.execute("select count(*) from pg_prepared_xacts") == "0"

@@ -59,7 +59,7 @@ export function drawGraph(tx, tree, parent) {
     /** @type {Map<string, any[]>} */
     const hosts = new Map();
     for (const b of tx.branches ?? []) {
-        const host = findHost(urlOf(tx, b) || b.actionUrl || "");
+        const host = findHost(urlOf(tx, b) || b.actionUrl || b.cancelUrl || "");
         hosts.set(host, [...(hosts.get(host) ?? []), b]);
     }
     const children = (tree?.nodes ?? []).filter((/** @type {any} */ n) => n.depth === 1);

@@ -56,7 +56,7 @@ export function badge(status, name = `status.${status}`) {
 export const time = (us) => (us > 0 ? h("time", { title: fully(us), class: "nowrap" }, when(us)) : "–");
 /** @param {number} us */
 export const since = (us) =>
-    us > 0 ? h("time", { title: fully(us), class: "nowrap" }, `${when(us)} · ${ago(us)}`) : "–";
+    us > 0 ? h("time", { title: fully(us) }, `${when(us)} · ${ago(us)}`) : "–";
 
 /**
  * The name of a declared step, else that of the branch.
