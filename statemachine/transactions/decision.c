@@ -7,6 +7,9 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 
+/* From this level on, an unproven decision on a transaction that the backup lacks leaves an outcome. */
+#define LEVEL_PRESUMED_FLAGGED 16
+
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
 
 static bool is_decided(const struct txn *t)
@@ -183,8 +186,11 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                       "the transaction has changed while its evidence was read: try again");
     const struct codec_node *entry = needs_evidence(a->txn, xid, t, d) ? find_evidence(d, xid) : NULL;
     const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
-    const enum txn_outcome outcome =
-        compare_evidence(t, find_kind(t, d), codec_as_uint(codec_at(entry, EVIDENCE_FOUND)));
+    uint64_t found = codec_as_uint(codec_at(entry, EVIDENCE_FOUND));
+    /* Without a list of its branches, one that was never prepared, or has ended without a trace, goes unseen. */
+    if (t->presumed && entry != NULL && a->level >= LEVEL_PRESUMED_FLAGGED)
+        found |= SM_FOUND_UNREADABLE;
+    const enum txn_outcome outcome = compare_evidence(t, find_kind(t, d), found);
     flag->overridden = outcome == TXN_OUTCOME_HEURISTIC;
     if (flag->overridden && !d->override) {
         const struct assent_bytes shown = text_cut(detail, REFUSAL_DETAIL_BYTES_MAX);

@@ -9,6 +9,7 @@
 
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
+#include "statemachine/evidence.h"
 #include "statemachine/transactions/doubt.h"
 
 #define BRANCH(n)                                                                                            \
@@ -566,6 +567,31 @@ static void a_skipped_service_leaves_an_outcome_from_level_16(void **state)
     expect(h, "open", "RUNNING", "UNVERIFIED");
 }
 
+static void an_unproven_decision_on_a_lost_transaction_leaves_an_outcome(void **state)
+{
+    static const struct {
+        const char *xid, *decision;
+        unsigned found;
+        const char *status, *outcome;
+    } rows[] = {
+        {"a", "commit", SM_FOUND_PREPARED, "COMMITTED", "UNVERIFIED"},
+        {"b", "rollback", SM_FOUND_PREPARED, "ROLLED_BACK", "UNVERIFIED"},
+        {"c", "commit", SM_FOUND_PREPARED | SM_FOUND_COMMITTED, "COMMITTED", ""},
+    };
+    struct sm_harness *h = *state;
+    char args[200];
+    name_cluster(h, 16, 1);
+    restore(h);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_string_equal(resolve(h, rows[i].xid, "'branch':'b'"), "OPERATOR");
+        snprintf(args, sizeof args,
+                 "{'xid':'%s','act':'settle','decision':'%s','evidence':[{'xid':'%s','found':%u}]," WHO "}",
+                 rows[i].xid, rows[i].decision, rows[i].xid, rows[i].found);
+        ok(h, COMMAND_TXN_ACT, args);
+        expect(h, rows[i].xid, rows[i].status, rows[i].outcome);
+    }
+}
+
 #define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
@@ -574,6 +600,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_settle_decides_after_a_restore_in_every_mode),
         TEST(a_skipped_service_leaves_an_outcome_from_level_16),
+        TEST(an_unproven_decision_on_a_lost_transaction_leaves_an_outcome),
         TEST(decided_and_new_transactions_go_on),
         TEST(a_timeout_never_decides_what_was_open_at_a_restore),
         TEST(nested_transactions_are_settled_with_their_parent),
