@@ -16,10 +16,13 @@ from processes import until
 
 
 def check_delivery(cases: RabbitMqCases, xid: str) -> None:
+    cases.send(f"{xid}-later", cases.locate("delayed"), headers={"x-delay": "3600000"})
+    cases.await_delivery(f"{xid}-later")
     cases.send(xid, cases.locate("delayed"), headers={"x-delay": "500"})
     cases.await_delivery(xid)
-    arrived = until(lambda: [m for m in cases.broker.read("delayed") if m.headers["Assent-Xid"] == xid], f"{xid} arrives")
-    assert len(arrived) == 1 and arrived[0].headers["x-delay"] == -500, arrived  # the plugin negates a delay that it applied
+    arrived = until(lambda: [m.headers["Assent-Xid"] for m in cases.broker.read("delayed")
+                             if m.headers["Assent-Xid"].startswith(xid)], f"{xid} arrives")
+    assert arrived == [xid], arrived
 
 
 def main(build: str, folder: str) -> None:

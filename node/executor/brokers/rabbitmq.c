@@ -429,6 +429,15 @@ static enum delay find_delay(const struct broker_message *m)
     return delay_ms > 0 && delay_ms <= UINT32_MAX ? DELAY_SET : DELAY_NONE; /* the plugin's range */
 }
 
+/* The text ends with the exchange's type in quotes, which some versions double. */
+static bool names_delayed_type(struct assent_bytes text)
+{
+    const struct assent_bytes type = bytes_of("'x-delayed-message");
+    while (text.size > 0 && text.base[text.size - 1] == '\'')
+        text.size--;
+    return text.size >= type.size && memcmp(text.base + text.size - type.size, type.base, type.size) == 0;
+}
+
 /* AMQP cannot query the type, but the refusal of a conflicting declaration names it.  The invalid argument
  * keeps the declaration from creating an exchange.  False: the connection is lost. */
 static bool find_exchange_type(struct connection *c, const char *exchange, enum exchange_type *type)
@@ -455,8 +464,7 @@ static bool find_exchange_type(struct connection *c, const char *exchange, enum 
         return check_reply(c, "examine an exchange of", reply);
     const amqp_channel_close_t *refusal = reply.reply.decoded;
     const struct assent_bytes text = from_amqp(refusal->reply_text);
-    static const char delayed[] = "current is 'x-delayed-message'";
-    if (memmem(text.base, text.size, delayed, sizeof(delayed) - 1) != NULL)
+    if (names_delayed_type(text))
         *type = EXCHANGE_DELAYED;
     else if (refusal->reply_code == AMQP_PRECONDITION_FAILED && text.size < BROKER_NAME_BYTES_MAX)
         *type = EXCHANGE_ORDINARY; /* a text of the maximum length may have lost its end */
