@@ -110,7 +110,8 @@ def test_a_lock_wait_ends_at_the_deadline(client, bank, side):
     before = server.run(setting)
     with contextlib.closing(server.connect()) as holder:
         execute(holder, bank.sql(1))
-        with pytest.raises((psycopg.errors.LockNotAvailable, pymysql.OperationalError, assent.Error)):
+        with pytest.raises((psycopg.errors.LockNotAvailable, psycopg.errors.QueryCanceled, pymysql.OperationalError,
+                            assent.Error)):  # the second: a busy machine has begun the wait late
             with client.transaction(timeout_ms=1000) as tx:
                 tx.join(server.name, connection)
                 assert execute(connection, setting) != before

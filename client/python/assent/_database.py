@@ -26,6 +26,7 @@ Row = tuple[Any, ...]
 
 GUARD_TABLE = "assent_branch"
 CANCEL_SECONDS = 5.0
+GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
 ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
@@ -319,7 +320,7 @@ class PostgreSql(Database):
 
     def watch_deadline(self) -> None:
         if self.deadline is not None:  # the server's limit starts anew with each wait
-            alarms.set(self._cancel_statement, self.deadline)
+            alarms.set(self._cancel_statement, self.deadline + GRACE_SECONDS)
 
     def _cancel_statement(self) -> None:
         """In another thread."""
