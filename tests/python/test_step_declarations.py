@@ -247,3 +247,10 @@ def test_an_async_step_is_a_route(assent_client, postgresql):
         app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
         with assent_client.transaction():
             assert http.post("/?number=21").json() == 42 and inspect.iscoroutinefunction(double)
+
+
+def test_an_old_cluster_refuses_a_step_before_it_runs(proxy, sqlite):
+    proxy.faults["transaction/step"] = lambda _: (404, b'{"success": false, "error": {"code": "NO_ROUTE", "message": "no"}}')
+    step = assent.Steps(sqlite.connect, url="http://stock", key=KEY).saga_step(compensate=undo, name="a")(lambda _: 1 / 0)
+    with assent.Client(proxy.url) as client, pytest.raises(assent.Error, match="feature level 16"), client.transaction():
+        step()

@@ -174,7 +174,7 @@ class BaseTransaction:
         except Error as error:
             if error.code == "TXN_NOT_FOUND":
                 raise Error(error.code, f"{error.message}; all services must use one cluster and namespace") from error
-            if error.code in ("NOT_FOUND", "METHOD", "UPGRADE_PENDING"):
+            if error.code in ("NO_ROUTE", "METHOD", "UPGRADE_PENDING"):
                 raise Error("UPGRADE_PENDING", f"steps need feature level 16 on all nodes: {error.message}") from error
             raise
 
