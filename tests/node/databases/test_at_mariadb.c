@@ -604,7 +604,7 @@ static void triggers_serve_one_session_after_another(void **state)
             at_begin(session, xid);
             at_do(session, "update shared set v = v + 1");
             at_fails(session, "delete from shared where id = 1", "ZA004");
-            at_do(session, "commit");
+            at_commit(session, "update shared set v = v + 1; delete from shared where id = 1");
             at_restore(session, xid);
         } else {
             at_do(session, i % 3 == 1 ? at_db->seata : "do 0");
