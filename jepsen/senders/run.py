@@ -93,8 +93,13 @@ class Sender:
         threading.Thread(target=self.count_commits, args=[self.process.stdout], daemon=True).start()
 
     def count_commits(self, lines: Any) -> None:
-        for line in lines:
-            self.commits += line == "committed\n"
+        """Spring Boot also logs there."""
+        with open(self.log, "a", encoding="utf-8", buffering=1) as log:
+            for line in lines:
+                if line == "committed\n":
+                    self.commits += 1
+                elif line != "rolled back\n":
+                    log.write(line)
 
     def kill(self) -> None:
         self.process.kill()
@@ -112,7 +117,11 @@ class Run:
 
     def await_commits(self) -> None:
         for sender, wanted in [(sender, sender.commits + COMMITS) for sender in self.senders]:
-            until(lambda: sender.has_reached(wanted), f"{sender.log.stem} commits")
+            try:
+                until(lambda: sender.has_reached(wanted), f"{sender.log.stem} commits", 600)
+            except TimeoutError:
+                print(sender.log.read_text()[-3000:])
+                raise
 
     def restart_senders(self) -> None:
         for sender in self.senders:

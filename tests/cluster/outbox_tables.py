@@ -115,13 +115,15 @@ class World:
 
 def check_content(w: World) -> None:
     binary = "'\\x00ff0a'" if w.is_postgresql else "x'00ff0a'"
-    w.run(w.insert("/content", '{ "a": "東京" }', "k", headers='{"type": "Placed"}', options='{"businessKey": "b7"}', xid="it''s"),
+    w.run(w.insert("/content", '{ "a": "東京" }', "k", headers='{"type": "Placed"}',
+                   options='{"businessKey": "b7"}', xid="it''s"),
           f"insert into assent_outbox (url, ordering_key, payload_bytes) values ('{w.receiver.url}/content', 'k', {binary});",
           w.insert("/content", None, "k"), w.insert("/content", "", "k"), w.insert("/content", "assent-sealed:1:1:x", "k"),
           w.insert("/content", "large", "k").replace("'large'", "repeat('7', 1048576)"))
     w.await_states()
     calls = [(headers, body) for path, headers, body in w.receiver.calls if path == "/content"]
-    assert [body for _, body in calls] == ['{ "a": "東京" }'.encode(), b"\0\xff\n", b"", b"", b"assent-sealed:1:1:x", b"7" * 2**20]
+    assert [body for _, body in calls] == ['{ "a": "東京" }'.encode(), b"\0\xff\n", b"", b"",
+                                           b"assent-sealed:1:1:x", b"7" * 2**20]
     assert calls[0][0]["type"] == "Placed" and w.cluster.call("GET", "/transaction/it's")["businessKey"] == "b7"
 
 
