@@ -128,13 +128,12 @@ def run_every_mode(cluster, url):
         post("/transaction/rollback" if mode == "AT" else "/transaction/commit", {"xid": mode})
     post("/transaction/saga", {"xid": "back", "steps": [{"actionUrl": url + "/refuse", "compensateUrl": url}]})
     post("/transaction/saga", {"xid": "results", "steps": [{"actionUrl": url, "keepResult": True, "payload": "\0"}] * 11})
-    post("/transaction/message", {"xid": "消息", "orderingKey": "k",
-                                  "steps": [{"actionUrl": url, "keyBase64": "/w==", "payloadBase64": "1234"}]})
+    post("/transaction/message", {"xid": "消息", "steps": [{"actionUrl": url, "payloadBase64": "1234"}]})
     post("/transaction/workflow/prepare", {"xid": "flow", "name": "n", "data": {"a": 1}})
     post("/transaction/workflow/step", {"xid": "flow", "branch": "01", "op": "action", "status": "SUCCEEDED", "data": "好"})
     post("/transaction/workflow/end", {"xid": "flow", "status": "COMMITTED", "result": {"b": 2}})
-    post("/transaction/message", {"xid": "stopped", "retryBaseMs": 600000, "retryCapMs": 600000, "orderingKey": "s",
-                                  "steps": [{"actionUrl": url + "/refuse", "tombstone": True}]})
+    post("/transaction/message", {"xid": "stopped", "retryBaseMs": 600000, "retryCapMs": 600000,
+                                  "steps": [{"actionUrl": url + "/refuse"}]})
     until(lambda: read(cluster, "/transaction/stopped")["lastError"], "a call fails")
     post("/transaction/stopped/force", WHY)
     post("/transaction/begin", {"xid": "large"})
