@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Tests and measures the Java libraries against private servers.
 
-    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, then services.md and steps-spring.md
+    java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
     java.py BUILD CACHE benchmark [SECONDS]       transfers under assent, Narayana and Atomikos; 20 s a round
+    java.py BUILD CACHE bench [SECONDS]           steps, and the library against 0.3; 20 s a load; see bench/bench.py
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
 import contextlib
@@ -24,6 +25,7 @@ HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
+from bench.bench import install_old_library, run_comparisons  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
@@ -156,6 +158,16 @@ def run_benchmark(build, cache, folder, arguments):
                        check=True, cwd=folder, env=describe(servers))
 
 
+def run_bench(build, cache, folder, arguments):
+    old_jars = install_old_library(SOURCES, cache, folder)
+    path = compile_tests(cache, folder, project=HERE / "bench")
+    isolate_network()
+    with Servers(build, folder, durable=True) as servers:
+        servers.start_databases()
+        servers.start_cluster(3)
+        run_comparisons(servers, path, old_jars, describe(servers), float(arguments[0]) if arguments else 20)
+
+
 def run_block(text, project, environment):
     """Returns the output of a shell script, and ends what it has left running."""
     with tempfile.TemporaryFile("w+") as output:
@@ -224,7 +236,7 @@ def run_tutorial(build, cache, folder, _):
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "steps": run_steps, "benchmark": run_benchmark}
+             "steps": run_steps, "benchmark": run_benchmark, "bench": run_bench}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"

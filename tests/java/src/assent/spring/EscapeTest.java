@@ -40,6 +40,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -163,6 +164,46 @@ class EscapeTest {
             runAndFail(context, declared.isEmpty() ? () -> { } : () -> addDirectly(own));
         }
         assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, false", "true, false", "false, true", "true, true"})
+    void aStatementOfAnotherTransactionIsOutside(boolean strict, boolean enclosing, CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> { }, "assent.strict=" + strict)) {
+            TransactionTemplate inner = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            inner.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+            Runnable work = () -> new JdbcTemplate(context.getBean("bank-b", DataSource.class)).execute(
+                    "update account set balance = 1 where id = " + account, (PreparedStatementCallback<Object>) kept -> {
+                        assertRefused(strict ? "obtained outside" : "no funds", () -> inner.executeWithoutResult(status -> {
+                            try {
+                                kept.executeUpdate();
+                                throw new SQLException("no funds");
+                            } catch (SQLException e) {
+                                throw new IllegalStateException(e);
+                            }
+                        }));
+                        return null;
+                    });
+            (enclosing ? (Runnable) () -> run(context, work) : work).run();
+            if (!strict) {
+                assertFlagged(output);
+            }
+        }
+        assertEquals(List.of(0L, strict ? 0L : 1L), World.balances(account));
+    }
+
+    @Test
+    void aTableWithoutTransactionsFlagsTheRollback(CapturedOutput output) throws Exception {
+        World.sql(MARIADB).execute("create table if not exists plain (n int) engine = MyISAM");
+        try (ConfigurableApplicationContext context = start(c -> { })) {
+            DataSource pool = context.getBean("bank-b", DataSource.class);
+            runAndFail(context, () -> World.add(pool, account, 1));
+            assertFalse(FLAG.matcher(output.getAll()).find());
+            runAndFail(context, () -> new JdbcTemplate(pool).update("insert into plain values (1)"));
+            assertFlagged(output);
+        } finally {
+            World.sql(MARIADB).execute("drop table plain");
+        }
     }
 
     @Test

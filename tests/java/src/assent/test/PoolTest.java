@@ -22,6 +22,7 @@ import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Savepoint;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -200,6 +201,11 @@ class PoolTest {
         new JdbcTemplate(a).execute("savepoint s");
         add(a, account, 100);
         new JdbcTemplate(a).execute("/* undo */ ROLLBACK WORK TO s");
+        for (DataSource pool : List.of(a, b)) {
+            Savepoint savepoint = pool.getConnection().setSavepoint();
+            add(pool, account, 100);
+            pool.getConnection().rollback(savepoint);
+        }
         jta.commit();
         assertEquals(MOVED, balances(account));
     }

@@ -318,26 +318,30 @@ class DeclarationTest {
         }));
     }
 
-    /** The instance that ran the step is gone, the key has been rotated, and the first two successors do not fit. */
+    /** The instance that ran the step is gone, the key has been rotated, and the first successors do not fit. */
     @Test
     void aLaterDeploymentCompensates() throws Exception {
         int port = Service.findFreePort();
         String xid;
         try (ConfigurableApplicationContext first = start(add(Base.class), "assent.steps.url=http://127.0.0.1:" + port)) {
             AssentJta jta = first.getBean(AssentJta.class);
+            jta.setTransactionTimeout(600);
             jta.begin();
             first.getBean(Base.class).take(7);
             xid = jta.getTransactionKey();
             jta.suspend();
         }
         UNDONE.clear();
-        for (Class<?> deployment : List.of(Renamed.class, Changed.class, Successor.class)) {
+        Service.connect(System.getenv("TEST_POSTGRESQL") + "?user=postgres").execute("create database other owner assent");
+        for (Class<?> deployment : List.of(Renamed.class, Base.class, Changed.class, Successor.class)) {
+            String database = deployment == Base.class ? POSTGRESQL.replace("/bank?", "/other?") : POSTGRESQL;
             try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Served.class, deployment).properties(
-                    "assent.nodes=" + Service.NODES, "spring.datasource.url=" + POSTGRESQL, "server.port=" + port,
+                    "assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "server.port=" + port,
                     "ASSENT_SERVICE_URL=http://127.0.0.1:" + port, "assent.propagation.key=" + "n".repeat(32) + "," + Service.KEY,
                     "spring.main.lazy-initialization=true", "server.shutdown=immediate", "logging.level.root=off").run()) {
                 CLIENT.post("/transaction/rollback", Map.of("xid", xid));
                 String expected = deployment == Renamed.class ? "has no step take"
+                        : deployment == Base.class ? "an instance that uses other"
                         : deployment == Changed.class ? "now has the parameters [amount]" : "ROLLED_BACK";
                 Service.await(expected + " at " + context, () -> CLIENT.get("/transaction/" + xid).toString().contains(expected));
             }

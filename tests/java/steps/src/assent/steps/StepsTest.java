@@ -173,7 +173,8 @@ class StepsTest {
     static void start() throws Exception {
         List<String> databases = new ArrayList<>(List.of(POSTGRESQL, MARIADB));
         if (System.getenv("TEST_MYSQL_PORT") != null) {
-            databases.add("jdbc:mysql://127.0.0.1:" + System.getenv("TEST_MYSQL_PORT") + "/bank" + Service.LOGIN);
+            databases.add("jdbc:mysql://127.0.0.1:" + System.getenv("TEST_MYSQL_PORT") + "/bank" + Service.LOGIN
+                    + "&allowPublicKeyRetrieval=true");
         }
         ports = new int[databases.size() + 2];
         for (int i = 0; i < ports.length; i++) {
@@ -190,7 +191,8 @@ class StepsTest {
             SERVICES.add(new Service(database, rotatePorts(i)));
         }
         CLIENT.post("/resource/bank-b/test", Map.of());
-        mixed = new Service(POSTGRESQL, rotatePorts(databases.size()), "assent.datasources.bank-b.url=" + MARIADB);
+        mixed = new Service(POSTGRESQL, rotatePorts(databases.size()), "assent.datasources.bank-b.url=" + MARIADB,
+                "assent.strict=true");
     }
 
     @AfterAll
@@ -330,6 +332,16 @@ class StepsTest {
     void aWriteOutsideAVotedRequestFlagsTheRollback() {
         String xid = mixed.run(false, () -> mixed.call(mixed, () -> mixed.jta.noteOutsideWrite("an audit row")));
         assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
+    }
+
+    @Test
+    void aJoinedRequestNamesWhyItCannotVote() {
+        int account = openAccount(POSTGRESQL);
+        assertRefused("outside any @Transactional method",
+                () -> mixed.run(true, () -> mixed.call(mixed, () -> mixed.stock.load(account).balance = 9)));
+        assertRefused("a transactional method has failed", () -> mixed.run(true, () -> mixed.call(mixed,
+                () -> assertThrows(NullPointerException.class, () -> mixed.stock.add(-1, 1, Way.JPA)))));
+        assertEquals(0, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.UnaryOperator;
+import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 
 /**
  * Carries the transactions of an {@link AssentJta} across HTTP requests, for any client and server framework.
@@ -278,6 +279,8 @@ public final class AssentPropagation {
         private String describe(Throwable error) {
             return error instanceof AssentException ? error.getMessage()
                     : error.getCause() != null ? describe(error.getCause())
+                    : error instanceof SetRollbackOnlyException ? "a transactional method has failed or asked for a rollback, "
+                            + "which in a joined request applies to the entire request"
                     : error.getClass().getSimpleName() + "; see the log of the service";
         }
     }

@@ -269,6 +269,10 @@ final class Completion {
         for (Branch branch : branches) {
             escaped = branch.lease != null && branch.lease.wasEndedByApplication() ? branch : escaped;
             endings.put(branch, branch.finish(false));
+            if (branch.error() == null && branch.lease != null && branch.lease.hasKeptChanges()) {
+                children.recordOutsideWrite(branch.resource.name() + " has kept changes to a table whose engine, such as MyISAM, "
+                        + "has no transactions");
+            }
         }
         Set<Ending> found = EnumSet.noneOf(Ending.class);
         found.addAll(endings.values());

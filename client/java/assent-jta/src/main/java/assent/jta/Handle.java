@@ -21,7 +21,7 @@ final class Handle implements InvocationHandler {
     private final Connection target;
     private final RouteCheck routeCheck;
 
-    /** An effect of the guard may use savepoints, but Agroal and pgjdbc refuse to roll back to one in a branch. */
+    /** Agroal and pgjdbc refuse to roll back to a savepoint of their own in a branch. */
     private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
     }
 
@@ -44,7 +44,7 @@ final class Handle implements InvocationHandler {
             return self;
         } else if (name.equals("isWrapperFor") && args[0] == Framework.Tracked.class) {
             return true;
-        } else if (name.equals("setSavepoint") && lease.belongsToGuard()) {
+        } else if (name.equals("setSavepoint") && lease.hasSavepoints()) {
             return execute("savepoint", new SqlSavepoint(SAVEPOINTS.incrementAndGet(), args == null ? null : (String) args[0]));
         } else if (args != null && args[0] instanceof SqlSavepoint savepoint) {
             return execute(name.equals("rollback") ? "rollback to savepoint" : "release savepoint", savepoint);
@@ -62,8 +62,10 @@ final class Handle implements InvocationHandler {
     }
 
     private Savepoint execute(String command, SqlSavepoint savepoint) throws SQLException {
+        String name = savepoint.getSavepointName();
         try (Statement statement = target.createStatement()) {
-            statement.execute(command + " assent_" + Integer.toHexString(savepoint.getSavepointId()));
+            statement.execute(command + " " + (name == null ? "assent_" + Integer.toHexString(savepoint.getSavepointId())
+                    : lease.isPostgresql() ? RoleCheck.quote(name) : Session.quoteMysql(name)));
         }
         return savepoint;
     }

@@ -257,8 +257,18 @@ final class Pool {
             return resource;
         }
 
-        boolean belongsToGuard() {
-            return transaction.guarded != null || transaction.completion.step() != null;
+        boolean belongsTo(GlobalTransaction other) {
+            return transaction == other;
+        }
+
+        /** Whether the SQL for savepoints is known. */
+        boolean hasSavepoints() {
+            return session.isPostgresql() || session.isMysql();
+        }
+
+        /** Call it right after a successful rollback. */
+        boolean hasKeptChanges() {
+            return !released && session.isMysql() && session.isUsed() && session.hasKeptChanges();
         }
 
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */

@@ -77,8 +77,12 @@ final class PoolDataSource implements AgroalDataSource {
         if (transaction != null) {
             return Handle.open(pool.enlist(transaction, connection), jta.framework());
         }
-        // Agroal then refuses to use this connection inside a later transaction.
-        connection.getHandler().transactionCheckCallback(() -> jta.activeTransaction() != null);
+        connection.getHandler().transactionCheckCallback(() -> {
+            if (jta.isActive()) {
+                throw new SQLException(Session.OTHER_TRANSACTION, "25000");
+            }
+            return false;
+        });
         return connection;
     }
 

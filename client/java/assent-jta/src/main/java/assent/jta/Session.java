@@ -31,6 +31,8 @@ import javax.sql.XADataSource;
 final class Session implements InvocationHandler {
     static final String ONLY_MANAGER =
             "this connection takes part in a JTA transaction, which only its transaction manager may end";
+    static final String OTHER_TRANSACTION = "a connection or statement that was obtained outside the current transaction takes "
+            + "no part in it. Obtain it within the transaction";
     static final String INVALID_TRANSACTION_TERMINATION = "2D000";
     static final String READ_ONLY_TRANSACTION = "25006";
     static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
@@ -41,6 +43,7 @@ final class Session implements InvocationHandler {
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
     private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
+    private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final long CANCEL_WAIT_MS = 5000;
     private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -294,18 +297,48 @@ final class Session implements InvocationHandler {
         }
         used = true;
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
+        String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
-        if (branch != null) {
-            return branch.execute(given != null ? given : prepared, execution);
+        GlobalTransaction current = jta.activeTransaction();
+        boolean outside = current != null && (branch == null || !branch.belongsTo(current));
+        boolean refuses = outside && jta.refusesOutsideWrites();
+        if (refuses && !Jdbc.mayQuery(method)) {
+            throw new SQLException(OTHER_TRANSACTION, "25000");
         }
-        String forbidden = jta.framework().explainForbiddenAutoCommit();
+        Object result = branch != null ? branch.execute(text, execution)
+                : executeAlone(text, execution, refuses ? OTHER_TRANSACTION : jta.framework().explainForbiddenAutoCommit());
+        if (outside && Jdbc.seemsToWrite(text, result)) {
+            if (refuses && branch != null) {
+                throw branch.fail(new SQLException(OTHER_TRANSACTION, "25000"));
+            }
+            jta.noteOutsideWrite(OTHER_TRANSACTION);
+        }
+        return result;
+    }
+
+    /** Outside any branch. {@code forbidden} says why the statement must not write, or is null. */
+    private Object executeAlone(String sql, Execution<Object, Throwable> execution, String forbidden) throws Throwable {
         boolean autoCommit = driver.getAutoCommit();
         Object result = forbidden != null && (isPostgresql() || isMysql()) && autoCommit
                 ? executeReadOnly(execution, forbidden) : execution.run();
-        if (autoCommit && Jdbc.seemsToWrite(given != null ? given : prepared, result)) {
+        if (autoCommit && Jdbc.seemsToWrite(sql, result)) {
             jta.framework().noteAutoCommit();
         }
         return result;
+    }
+
+    /** MariaDB and MySQL, right after a rollback: whether it has left changes in a table of an engine such as MyISAM. */
+    boolean hasKeptChanges() {
+        try (Statement statement = driver.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
+            while (warnings.next()) {
+                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
+                    return true;
+                }
+            }
+        } catch (SQLException e) {
+            AssentJta.LOG.log(Level.DEBUG, "Cannot read the warnings of a rollback", e);
+        }
+        return false;
     }
 
     /** The server decides whether the statement writes. */

@@ -32,7 +32,7 @@ final class WriteWatch {
 
     /** Call it after a statement. */
     void noteResult(String sql, Object result) {
-        wrote |= Jdbc.seemsToWrite(sql, result);
+        wrote |= baseline < 0 && Jdbc.seemsToWrite(sql, result);
     }
 
     boolean hasOnlyRead() throws SQLException {

@@ -29,7 +29,7 @@ final class JoinedMethods implements TransactionSynchronization {
 
     private JoinedMethods(AssentJta jta, ListableBeanFactory beans) {
         this.jta = jta;
-        this.sessions = BootClasses.HAS_HIBERNATE ? new JoinedSessions(beans) : null;
+        this.sessions = BootClasses.HAS_HIBERNATE ? new JoinedSessions(jta, beans) : null;
     }
 
     /** Those of the thread's joined request. {@code beans} has the persistence units, or is null. */

@@ -1,5 +1,7 @@
 package assent.spring;
 
+import assent.client.AssentException;
+import assent.jta.AssentJta;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
@@ -18,6 +20,7 @@ final class JoinedSessions {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
 
+    private final AssentJta jta;
     /** The sessions that must not be flushed now, with their usual flush mode. */
     private final Map<Session, FlushMode> held = new IdentityHashMap<>();
     /** Whether a method has opened the session. Without joining, its end would have closed it. */
@@ -25,7 +28,8 @@ final class JoinedSessions {
     /** It has the persistence units, or is null. */
     private final ListableBeanFactory beans;
 
-    JoinedSessions(ListableBeanFactory beans) {
+    JoinedSessions(AssentJta jta, ListableBeanFactory beans) {
+        this.jta = jta;
         this.beans = beans;
     }
 
@@ -38,7 +42,7 @@ final class JoinedSessions {
             return;
         }
         if (sessions.stream().anyMatch(this::isChangedOutside)) {
-            warnOfOutsideChange();
+            noteOutsideChange();
             EntityManagers.flushJoined();
         }
         if (beans != null) { // a session that the method opened would flush before each query
@@ -75,8 +79,8 @@ final class JoinedSessions {
             if (held.containsKey(session)) {
                 session.clear();
                 release(session);
-            } else if (!WARNED.get() && isChangedOutside(session)) {
-                warnOfOutsideChange();
+            } else if ((jta.isStrict() || !WARNED.get()) && isChangedOutside(session)) {
+                noteOutsideChange();
             }
         }
     }
@@ -86,7 +90,14 @@ final class JoinedSessions {
     }
 
     /** A handler that relies on the request's transaction cannot be told from one that only prepares its response. */
-    private static void warnOfOutsideChange() {
+    private void noteOutsideChange() {
+        if (jta.isStrict()) {
+            AssentException refusal = new AssentException("UNSUPPORTED", "a joined request has changed an entity outside any "
+                    + "@Transactional method. Annotate the handler with @Transactional to write the change, or detach the entity",
+                    null);
+            jta.markForRollback(refusal);
+            throw refusal;
+        }
         if (!WARNED.getAndSet(true)) {
             LOG.log(Level.WARNING, "A joined request has changed an entity outside any @Transactional method. The change is "
                     + "written, unlike in a request without a transaction. Annotate the handler with @Transactional to keep "

@@ -37,28 +37,36 @@ final class StepCallbacks {
                 }
                 contexts.get(stored.getKey()).setter().accept(stored.getValue().textValue());
             });
-            String resource = runner.scope.prepareDatabase(step);
+            StepScope.Database database = runner.scope.prepareDatabase(step);
+            String resource = database.resource();
             if (payload.has("database") && !payload.path("database").asText().equals(resource)) {
                 throw new IllegalStateException("the step " + name + " ran at " + payload.path("database").asText() + ", but its "
                         + "routing data source now chooses " + resource + ". Declare the router's key as a StepContext bean");
             }
-            return runGuarded(step, call, payload.path("arguments"), body.path("result"));
+            return runGuarded(step, call, payload, body.path("result"), database.catalog());
         } finally {
             contexts.values().forEach(context -> context.setter().accept(null));
         }
     }
 
-    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode stored, JsonNode result) throws Throwable {
+    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result, String catalog)
+            throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         return runner.scope.run(null, callback.isolation(), () -> {
             Guard.Verdict verdict = StepScope.enterGuard(step, call);
             boolean committed = verdict == Guard.Verdict.RUN;
+            if (verdict == Guard.Verdict.EMPTY && !payload.path("catalog").asText(catalog).equals(catalog)) {
+                throw new IllegalStateException("the step " + method.name + " ran in the database "
+                        + payload.path("catalog").asText() + ", but its callback has reached an instance that uses " + catalog
+                        + ". Check assent.steps.url");
+            }
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
                 return verdict;
             }
             CurrentStep current = new CurrentStep(call.branch(), committed);
-            Object[] arguments = runner.json.decodeArguments(method, stored, callback.method().getParameterCount());
+            Object[] arguments = runner.json.decodeArguments(method, payload.path("arguments"),
+                    callback.method().getParameterCount());
             if (callback.takesResult() && committed) {
                 arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, result);
             }

@@ -140,9 +140,11 @@ final class StepRunner {
             }
         }));
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
-        String resource = scope.prepareDatabase(step);
+        StepScope.Database database = scope.prepareDatabase(step);
         if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
-            payload.put("database", resource); // a router must choose it again for the callbacks
+            payload.put("database", database.resource()); // a router must choose it again for the callbacks
+        } else {
+            payload.put("catalog", database.catalog());
         }
         String url = settings.url() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(

@@ -12,7 +12,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
@@ -35,8 +34,12 @@ final class StepScope {
     private final AssentJta jta;
     private final StepTransactions transactions;
     private final PlatformTransactionManager manager;
-    /** The resources that are known to have the guard's table. */
-    private final Set<String> ready = ConcurrentHashMap.newKeySet();
+    /** The databases that are known to have the guard's table, by resource. */
+    private final Map<String, Database> ready = new ConcurrentHashMap<>();
+
+    /** {@code resource} is the name of the pool, and {@code catalog} the server's name of the database. */
+    record Database(String resource, String catalog) {
+    }
 
     @FunctionalInterface
     interface Work<T> {
@@ -49,16 +52,15 @@ final class StepScope {
         this.manager = manager;
     }
 
-    /** Returns the resource name of the pool to which the step's data source now leads, and creates the guard's table there. */
-    String prepareDatabase(BoundStep step) {
+    /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
+    Database prepareDatabase(BoundStep step) {
         try {
             String resource = transactions.findResource(step.dataSource);
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
-            if (!ready.contains(resource)) {
-                createTable(step.dataSource);
-                ready.add(resource);
+            if (!ready.containsKey(resource)) {
+                ready.put(resource, new Database(resource, createTable(step.dataSource)));
             }
-            return resource;
+            return ready.get(resource);
         } catch (SQLException e) {
             throw new CannotGetJdbcConnectionException("the step " + step.method.name + " can neither find nor create the table "
                     + "assent_branch: " + e.getMessage(), e);
@@ -109,17 +111,14 @@ final class StepScope {
         }
     }
 
-    /** Creating it needs a privilege even if it exists, and may collide with another instance. */
-    private void createTable(DataSource source) throws SQLException {
+    /** Returns the name of the database. */
+    private String createTable(DataSource source) throws SQLException {
         try {
             Transaction suspended = jta.suspend();
             try {
-                if (!hasTable(source)) {
-                    Guard.unsigned(source).createTable();
-                }
-            } catch (SQLException e) {
-                if (!hasTable(source)) {
-                    throw e;
+                createMissingTable(source);
+                try (Connection connection = source.getConnection()) {
+                    return String.valueOf(connection.getCatalog());
                 }
             } finally {
                 if (suspended != null) {
@@ -128,6 +127,19 @@ final class StepScope {
             }
         } catch (SystemException | InvalidTransactionException e) {
             throw new IllegalStateException(e);
+        }
+    }
+
+    /** Creating it needs a privilege even if it exists, and may collide with another instance. */
+    private static void createMissingTable(DataSource source) throws SQLException {
+        if (!hasTable(source)) {
+            try {
+                Guard.unsigned(source).createTable();
+            } catch (SQLException e) {
+                if (!hasTable(source)) {
+                    throw e;
+                }
+            }
         }
     }
 

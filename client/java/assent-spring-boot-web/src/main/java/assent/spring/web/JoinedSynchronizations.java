@@ -1,5 +1,6 @@
 package assent.spring.web;
 
+import assent.client.AssentException;
 import assent.jta.AssentPropagation;
 import assent.jta.JoinException;
 import java.lang.System.Logger.Level;
@@ -48,8 +49,8 @@ final class JoinedSynchronizations implements AutoCloseable {
     void vote() throws JoinException {
         triggerBeforeCommit();
         if (failure != null) {
-            throw new JoinException(500, "cannot vote for the commit: " + failure.getClass().getSimpleName()
-                    + "; see the log of the service", failure);
+            throw new JoinException(500, "cannot vote for the commit: " + (failure instanceof AssentException
+                    ? failure.getMessage() : failure.getClass().getSimpleName() + "; see the log of the service"), failure);
         }
         refuseHooks();
         beforeCompletion();

@@ -1,0 +1,80 @@
+"""Compares steps with handwritten TCC and with joined XA, and the library with that of version 0.3.  The loads take turns."""
+import contextlib
+import io
+import subprocess
+import tarfile
+from pathlib import Path
+
+from servers import KEY, Servers
+
+OLD_COMMIT, OLD_VERSION = "48c24405", "0.3.0"
+ROUNDS, THREADS = 5, 16
+# The title, the worker and load to measure, those to compare with, and the least ratio of their rates that is wanted.
+COMPARISONS = [
+    ("TCC with two services' tries: steps / by hand", ("orders", "tcc-steps"), ("orders", "tcc-by-hand"), 0.85),
+    ("one hot row: saga steps / joined XA", ("orders", "hot-steps"), ("orders", "hot-xa"), None),
+    ("guarded call on HikariCP: now / 0.3", ("new", "guard-hikari"), ("old", "guard-hikari"), 0.9),
+    ("guarded call on assent's pool: now / 0.3", ("new", "guard-pool"), ("old", "guard-pool"), 0.9),
+    ("XA transfer: now / 0.3", ("new", "xa"), ("old", "xa"), 0.9),
+]
+
+
+def install_old_library(sources: Path, cache: Path, folder: Path) -> list[str]:
+    """Returns its jars."""
+    jars = f"repository/assent/*/{OLD_VERSION}/*.jar"
+    if not list(cache.glob(jars.replace("*", "assent-spring-boot-starter", 1))):
+        archive = subprocess.run(["git", "-C", sources, "archive", OLD_COMMIT, "client/java"], check=True, stdout=subprocess.PIPE)
+        with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
+            files.extractall(folder / "old")
+        subprocess.run(["mvn", "-B", "-q", "-f", folder / "old/client/java", "install"], check=True)
+    return [str(jar) for jar in cache.glob(jars)]
+
+
+def measure(worker: "subprocess.Popen[str]", load: str, seconds: float) -> list[int]:
+    """Returns the operations, nanoseconds, CPU nanoseconds, requests to the cluster and round trips to the databases."""
+    assert worker.stdin and worker.stdout
+    print(load, seconds, THREADS, file=worker.stdin, flush=True)
+    for line in worker.stdout:
+        if line.startswith("result "):
+            return [int(word) for word in line.split()[1:]]
+        print(line, end="")
+    raise AssertionError(f"the load {load} has failed")
+
+
+def compare(workers: "dict[str, subprocess.Popen[str]]", sides: list[tuple[str, str]], seconds: float) -> float:
+    """Runs each side for `seconds` after as long a warm-up, prints its figures, and returns the ratio of the rates."""
+    results: dict[tuple[str, str], list[list[int]]] = {side: [] for side in sides}
+    for worker, load in sides:
+        measure(workers[worker], load, seconds)
+    for turn in range(ROUNDS):
+        for worker, load in sides[::-1] if turn % 2 else sides:
+            results[worker, load].append(measure(workers[worker], load, seconds / ROUNDS))
+    rates = []
+    for (worker, load), rounds in results.items():
+        operations, elapsed, cpu, requests, trips = (sum(column) for column in zip(*rounds))
+        rates.append(operations * 1e9 / elapsed)
+        print(f"  {load:13}{worker:7}{rates[-1]:8.0f}/s {cpu / operations / 1000:7.0f} us of the JVM's CPU "
+              f"{requests / operations:5.1f} requests {trips / operations:5.1f} SQL round trips")
+    return rates[0] / rates[1]
+
+
+def run_comparisons(servers: Servers, path: str, old_jars: list[str], environment: dict[str, str], seconds: float) -> None:
+    rows = ", ".join(f"({account}, 0)" for account in range(200))
+    table = f"create table account (id int primary key, balance bigint not null); insert into account values {rows}"
+    servers.psql(table)
+    servers.mariadb.execute(f"use bank; {table}")
+    for resource in "bank-a", "bank-b":
+        servers.cluster.call("POST", f"/resource/{resource}/test", {})
+    entries = path.split(":")
+    old_path = ":".join(old_jars + [entry for entry in entries if "/repository/assent/" not in entry])
+    with contextlib.ExitStack() as stack:
+        workers = {name: stack.enter_context(subprocess.Popen(
+            ["java", "-Xmx768m", f"-Dhttp.maxConnections={THREADS}", "-cp", classes, "assent.bench.Worker", mode], text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=servers.folder, env={**environment, "TEST_KEY": KEY}))
+            for name, classes, mode in (("orders", path, "orders"), ("new", path, "library"), ("old", old_path, "library"))}
+        for title, measured, other, wanted in COMPARISONS:
+            print(title, flush=True)
+            ratio = compare(workers, [measured, other], seconds)
+            print(f"  {100 * ratio:.0f} %" + (f"; the target is {100 * wanted:.0f} %" if wanted else ""), flush=True)
+    total = "select sum(balance) from account"
+    assert int(servers.psql(total)) + int(servers.mariadb.execute(f"use bank; {total}")) == 0, "the balances do not add up"
