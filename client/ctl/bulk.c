@@ -1,8 +1,8 @@
 /* An action on many transactions.
  *
- * A preview lists what the filter finds, and the action then names those rows in `only`.  Without a preview the
- * cluster applies the filter itself.  Each page is a request with a key of its own, so a lost response is asked
- * for again and nothing is done twice. */
+ * A preview lists what the filter finds, and the action then names those rows in `only`.  Without a
+ * preview the cluster applies the filter itself.  Each page is a request with a key of its own, so a lost
+ * response is asked for again and nothing is done twice. */
 #include "client/ctl/bulk.h"
 
 #include <stdio.h>

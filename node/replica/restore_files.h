@@ -2,8 +2,8 @@
  *
  *   restore.unfinished   the restore has failed or was interrupted; the node must not start an empty cluster
  *   restore.digest       the digest of the backup, by which `assentctl restore verify` recognizes it
- *   restore.keys         the encryption keys that the backup needs, with samples of their values; removed once
- *                        the node has shown that it has them all
+ *   restore.keys         the encryption keys that the backup needs, with samples of their values; removed
+ *                        once the node has shown that it has them all
  *
  * Functions that return an assent_error write a sentence to `err`. */
 #ifndef NODE_RESTORE_FILES_H

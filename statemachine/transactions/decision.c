@@ -187,7 +187,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
     const struct codec_node *entry = needs_evidence(a->txn, xid, t, d) ? find_evidence(d, xid) : NULL;
     const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
     uint64_t found = codec_as_uint(codec_at(entry, EVIDENCE_FOUND));
-    /* Without a list of its branches, one that was never prepared, or has ended without a trace, goes unseen. */
+    /* Without a list of its branches, one that was never prepared or left no trace goes unseen. */
     if (t->presumed && entry != NULL && a->level >= LEVEL_PRESUMED_FLAGGED)
         found |= SM_FOUND_UNREADABLE;
     const enum txn_outcome outcome = compare_evidence(t, find_kind(t, d), found);

@@ -233,7 +233,8 @@ static bool check_refusal(struct run *run)
 {
     struct branch undone, repeated;
     if (run->participant->refused_payload == NULL)
-        return conclude(run, CHECK_SKIPPED, "It needs --refused-payload. Hand-written guards often fail here.");
+        return conclude(run, CHECK_SKIPPED,
+                        "It needs --refused-payload. Hand-written guards often fail here.");
     if (!provoke_refusal(run, &undone) || !undo_branch(run, undone, "a refused transaction") ||
         !provoke_refusal(run, &repeated))
         return false;

@@ -20,7 +20,8 @@
 
 struct options {
     struct participant participant;
-    const char *action, *compensate, *try, *confirm, *cancel, *payload, *refused_payload, *secret_file, *rounds_text;
+    const char *action, *compensate, *try, *confirm, *cancel, *payload, *refused_payload, *secret_file,
+        *rounds_text;
     struct body payload_json, refused_json;
     uint64_t rounds;
     bool yes;

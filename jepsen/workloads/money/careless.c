@@ -1,5 +1,5 @@
-/* A careless operator, who applies any command to any transaction at any moment, and the colleague who cleans up
- * after him as the manual says.  Both work in the default namespace.
+/* A careless operator, who applies any command to any transaction at any moment, and the colleague who
+ * cleans up after him as the manual says.  Both work in the default namespace.
  *
  * Both record {name: [command, error, status, outcome]}, with what the cluster reported afterwards. */
 #include <stdio.h>
@@ -15,7 +15,7 @@
 enum target {
     TARGET_ONE,    /* /transaction/XID/VERB */
     TARGET_EITHER, /* the same, or /transactions/VERB with a filter */
-    TARGET_BODY /* a client's command, which assentctl offers too: /transaction/VERB with the xid in the body */
+    TARGET_BODY    /* a client's command, also in assentctl: /transaction/VERB with the xid in the body */
 };
 
 static const struct command {
@@ -169,7 +169,7 @@ static void apply_to_listed(struct money *m, const struct sut_node *node, const 
     json_array_foreach(json_object_get(page, "transactions"), i, row)
     {
         const char *error = get_text(row, "lastError");
-        /* A service that refuses a confirm or a cancel will do so for ever; everything else must end by itself. */
+        /* A service that refuses a confirm or a cancel does so for ever; all else must end by itself. */
         if (strcmp(get_text(row, "outcome"), "IN_DOUBT") != 0 &&
             (strcmp(verb, "force") != 0 || strstr(error, "409") != NULL))
             (void)apply_command(m, node, &(struct command){verb, NULL, TARGET_ONE, false},

@@ -17,8 +17,8 @@ struct record {
     const char *status, *outcome;  /* the last ones reported; "": none */
     const char *commit, *rollback; /* a reported status that promises this side; NULL: none */
     bool refused, was_in_doubt;
-    /* By a careless operator: a command may have taken effect; it may have decided it; it may have left a flag or
-     * STOPPED; he has cleared a flag. */
+    /* By a careless operator: a command may have taken effect; it may have decided it; it may have left a
+     * flag or STOPPED; he has cleared a flag. */
     bool touched, redecided, marked, reviewed;
     uint64_t asked_ns, answered_ns, ended_ns; /* ended: first reported so; NEVER: it was not */
 };

@@ -24,9 +24,9 @@
  *   5. Every transfer ends or is flagged, and every mode commits in every namespace.
  *   6. Balances equal the sum of their entries, and nothing stays prepared or locked, except for
  *      transfers that are still in doubt.
- *   7. A careless operator's command is a cause for a flag.  STOPPED counts as a flag, and so does one that he
- *      has declared reviewed.  If he decides a transfer in doubt, only its last status must hold: the cluster
- *      cannot know what the lost one has promised. */
+ *   7. A careless operator's command is a cause for a flag.  STOPPED counts as a flag, and so does one
+ *      that he has declared reviewed.  If he decides a transfer in doubt, only its last status must hold: the
+ *      cluster cannot know what the lost one has promised. */
 #ifndef JEPSEN_MONEY_CHECK_H
 #define JEPSEN_MONEY_CHECK_H
 

@@ -514,8 +514,8 @@ static uint32_t find_previewed_row(const struct codec_node *rows, struct assent_
     return i;
 }
 
-/* As txn_page(), among the rows of `only` and in their order.  A transaction that is no longer what the preview
- * showed is passed over. */
+/* As txn_page(), among the rows of `only` and in their order.  A transaction that is no longer what the
+ * preview showed is passed over. */
 static bool find_previewed(struct apply *a, const struct txn_filter *f, struct herd *herd,
                            struct txn_place *next)
 {
