@@ -7,7 +7,7 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 
-/* From this level on, an unproven decision on a transaction that the backup lacks leaves an outcome. */
+/* From this level on, a decision on a transaction that the backup lacks leaves an outcome. */
 #define LEVEL_PRESUMED_FLAGGED 16
 
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
@@ -186,11 +186,8 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                       "the transaction has changed while its evidence was read: try again");
     const struct codec_node *entry = needs_evidence(a->txn, xid, t, d) ? find_evidence(d, xid) : NULL;
     const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
-    uint64_t found = codec_as_uint(codec_at(entry, EVIDENCE_FOUND));
-    /* Without a list of its branches, one that was never prepared or left no trace goes unseen. */
-    if (t->presumed && entry != NULL && a->level >= LEVEL_PRESUMED_FLAGGED)
-        found |= SM_FOUND_UNREADABLE;
-    const enum txn_outcome outcome = compare_evidence(t, find_kind(t, d), found);
+    const enum txn_outcome outcome =
+        compare_evidence(t, find_kind(t, d), codec_as_uint(codec_at(entry, EVIDENCE_FOUND)));
     flag->overridden = outcome == TXN_OUTCOME_HEURISTIC;
     if (flag->overridden && !d->override) {
         const struct assent_bytes shown = text_cut(detail, REFUSAL_DETAIL_BYTES_MAX);
@@ -202,6 +199,10 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                flag->overridden ? "an operator has overridden the evidence: "
                                 : "the evidence did not confirm an operator's action: ",
                detail);
+    /* A branch that was never prepared, or left no trace, goes unseen.  One that has ended proves nothing
+     * either: an operator's decision that a further restore has lost may have ended it. */
+    if (a->level >= LEVEL_PRESUMED_FLAGGED && t->presumed && entry != NULL)
+        raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "the backup lacks the list of its branches", bytes_of(""));
     if (a->level >= LEVEL_SKIP_FLAGGED && find_kind(t, d) == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
     if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {

@@ -296,8 +296,8 @@ static void check_transfer(struct audit *a, const struct record *t)
                lost = !listed && began_after_backup(a, t), ended = status_is_final(t->status);
     const char *wrong = find_contradiction(t, whole, empty, lost);
     count_group(a, t, t->commit != NULL && whole);
-    if (t->status[0] == 0 && empty)
-        return; /* it never began */
+    if ((t->status[0] == 0 || (t->refused && t->touched && !listed)) && empty)
+        return; /* it never began; a careless `resolve` may have recorded its xid until a restore */
     a->counts[COUNT_TRANSFERS]++;
     a->counts[COUNT_TOUCHED] += t->touched;
     if (t->touched && strcmp(t->status, "STOPPED") == 0) {

@@ -567,7 +567,7 @@ static void a_skipped_service_leaves_an_outcome_from_level_16(void **state)
     expect(h, "open", "RUNNING", "UNVERIFIED");
 }
 
-static void an_unproven_decision_on_a_lost_transaction_leaves_an_outcome(void **state)
+static void a_decision_on_a_lost_transaction_leaves_an_outcome(void **state)
 {
     static const struct {
         const char *xid, *decision;
@@ -576,7 +576,7 @@ static void an_unproven_decision_on_a_lost_transaction_leaves_an_outcome(void **
     } rows[] = {
         {"a", "commit", SM_FOUND_PREPARED, "COMMITTED", "UNVERIFIED"},
         {"b", "rollback", SM_FOUND_PREPARED, "ROLLED_BACK", "UNVERIFIED"},
-        {"c", "commit", SM_FOUND_PREPARED | SM_FOUND_COMMITTED, "COMMITTED", ""},
+        {"c", "commit", SM_FOUND_PREPARED | SM_FOUND_COMMITTED, "COMMITTED", "UNVERIFIED"},
     };
     struct sm_harness *h = *state;
     char args[200];
@@ -600,7 +600,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_settle_decides_after_a_restore_in_every_mode),
         TEST(a_skipped_service_leaves_an_outcome_from_level_16),
-        TEST(an_unproven_decision_on_a_lost_transaction_leaves_an_outcome),
+        TEST(a_decision_on_a_lost_transaction_leaves_an_outcome),
         TEST(decided_and_new_transactions_go_on),
         TEST(a_timeout_never_decides_what_was_open_at_a_restore),
         TEST(nested_transactions_are_settled_with_their_parent),
