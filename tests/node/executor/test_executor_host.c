@@ -87,7 +87,8 @@ static void a_host_that_no_call_needs_any_more_stops_counting_as_down(void **sta
         w, (struct executor_config){.per_host_max = 8, .breaker_failures = 3, .breaker_open_ms = 60000});
     w->p.down = true;
     backlog(w, "t", 1, "127.0.0.1", w->p.port, "/ok");
-    until(w, world_metrics(w).hosts_open == 1);
+    /* A call that failed later would open the breaker again. */
+    until(w, world_metrics(w).hosts_open == 1 && world_metrics(w).in_flight == 0);
     world_run(w, COMMAND_TXN_ACT, "{'xid':'t0','act':'force','by':'ann','reason':'it has moved'}");
     virtual_clock_advance_us(95ull * 1000000);
     const uint64_t before_ms = uv_hrtime() / 1000000;
