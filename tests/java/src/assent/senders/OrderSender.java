@@ -22,6 +22,9 @@ public class OrderSender {
     private static Outbox outbox;
     private static String target;
 
+    protected OrderSender() {
+    }
+
     /** Hibernate calls the hook within the commit, before it locks the row. */
     @Entity(name = "orders")
     public static class Order {
