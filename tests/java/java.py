@@ -3,6 +3,7 @@
 
     java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
+    java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
@@ -27,6 +28,7 @@ LIBRARY = SOURCES / "client/java"
 sys.path.append(str(HERE.parent / "lib"))
 from bench.bench import install_old_library, run_comparisons  # noqa: E402
 from chain.chain import run_chain  # noqa: E402
+from chain.steps import run_step_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from processes import free_ports, require  # noqa: E402
@@ -128,14 +130,15 @@ def run_steps(build, cache, folder, classes):
     run_suite(build, cache, folder, classes, HERE / "steps")
 
 
-def start_chain(build, cache, folder, _):
+def start_chain(build, cache, folder, arguments):
     path = compile_tests(cache, folder, os.getenv("ASSENT_SPRING_BOOT", BOOT).partition("=")[0], HERE / "chain")
     subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)  # while pip still has a network
     isolate_network()
     with Servers(build, folder) as servers:
         servers.start_databases()
-        servers.start_cluster(1)
-        run_chain(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
+        servers.start_cluster(3 if arguments == ["steps"] else 1)
+        run = run_step_chain if arguments == ["steps"] else run_chain
+        run(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
 
 
 def run_matrix(build, cache, _, combinations):

@@ -136,16 +136,26 @@ class Chain(contextlib.ExitStack):
                 "--spring.cloud.compatibility-verifier.enabled=false",
                 *(f"--assent.{key}={value}" for key, value in properties.items())]
 
+    def build_python_command(self, name, module):
+        return [self.servers.build / "python/venv/bin/python", "-m", "uvicorn", "--app-dir", HERE,
+                "--port", str(self.ports[name]), "--log-level", "warning", "--lifespan", "off", f"{module}:application"]
+
+    def build_command(self, name):
+        return self.build_python_command(name, name) if name == "middle" else self.build_spring_command(name)
+
+    def describe_service(self, name):
+        """Further variables for its environment."""
+        return {}
+
     def start(self, *names):
         python = self.servers.build / "python"
         for name in names:
             self.dead.discard(name)
-            command = self.build_spring_command(name) if name != "middle" else [
-                python / "venv/bin/python", "-m", "uvicorn", "--app-dir", HERE, "--port", str(self.ports[name]),
-                "--log-level", "warning", "--lifespan", "off", "middle:application"]
+            command = self.build_command(name)
             variables = {"ASSENT_PROPAGATION_KEY": KEY, "ASSENT_ENDPOINTS": self.proxies[name],
                          "TEST_MARIADB_PORT": str(self.servers.mariadb.port), "PYTHONPYCACHEPREFIX": str(python / "cache"),
-                         "PYTHONPATH": str(HERE.parents[2] / "client/python"), "PYTHONDONTWRITEBYTECODE": ""}
+                         "PYTHONPATH": str(HERE.parents[2] / "client/python"), "PYTHONDONTWRITEBYTECODE": "",
+                         **self.describe_service(name)}
             with open(self.servers.folder / f"{name}.log", "a", encoding="utf-8") as log:
                 self.processes[name] = subprocess.Popen(command, env=self.environment | variables, stdout=log, stderr=log)
             self.callback(self.kill, name)

@@ -89,7 +89,8 @@ final class Worker {
                 .properties("spring.datasource.url=" + POSTGRESQL).run();
         ApplicationContext jta = describeApplication().web(WebApplicationType.NONE).properties(
                 "assent.datasources.bank-a.url=" + POSTGRESQL, "assent.datasources.bank-a.max-connections=20",
-                "assent.datasources.bank-b.url=" + describe("TEST_MARIADB"), "assent.datasources.bank-b.max-connections=20").run();
+                "assent.datasources.bank-b.url=" + describe("TEST_MARIADB"), "assent.datasources.bank-b.max-connections=20")
+                .run();
         JdbcTemplate a = new JdbcTemplate(jta.getBean("bank-a", DataSource.class));
         JdbcTemplate b = new JdbcTemplate(jta.getBean("bank-b", DataSource.class));
         TransactionTemplate template = jta.getBean(TransactionTemplate.class);
