@@ -33,6 +33,7 @@
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/quota_metrics.h"
 #include "node/telemetry/spans.h"
+#include "statemachine/backlog.h"
 
 /* ---- lines ---- */
 
@@ -164,6 +165,9 @@ static void put_log(struct node *node, struct text *out)
     counter(out, "log_bytes_appended_total", "Bytes written.", m->bytes_appended);
     counter(out, "disk_stalls_total", "Writes of the log that did not complete for seconds.", m->disk_stalls);
     counter(out, "log_disk_commits_total", "Group commits.", m->disk_commits);
+    head(out, "apply_paused_seconds_total", "counter",
+         "Time in which the store was behind and nothing was applied.");
+    text_printf(out, "assent_apply_paused_seconds_total %.3f\n", (double)m->apply_paused_ms / 1000);
     counter(out, "log_commands_proposed_total", "Commands proposed here.", m->commands_proposed);
     counter(out, "log_commands_applied_total", "Commands applied here.", m->commands_applied);
     counter(out, "log_reads_total", "Linearizable reads.", m->reads);
@@ -206,6 +210,16 @@ static void put_state(struct node *node, struct text *out)
     counter(out, "clock_conflicts_total",
             "Object writes and synced events that were concurrent with a known update.", m.clock_conflicts);
     gauge(out, "state_bytes", "Size of the state store.", m.store_bytes);
+    const struct store_backlog backlog = sm_read_backlog(node->sm);
+    gauge(out, "state_unflushed_memtables", "Full memtables of the store; applying pauses at 2.",
+          backlog.unflushed_memtables);
+    gauge(out, "state_level0_files", "Files in level 0 of the store; applying pauses at 24.",
+          backlog.level0_files);
+    gauge(out, "state_uncompacted_bytes", "Estimate of what the store's compactions have left to rewrite.",
+          backlog.uncompacted_bytes);
+    gauge(out, "state_flushes_running", "Flushes of the store that are in progress.", backlog.flushes);
+    gauge(out, "state_compactions_running", "Compactions of the store that are in progress.",
+          backlog.compactions);
     gauge(out, "state_used_bytes", "Size of the rows in the state store.", node->room.used);
     gauge(out, "state_limit_bytes", "State size at which new transactions are refused (state-map-gb).",
           node->room.limit);

@@ -218,7 +218,7 @@ struct raftlog {
     uint32_t jobs;    /* on the thread pool */
     bool turning, opened;
     bool apply_paused; /* the application is behind */
-    uint64_t next_pause_event_ms;
+    uint64_t next_pause_event_ms, pause_counted_ms /* 0: the last attempt to apply did not pause */;
     bool stopped; /* the core or the disk failed, or we are closing */
     bool broken_told;
     char *broken; /* why, until the application was told */

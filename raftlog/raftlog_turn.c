@@ -112,8 +112,12 @@ static void tell_member(struct raftlog *log, const struct effect *e)
 static bool pause_apply(struct raftlog *log)
 {
     log->apply_paused = log->app.is_behind != NULL && log->app.is_behind(log->app.data);
-    if (log->apply_paused && log_now_ms() >= log->next_pause_event_ms) {
-        log->next_pause_event_ms = log_now_ms() + PAUSE_EVENT_MS;
+    const uint64_t now_ms = log->apply_paused || log->pause_counted_ms != 0 ? log_now_ms() : 0;
+    if (log->pause_counted_ms != 0)
+        log->metrics.apply_paused_ms += now_ms - log->pause_counted_ms;
+    log->pause_counted_ms = log->apply_paused ? now_ms : 0;
+    if (log->apply_paused && now_ms >= log->next_pause_event_ms) {
+        log->next_pause_event_ms = now_ms + PAUSE_EVENT_MS;
         log_event(log, 2, "apply_paused", "index=%llu", (unsigned long long)log->applied_index);
     }
     return log->apply_paused;

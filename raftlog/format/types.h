@@ -77,6 +77,7 @@ struct raftlog_metrics {
     struct raftlog_histogram read_round;    /* probe rounds */
     uint64_t entries_appended, commands_proposed, commands_applied, bytes_appended, disk_commits;
     uint64_t disk_stalls;
+    uint64_t apply_paused_ms;  /* while the application was behind */
     uint64_t entries_recalled; /* read from the disk for followers that were far behind */
     uint64_t elections_started, leader_changes, messages_sent, messages_received, messages_refused,
         bytes_sent, bytes_received;

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "statemachine/backlog.h"
 #include "statemachine/disk_space.h"
 #include "statemachine/fault.h"
 #include "statemachine/shared/sm_private.h"
@@ -107,6 +108,11 @@ void sm_maintain(struct sm *sm)
 bool sm_is_behind(struct sm *sm)
 {
     return store_is_behind(sm->store);
+}
+
+struct store_backlog sm_read_backlog(const struct sm *sm)
+{
+    return store_read_backlog(sm->store);
 }
 
 uint64_t sm_reserve_space(struct sm *sm, uint64_t other_bytes)

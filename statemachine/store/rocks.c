@@ -551,6 +551,17 @@ bool rocks_is_behind(struct rocks *rocks)
            read_property(rocks, "rocksdb.num-files-at-level0") >= LEVEL0_FILES_MAX;
 }
 
+struct store_backlog rocks_read_backlog(const struct rocks *rocks)
+{
+    return (struct store_backlog){
+        .unflushed_memtables = read_property(rocks, "rocksdb.num-immutable-mem-table"),
+        .level0_files = read_property(rocks, "rocksdb.num-files-at-level0"),
+        .uncompacted_bytes = read_property(rocks, "rocksdb.estimate-pending-compaction-bytes"),
+        .flushes = read_property(rocks, "rocksdb.num-running-flushes"),
+        .compactions = read_property(rocks, "rocksdb.num-running-compactions"),
+    };
+}
+
 bool rocks_start_compaction(struct rocks *rocks)
 {
     char *error = NULL;

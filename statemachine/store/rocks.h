@@ -6,6 +6,7 @@
 #ifndef STATEMACHINE_ROCKS_H
 #define STATEMACHINE_ROCKS_H
 
+#include "statemachine/store/backlog.h"
 #include "statemachine/store/values.h"
 
 struct rocks;
@@ -61,6 +62,7 @@ int rocks_write_checkpoint(struct rocks *rocks, const char *path);
 uint64_t rocks_reserve_space(struct rocks *rocks, uint64_t kept_bytes);
 /* Flushes or compactions do not keep up, or a flush would not fit: nothing more should be written for now. */
 bool rocks_is_behind(struct rocks *rocks);
+struct store_backlog rocks_read_backlog(const struct rocks *rocks);
 /* Have every file compacted into the next level.  False: compactions are under way, so nothing was done. */
 bool rocks_start_compaction(struct rocks *rocks);
 uint64_t rocks_measure_files(struct rocks *rocks);

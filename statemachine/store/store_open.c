@@ -87,6 +87,11 @@ bool store_is_behind(struct store *s)
     return s->behind || (s->held && exceeds_share(s, HELD_SHARE));
 }
 
+struct store_backlog store_read_backlog(const struct store *s)
+{
+    return rocks_read_backlog(s->rocks);
+}
+
 int store_sync(struct store *s)
 {
     return rocks_flush(s->rocks);

@@ -131,7 +131,7 @@ static void no_automatic_snapshot_comes_before_its_size_in_log(void **state)
             s.members = 3;
             const uint64_t size = s.snapshot_bytes / MIB, limit = snapshot_schedule_interval_bytes(&s) / MIB;
             assert_in_range(mib_until_due(s, 10), size, 2 * limit);
-            assert_in_range(mib_until_due(s, 20000), size, 2 * limit);   /* tiny entries */
+            assert_in_range(mib_until_due(s, 20000), size, 2 * limit); /* tiny entries */
         }
     }
 }
@@ -531,6 +531,8 @@ static void nothing_is_applied_while_the_application_is_behind(void **state)
     until(f->pauses > 20);
     assert_int_equal(f->state.count, 1);
     assert_true(has_event(f, "apply_paused"));
+    until(raftlog_metrics(f->log)->apply_paused_ms > 0);
+    assert_int_equal(raftlog_metrics(l->log)->apply_paused_ms, 0);
     assert_false(uv_is_active((uv_handle_t *)&f->log->idle)); /* the loop does not spin meanwhile */
     f->behind = false;
     until(all_applied(6));

@@ -507,6 +507,12 @@ bool rocks_is_behind(struct rocks *rocks)
     return nodes_behind != 0 && (nodes_behind >> strtoul(strrchr(rocks->dir, '/') + 1, NULL, 10) & 1) != 0;
 }
 
+struct store_backlog rocks_read_backlog(const struct rocks *rocks)
+{
+    (void)rocks;
+    return (struct store_backlog){0};
+}
+
 bool rocks_start_compaction(struct rocks *rocks)
 {
     (void)rocks;

@@ -1,0 +1,11 @@
+/* The work that the store's background threads have left.  Applying pauses while there is too much. */
+#ifndef STATEMACHINE_BACKLOG_H
+#define STATEMACHINE_BACKLOG_H
+
+#include "statemachine/store/backlog.h"
+
+struct sm;
+
+struct store_backlog sm_read_backlog(const struct sm *sm);
+
+#endif /* STATEMACHINE_BACKLOG_H */
