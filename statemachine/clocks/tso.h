@@ -9,7 +9,7 @@
  * so two leaders' ranges never meet, whatever their clocks say.  What this does not give by
  * itself: a deposed leader may still grant from its own window after the next one has begun:
  * its values are unique but smaller.  Whoever needs real-time order confirms leadership after
- * the request came in (strict mode; leader/tso_service.c).  Sources: Percolator section 2.3
+ * the request came in (strict mode; leader/reads/tso_service.c).  Sources: Percolator section 2.3
  * (Peng, Dabek 2010), TiKV PD. */
 #ifndef STATEMACHINE_TSO_H
 #define STATEMACHINE_TSO_H
