@@ -232,6 +232,35 @@ def open_session(server, **options):
     engine.dispose()
 
 
+def test_closing_a_session_with_messages_causes_a_warning(assent_client, resources, receiver, monkeypatch):
+    monkeypatch.setattr("assent._outbox_sqlalchemy.warn_once", (warnings := []).append)
+    for server in resources:
+        outbox = assent.Outbox(assent_client, server.name)
+        for end in "commit", "rollback", "raise", "savepoint", "close":
+            warnings.clear()
+            with contextlib.suppress(KeyError), open_session(server) as session:
+                session.commit()
+                xid = outbox.send(session, receiver.url, 1, key="k")
+                if end == "raise":
+                    raise KeyError
+                session.begin_nested().rollback() if end == "savepoint" else getattr(session, end)()
+            assert len(warnings) == (end in ("savepoint", "close")), end
+            assert assent_client.state(xid, wait=100).status == ("COMMITTED" if end == "commit" else "ROLLED_BACK")
+
+
+def test_the_first_send_of_a_process_may_be_in_a_listener(assent_node, assent_client, resources, receiver):
+    program = '''if True:
+        import sys, assent, sqlalchemy.orm
+        node, namespace, database, url = sys.argv[1:]
+        outbox = assent.Outbox(assent.Client(node, namespace=namespace, timeout=90), "postgresql")
+        Session = sqlalchemy.orm.sessionmaker(sqlalchemy.create_engine(database))
+        sqlalchemy.event.listen(Session, "before_commit", lambda session: outbox.send(session, url, 1))
+        Session().commit()'''
+    arguments = assent_node.url, assent_client._transport.namespace, resources[0].url, receiver.url
+    subprocess.run([sys.executable, "-c", program, *arguments], check=True)
+    until(lambda: receiver, "it is delivered")
+
+
 def test_pending_changes_lock_their_rows_before_the_requeue(resources, receiver, proxy, old_node):
     server, account, free = resources[0], secrets.token_hex(8), []
     server.run("insert into account values (%s, 0)", [account])
