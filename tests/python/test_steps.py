@@ -11,6 +11,7 @@ import secrets
 import threading
 import time
 import wsgiref.simple_server
+from http import HTTPStatus
 
 import django.conf
 import django.core.asgi
@@ -243,6 +244,9 @@ def test_no_failure_of_a_step_counts_as_success(shop, client):
     for amount, inside, message in [
             (5, fail, "failed with KeyError$"), (-500, lambda _: 0, "the step pay has failed with"),
             (5, lambda _: False, "returned False"), (5, lambda _: httpx.Response(402), "the status 402"),
+            (5, lambda _: HTTPStatus.CONFLICT, "the status 409"), (5, lambda _: KeyError(), "the exception KeyError"),
+            (5, lambda _: fastapi.responses.StreamingResponse(iter(())), "a StreamingResponse"),
+            (5, lambda _: django.http.StreamingHttpResponse(iter(())), "a StreamingHttpResponse"),
             (5, lambda _: "5", "cannot store its result"), (5, lambda _: (one for one in ()), "a generator")]:
         shop.reset()
         shop.inside["pay"] = inside

@@ -1,6 +1,7 @@
 """The functions of a declared step, and the rules that their signatures must follow."""
 
 import functools
+import http
 import inspect
 import re
 import types
@@ -156,16 +157,29 @@ class Declaration:
 
     def check_outcome(self, function: Function, result: object) -> None:
         """Fail if the function has reported a failure without an exception, or has not run yet."""
-        status = getattr(result, "status_code", None)
+        status = result.value if isinstance(result, http.HTTPStatus) else getattr(result, "status_code", None)
         if inspect.iscoroutine(result):
             result.close()
-        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+        if (
+            inspect.isawaitable(result)
+            or inspect.isgenerator(result)
+            or inspect.isasyncgen(result)
+            or is_streamed(result)
+        ):
             problem = f"a {type(result).__name__}, whose code would run after the commit"
         elif result is False or (isinstance(status, int) and status >= 300):
             problem = f"{'False' if result is False else f'the status {status}'}: to fail, raise an exception"
+        elif isinstance(result, BaseException):
+            problem = f"the exception {type(result).__name__}: to fail, raise it"
         else:
             return
         raise Error("INVALID", f"{function.name} has returned {problem}")
+
+
+def is_streamed(response: object) -> bool:
+    """Whether it is a streaming response of Starlette or Django, other than one that sends a file."""
+    kinds = {kind.__name__ for kind in type(response).__mro__}
+    return bool(kinds & {"StreamingResponse", "StreamingHttpResponse"}) and "FileResponse" not in kinds
 
 
 def check_name(name: object) -> str:

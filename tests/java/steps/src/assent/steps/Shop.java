@@ -47,6 +47,7 @@ import org.springframework.web.client.RestTemplate;
 @Import({Shop.Stock.class, Shop.Handler.class, Shop.Fallback.class, StepTester.class})
 class Shop {
     static final ThreadLocal<String> TENANT = new ThreadLocal<>();
+    static final ThreadLocal<Object> DECLINED = new ThreadLocal<>();
     /** What the callbacks have done, by account. */
     static final Map<Integer, List<Object>> EVENTS = new ConcurrentHashMap<>();
     private static final Map<Integer, Code> SCRIPTS = new ConcurrentHashMap<>();
@@ -219,6 +220,12 @@ class Shop {
         public ResponseEntity<String> respond(int account) {
             add(account, -1, Way.JDBC);
             return ResponseEntity.status(409).build();
+        }
+
+        @SagaStep(compensate = "undoInherited")
+        public Object decline(int account) {
+            add(account, -1, Way.JDBC);
+            return DECLINED.get();
         }
 
         @SagaStep(compensate = "undoInherited")

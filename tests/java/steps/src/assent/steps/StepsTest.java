@@ -50,6 +50,7 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.function.Executable;
+import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
@@ -133,6 +134,9 @@ class StepsTest {
                     store(() -> TransactionAspectSupport.currentTransactionStatus().setRollbackOnly()), 0)),
             fails("an error response", "has failed", "",
                     (s, a, b) -> assertEquals(409, s.stock.respond(a).getStatusCode().value())),
+            fails("a returned status", "has failed", "", (s, a, b) -> decline(s, a, HttpStatus.CONFLICT)),
+            fails("a returned exception", "has failed", "", (s, a, b) -> decline(s, a, new ArithmeticException())),
+            fails("false as an Object", "has failed", "", (s, a, b) -> decline(s, a, false)),
             fails("a commit by the step", "only its transaction manager|has failed", "",
                     (s, a, b) -> s.stock.runScripted(a, store(() -> s.jdbc().execute("commit")), 0)),
             fails("a failed effect elsewhere", "ArithmeticException|has failed", "refund null false",
@@ -203,6 +207,11 @@ class StepsTest {
 
     private static int[] rotatePorts(int first) {
         return IntStream.range(0, ports.length).map(i -> ports[(first + i) % ports.length]).toArray();
+    }
+
+    private static void decline(Service service, int account, Object result) {
+        Shop.DECLINED.set(result);
+        assertEquals(result, service.stock.decline(account));
     }
 
     private static void divideByZero() {

@@ -12,6 +12,7 @@ import io.agroal.api.AgroalDataSource;
 import java.util.HashMap;
 import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.http.HttpStatusCode;
 import org.springframework.http.ProblemDetail;
 import org.springframework.http.ResponseEntity;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -35,7 +36,7 @@ final class StepRunner {
         private final transient Object result;
 
         ErrorResult(Object result) {
-            super("it has returned an error response", null, true, false);
+            super("it has returned an error response, an exception or false", null, true, false);
             this.result = result;
         }
     }
@@ -76,7 +77,7 @@ final class StepRunner {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + guardCall.xid() + " has been rolled back", null);
                 }
-                Object value = runMethod(attempt.branch(), call);
+                Object value = runMethod(method, attempt.branch(), call);
                 if (method.keepsResult() && !jta.getRollbackOnly()) {
                     attempt.keepResult(json.encodeResult(method, value));
                 }
@@ -115,13 +116,14 @@ final class StepRunner {
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
         return jta.isActive() ? call.proceed()
-                : scope.run(null, step.method.isolation, () -> runMethod(StepTransactions.makeBranch(), call));
+                : scope.run(null, step.method.isolation, () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
-    private Object runMethod(String id, MethodInvocation call) throws Throwable {
+    private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {
         CurrentStep.CURRENT.set(new CurrentStep(id, false));
         Object result = call.proceed();
-        if (HAS_WEB && Responses.isError(result)) {
+        if (result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
+                || HAS_WEB && Responses.isError(result)) {
             throw new ErrorResult(result);
         }
         if (!jta.getRollbackOnly()) {
@@ -162,6 +164,7 @@ final class StepRunner {
     private static final class Responses {
         static boolean isError(Object result) {
             return result instanceof ResponseEntity<?> entity && !entity.getStatusCode().is2xxSuccessful()
+                    || result instanceof HttpStatusCode status && !status.is2xxSuccessful()
                     || result instanceof ErrorResponse || result instanceof ProblemDetail;
         }
     }
