@@ -298,6 +298,49 @@ def test_a_thread_of_the_block_is_watched(run_test, stack, way):
     run_test(test)
 
 
+@pytest.mark.parametrize("closes", [False, True])
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
+def test_a_threads_write_that_returns_rows_is_flagged(run_test, stack, closes):
+    async def test(layer, blocks, account, read_balance):
+        def write():
+            run(run_alone(layer, WRITES["update" if stack.server == "sqlite" else "function"].format(account)))
+            if closes:
+                connections.close_all()
+
+        async def start():
+            pool.submit(write).result()
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            outcome = await blocks.transaction(start)
+            pool.submit(connections.close_all)
+        assert (outcome, read_balance()) == ("flagged", 1)
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
+def test_pool_work_that_outlives_a_failed_block_is_refused(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        def write(ended):
+            assert ended.wait(60)
+            try:
+                run(run_alone(layer, UPDATE.format(account)))
+            finally:
+                connections.close_all()
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            for fails in True, False:
+                ended = threading.Event()
+                with contextlib.suppress(KeyError), blocks.client.transaction(strict=True):
+                    work = pool.submit(write, ended)
+                    if fails:
+                        raise KeyError
+                ended.set()
+                assert (type(work.exception()), read_balance()) == ((assent.Error, 0) if fails else (type(None), 1))
+
+    run_test(test)
+
+
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
 def test_a_log_or_cache_in_a_database_is_not_the_blocks_work(run_test, stack, monkeypatch):
     async def test(layer, blocks, account, read_balance):

@@ -87,7 +87,11 @@ def find_watch(wrapper: Any) -> Watch | None:
 
 
 def create_server(wrapper: Any) -> Server:
-    return SERVERS.get(wrapper.vendor, Server)(wrapper.connection, wrapper.connection, wrapper.close)
+    def discard() -> None:
+        vars(wrapper).pop(WATCH, None)  # the connection must get no further statement
+        wrapper.close()
+
+    return SERVERS.get(wrapper.vendor, Server)(wrapper.connection, wrapper.connection, discard)
 
 
 def create_watch(wrapper: Any) -> Watch:
@@ -228,6 +232,13 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
     original(wrapper)
 
 
+def close(original: Callable[[Any], object], wrapper: Any) -> object:
+    """The counts of MySQL, which reveal a write that has returned rows, end with the session."""
+    if watch := find_watch(wrapper):
+        watch.note_end_of_block()
+    return original(wrapper)
+
+
 def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> None:
     original = vars(owner).get(name)
     if original is None:
@@ -249,3 +260,4 @@ replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
+replace_method(BaseDatabaseWrapper, "_close", close)

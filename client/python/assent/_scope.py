@@ -114,6 +114,7 @@ class Block(Scope):
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
+        self.has_raised = False
         self.has_routed_write = False
         self.refuses_routed = False
         self.has_strict_setting = is_strict or (
@@ -132,6 +133,7 @@ class Block(Scope):
         current.set(self)
 
     def __exit__(self, *exception: object) -> None:
+        self.has_raised = any(part is not None for part in exception)
         current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
         for thread, callback in list(self._callbacks.values()):
             if thread == threading.get_ident():
@@ -219,27 +221,45 @@ class StepScope(Scope):
 class Spawned(Scope):
     """Of a thread, or of work in a thread pool, that a block has started without passing its context."""
 
-    def __init__(self, origin: Block) -> None:
+    def __init__(self, origin: Block, *, is_pool_work: bool) -> None:
         super().__init__()
         self._origin = origin
+        self._is_pool_work = is_pool_work
+        self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
+
+    def is_attached(self) -> bool:
+        """A thread may go on to serve others, but a pool's work remains that of a block that has failed."""
+        origin = self._origin
+        return origin.is_open or (self._is_pool_work and (origin.has_raised or bool(origin.abandoned)))
+
+    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
+        self._callbacks[key] = threading.get_ident(), callback
+
+    def end(self) -> None:
+        for thread, callback in list(self._callbacks.values()):
+            if thread == threading.get_ident():
+                callback()
 
     def is_watching(self) -> bool:
         origin = self._origin
-        return origin.is_open and origin._watches and (origin.has_strict_setting or not origin.outside_write)
+        return self.is_attached() and origin._watches and (origin.has_strict_setting or not origin.outside_write)
 
     def is_refusing(self, name: str) -> bool:
-        return self._origin.is_open and self._origin.has_strict_setting
+        return self.is_attached() and self._origin.has_strict_setting
 
     def get_origin(self) -> Block | None:
         return self._origin.get_origin()
 
     def check_write(self, name: str) -> None:
         if self.is_refusing(name):
-            raise self._origin.fail(f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}")
+            message = f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}"
+            if not self._origin.is_open:
+                warn_once(message)  # nobody may read the future's exception
+            raise self._origin.fail(message)
 
     def check_request(self, name: str) -> None:
         """The thread is about to send a request that may change data, and that would join in the block itself."""
-        if self._origin.is_open and self._origin.tx is not None:
+        if self.is_attached() and self._origin.tx is not None:
             self.check_write(name)
             self.record_write(name)
 
@@ -289,7 +309,7 @@ background = Background()
 def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:
     """For a connection of the alias or pool `source` that is not part of a block."""
     scope = current.get() or background
-    if isinstance(scope, Spawned) and scope.get_origin() is None:
+    if isinstance(scope, Spawned) and not scope.is_attached():
         scope = background
     if not (background.is_watching_source(source, name) if scope is background else scope.is_watching()):
         return None

@@ -16,11 +16,11 @@ start_thread = threading.Thread.start
 submit_work: Callable[..., Any] = concurrent.futures.ThreadPoolExecutor.submit
 
 
-def prepare_thread() -> Spawned | None:
+def prepare_thread(*, is_pool_work: bool) -> Spawned | None:
     if (handler := current_handler.get()) is not None:  # the thread may read the rows of a block that has ended
         handler.commit_for_thread()
     origin = None if (scope := current.get()) is None else scope.get_origin()
-    return None if origin is None else Spawned(origin)
+    return None if origin is None else Spawned(origin, is_pool_work=is_pool_work)
 
 
 def run_spawned(scope: Spawned, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
@@ -29,18 +29,19 @@ def run_spawned(scope: Spawned, function: Callable[..., Any], /, *args: Any, **o
         return function(*args, **options)
     finally:
         current.reset(previous)
+        scope.end()
 
 
 @functools.wraps(start_thread)
 def start(thread: threading.Thread) -> None:
-    if not thread.name.startswith("assent-") and (scope := prepare_thread()):
+    if not thread.name.startswith("assent-") and (scope := prepare_thread(is_pool_work=False)):
         vars(thread)["run"] = functools.partial(run_spawned, scope, thread.run)
     start_thread(thread)
 
 
 @functools.wraps(submit_work)
 def submit(pool: Any, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-    if (scope := prepare_thread()) is None:
+    if (scope := prepare_thread(is_pool_work=True)) is None:
         return submit_work(pool, function, *args, **options)
     previous = current.set(None)  # a worker that the pool starts now will also serve others
     try:
