@@ -17,7 +17,9 @@ import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -185,6 +187,36 @@ class EscapeTest {
                         return null;
                     });
             (enclosing ? (Runnable) () -> run(context, work) : work).run();
+            if (!strict) {
+                assertFlagged(output);
+            }
+        }
+        assertEquals(List.of(0L, strict ? 0L : 1L), World.balances(account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, true", "true, true", "true, false"})
+    void soAreAnUpdatableRowAndALocalTransaction(boolean strict, boolean byRow, CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> { }, "assent.strict=" + strict);
+                Connection connection = context.getBean("bank-b", DataSource.class).getConnection();
+                Statement kept = connection.createStatement(ResultSet.TYPE_FORWARD_ONLY, ResultSet.CONCUR_UPDATABLE)) {
+            connection.setAutoCommit(false);
+            ResultSet row = kept.executeQuery("select id, balance from account where id = " + account);
+            row.next();
+            row.updateLong("balance", 1);
+            assertRefused(strict ? "obtained outside" : "no funds", () -> run(context, () -> {
+                try {
+                    if (byRow) {
+                        row.updateRow();
+                    } else {
+                        kept.execute("update account set balance = 1 where id = " + account);
+                    }
+                    throw new SQLException("no funds");
+                } catch (SQLException e) {
+                    throw new IllegalStateException(e);
+                }
+            }));
+            connection.commit();
             if (!strict) {
                 assertFlagged(output);
             }

@@ -38,6 +38,8 @@ final class Session implements InvocationHandler {
     static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
+    private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
+    private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
     private static final Pattern MAY_DISCARD = Pattern.compile("(?i)rollback|abort|prepare");
     private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
@@ -233,10 +235,39 @@ final class Session implements InvocationHandler {
         Object result = forward(driver, method, args);
         if (result instanceof Statement statement && !name.equals("unwrap")) {
             String prepared = name.startsWith("prepare") ? (String) args[0] : null;
-            return createProxy(method.getReturnType(),
-                    (proxy, call, values) -> invokeStatement(statement, prepared, call, values));
+            int concurrency = prepared == null ? 1 : 2;
+            boolean updatable = args != null && args.length > concurrency
+                    && Integer.valueOf(ResultSet.CONCUR_UPDATABLE).equals(args[concurrency]);
+            return createProxy(method.getReturnType(), (proxy, call, values) -> {
+                Object returned = invokeStatement(statement, prepared, call, values);
+                return updatable && returned instanceof ResultSet rows ? watchRows(rows) : returned;
+            });
         }
         return result;
+    }
+
+    /** An updatable result set writes through statements that this class does not see. */
+    private ResultSet watchRows(ResultSet rows) {
+        return createProxy(ResultSet.class, (self, method, args) -> {
+            if (method.getName().equals("equals")) {
+                return self == args[0];
+            }
+            boolean outside = ROW_WRITES.contains(method.getName()) && isOutside(lease);
+            if (outside && jta.refusesOutsideWrites()) {
+                throw new SQLException(OTHER_TRANSACTION, "25000");
+            }
+            Object result = forward(rows, method, args);
+            if (outside) {
+                jta.noteOutsideWrite(OTHER_TRANSACTION);
+            }
+            return result;
+        });
+    }
+
+    /** Whether the thread has a transaction to which {@code branch}, which may be null, does not belong. */
+    private boolean isOutside(Pool.Lease branch) {
+        GlobalTransaction current = jta.activeTransaction();
+        return current != null && (branch == null || !branch.belongsTo(current));
     }
 
     /** Every statement passes here, so that it can be cancelled, and so that an interruption discards the connection. */
@@ -299,10 +330,9 @@ final class Session implements InvocationHandler {
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
         String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
-        GlobalTransaction current = jta.activeTransaction();
-        boolean outside = current != null && (branch == null || !branch.belongsTo(current));
+        boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
-        if (refuses && !Jdbc.mayQuery(method)) {
+        if (refuses && (!Jdbc.mayQuery(method) || text != null && WRITES.matcher(text).lookingAt())) {
             throw new SQLException(OTHER_TRANSACTION, "25000");
         }
         Object result = branch != null ? branch.execute(text, execution)
