@@ -239,6 +239,8 @@ class Watch:
         if self.server.may_have_committed(start):
             self.reset()
             scope.record_write(self.name)
+        elif commits_alone and cursor.description is not None and is_insert(sql):
+            scope.record_write(self.name)  # a thread may compare the counts only after its block has ended
         elif not self._has_written and has_changed_rows(cursor):  # so that the error points to the statement
             self._update(self.server.count_statement())
             if self._has_written:
@@ -310,6 +312,10 @@ class Watch:
 
     def reset(self) -> None:
         self._scope, self._start, self._commits_alone, self._has_written = None, None, False, False
+
+
+def is_insert(sql: object) -> bool:
+    return isinstance(sql, str) and sql.lstrip()[:11].lower() == "insert into"
 
 
 def has_changed_rows(cursor: Any) -> bool:

@@ -114,7 +114,7 @@ class Block(Scope):
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
-        self.has_raised = False
+        self.has_failed = False
         self.has_routed_write = False
         self.refuses_routed = False
         self.has_strict_setting = is_strict or (
@@ -133,7 +133,7 @@ class Block(Scope):
         current.set(self)
 
     def __exit__(self, *exception: object) -> None:
-        self.has_raised = any(part is not None for part in exception)
+        self.has_failed |= any(part is not None for part in exception)
         current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
         for thread, callback in list(self._callbacks.values()):
             if thread == threading.get_ident():
@@ -230,7 +230,7 @@ class Spawned(Scope):
     def is_attached(self) -> bool:
         """A thread may go on to serve others, but a pool's work remains that of a block that has failed."""
         origin = self._origin
-        return origin.is_open or (self._is_pool_work and (origin.has_raised or bool(origin.abandoned)))
+        return origin.is_open or (self._is_pool_work and origin.has_failed)
 
     def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
         self._callbacks[key] = threading.get_ident(), callback

@@ -351,6 +351,7 @@ class BaseTransaction:
         return committed
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        self._scope.has_failed = True
         for member in self._members:
             self._scope.abandoned += member.local.list_handles()
         try:
