@@ -960,6 +960,8 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
         int status = upgrade_check(&node->upgrade, bytes);
         if (status == ASSENT_OK)
             status = room_check(node, bytes, &call->why);
+        if (status == ASSENT_OK)
+            status = orphans_check_command(node->orphans, bytes, &call->why);
         if (status != ASSENT_OK)
             return status;
         if (is_refused(call, bytes))

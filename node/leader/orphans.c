@@ -29,6 +29,8 @@
 #define UPGRADE_PAUSE_MS   300000u
 #define UPGRADE_RETRY_MS   60000u
 #define UPGRADE_TIMEOUT_MS 30000u
+/* For so long a failed scan is reported instead of being repeated. */
+#define RECENT_MS 3000u
 
 /* A branch as the last scan found it. */
 struct orphan {
@@ -381,6 +383,14 @@ static void round_end(struct orphans *o)
     o->metrics.orphans = o->round.orphans;
     o->metrics.oldest_ms = o->round.oldest_ms;
     places_forget(o, false);
+    o->round_ended_ms = uv_now(o->node->loop);
+    o->has_unread = o->has_lost = false;
+    for (const struct orphans_place *p = o->places; p != NULL; p = p->next) {
+        o->has_unread = o->has_unread || p->failed;
+        for (const struct found *f = p->found; f < p->found + MODE_NR; f++)
+            for (uint32_t i = 0; i < f->n; i++)
+                o->has_lost = o->has_lost || f->rows[i].row.fate == SM_FATE_LOST;
+    }
     wait(o);
 }
 
@@ -509,7 +519,7 @@ static void stop(struct orphans *o)
         databases_drop(o->request);
     o->request = NULL;
     o->metrics.prepared = o->metrics.orphans = 0;
-    o->metrics.oldest_ms = 0;
+    o->metrics.oldest_ms = o->round_ended_ms = 0;
     places_forget(o, true);
 }
 
@@ -523,6 +533,45 @@ void orphans_role(struct orphans *o, bool leads)
         wait(o);
     else
         stop(o);
+}
+
+static bool starts_presuming(struct node *node, struct assent_bytes bytes)
+{
+    struct codec_arena arena;
+    struct command command;
+    struct sm_resource resource;
+    char why[128];
+    if (command_type(bytes) != COMMAND_SETTINGS_PUT)
+        return false;
+    codec_arena_init(&arena);
+    const bool presumes = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK &&
+                          codec_as_bool(codec_at(command.args, SETTINGS_PUT_PRESUME_ABORT));
+    codec_arena_close(&arena);
+    if (!presumes || !node_sm_enter(node))
+        return presumes;
+    bool found = sm_resource_next(node->sm, (struct assent_bytes){NULL, 0}, &resource);
+    while (found && !sm_resource_is_database(&resource))
+        found = sm_resource_next(node->sm, resource.name, &resource);
+    found = found && sm_find_horizon(node->sm).lost;
+    node_sm_leave(node);
+    return found;
+}
+
+int orphans_check_command(struct orphans *o, struct assent_bytes command, const char **why)
+{
+    const bool scanned = o->round_ended_ms != 0;
+    if (o->node->role != RAFTLOG_LEADER || (scanned && !o->has_unread && !o->has_lost) ||
+        !starts_presuming(o->node, command))
+        return ASSENT_OK;
+    if (scanned && o->has_unread && uv_now(o->node->loop) - o->round_ended_ms < RECENT_MS) {
+        *why = "presumeAbort: a registered database cannot be read, and may hold branches from before the "
+               "restore; repair it, or remove its resource";
+        return ASSENT_CONFLICT;
+    }
+    if (uv_is_active((uv_handle_t *)&o->timer))
+        uv_timer_start(&o->timer, on_timer, 0, 0);
+    *why = "presumeAbort: the leader is still searching the databases for branches from before the restore";
+    return ASSENT_BUSY;
 }
 
 void orphans_close(struct orphans *o)

@@ -56,11 +56,16 @@ struct orphans {
     struct raftlog_propose resolve;
     uint32_t next;                /* row of `at` that is looked at next */
     struct orphans_metrics round; /* counts of the round under way */
+    uint64_t round_ended_ms;      /* loop time; 0: this leader has completed none */
+    bool has_unread, has_lost;    /* that round left a database unread; a lost branch without a transaction */
 };
 
 void orphans_init(struct orphans *o, struct node *node);
 /* This node leads and is ready, or does not any more. */
 void orphans_role(struct orphans *o, bool leads);
+/* May the encoded command be proposed?  `presumeAbort` would roll back the branches that a restore has lost
+ * and that no scan has put in doubt yet.  OK; BUSY, and a round begins; CONFLICT.  `*why` is static. */
+int orphans_check_command(struct orphans *o, struct assent_bytes command, const char **why);
 /* Ends what is under way, before the databases are closed. */
 void orphans_close(struct orphans *o);
 

@@ -207,6 +207,34 @@ static void a_commit_that_had_only_begun_is_evidence_until_it_is_rolled_back(voi
     wait_until(money_pq(&m, sql) == ASSENT_GUARD_TOMBSTONE);
 }
 
+static bool is_presumption_refused(const char *cause)
+{
+    assert_int_not_equal(cluster_hear(&m.cluster, said, "client/ctl/assentctl", "--endpoints", endpoint,
+                                      "settings", "set", "presumeAbort:=true", "by=ann", "reason=early",
+                                      NULL),
+                         0);
+    return strstr(said, cause) != NULL;
+}
+
+/* The restored state does not know the transaction, so nothing is in doubt before the scan. */
+static void presumed_abort_waits_for_the_scan_of_all_databases(void **state)
+{
+    (void)state;
+    ctl("snapshot", "save", backup);
+    json_t *begun = begin_transfer("unseen");
+    prepare_transfer(begun, "dave");
+    json_decref(begun);
+    restore();
+    wait_until(is_presumption_refused("first settle"));
+    json_decref(cluster_must(&m.cluster, "PUT", "/resource/gone",
+                             json_pack("{s:s, s:s, s:s, s:s}", "kind", "postgresql", "address",
+                                       "/nonexistent", "database", "bank", "user", "assent")));
+    wait_until(is_presumption_refused("cannot be read"));
+    ctl("resource", "remove", "gone", "force=true");
+    ctl("txn", "settle", "unseen", "--decision", "rollback", "--by", "ann", "--reason", "a test");
+    money_settles(&m, "dave", 100, "dave", 100);
+}
+
 /* ---- branches that libassent-tx finishes ---- */
 
 static void run_tx_recovery(void)
@@ -283,6 +311,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(half_committed_transfers_wait_for_the_operator),
         cmocka_unit_test(a_commit_that_had_only_begun_is_evidence_until_it_is_rolled_back),
+        cmocka_unit_test(presumed_abort_waits_for_the_scan_of_all_databases),
         cmocka_unit_test(tx_rolls_nothing_back_that_the_restore_may_have_lost),
         cmocka_unit_test(the_leader_marks_a_large_state_in_batches),
     };

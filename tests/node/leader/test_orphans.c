@@ -14,6 +14,7 @@
 #include "node/databases/at_upgrade.h"
 #include "node/databases/databases.h"
 #include "node/databases/outbox.h"
+#include "node/databases/outbox_table.h"
 #include "node/databases/prune.h"
 #include "node/leader/orphans.h"
 #include "node/node_app.h"
@@ -277,6 +278,40 @@ struct databases_request *outbox_set_up(struct databases *dbs, struct assent_byt
 {
     (void)dbs, (void)resource, (void)timeout_ms, (void)cb, (void)data;
     abort();
+}
+
+struct databases_request *outbox_table_run(struct databases *dbs, const struct outbox_table *table,
+                                           enum outbox_statement statement, const struct assent_bytes *args,
+                                           uint32_t n, databases_cb cb, void *data)
+{
+    (void)dbs, (void)table, (void)statement, (void)args, (void)n, (void)cb, (void)data;
+    abort();
+}
+
+struct databases_request *outbox_table_change(struct databases *dbs, const struct outbox_table *table,
+                                              const struct outbox_change *changes, uint32_t n,
+                                              databases_cb cb, void *data)
+{
+    (void)dbs, (void)table, (void)changes, (void)n, (void)cb, (void)data;
+    abort();
+}
+
+void outbox_table_init(struct outbox_table *table, const struct sm_outbox *stored)
+{
+    (void)table, (void)stored;
+    abort();
+}
+
+const char *outbox_state_name(enum outbox_state state)
+{
+    (void)state;
+    return "";
+}
+
+bool databases_lacks_connection(const struct databases_request *r)
+{
+    (void)r;
+    return false;
 }
 
 void databases_drop(struct databases_request *r)
