@@ -104,15 +104,6 @@ final class Children {
         return latest.path("outcome").asText();
     }
 
-    /** Whether the requests have begun any nested transaction. Those that only ran steps have not. */
-    boolean mayHaveDescendants() {
-        try {
-            return client.get("/transaction/" + xid + "/tree").path("nodes").size() != 1;
-        } catch (AssentException e) {
-            return true;
-        }
-    }
-
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */
     String awaitCommit(long startNanos) {
         long deadline = startNanos + AWAIT_NS;

@@ -226,7 +226,8 @@ final class Completion {
         if (ownsSteps() && !children.awaitSteps("/transaction/commit", decided, decisionTime).isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but the cluster reports that a branch may not have been", null);
         }
-        if (!nested && children.hasCalls() && (!ownsSteps() || children.mayHaveDescendants())
+        // Requests that only ran steps have begun no nested transaction.
+        if (!nested && children.hasCalls() && decided.path("nestedCount").asInt(1) > 0
                 && !children.awaitCommit(decisionTime).isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource of another service may have rolled back", null);
         }
