@@ -584,6 +584,7 @@ static void what_a_check_cannot_prove_is_flagged(void **state)
     assert_string_equal(roll_back(conn, "x:hidden"), "UNRECORDED\n");
     AT_BRANCH(app, "x:hide", "b", "insert into attempt values (`at`.hide())", "update item set v = 0");
     assert_string_equal(roll_back(conn, "x:hide"), "UNRECORDED\n");
+    at_do(root, "drop function hide; drop table hidden"); /* the checks of later tests would find them */
     mysql_close(app);
     mysql_close(conn);
 }
