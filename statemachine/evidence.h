@@ -1,8 +1,8 @@
 /* The evidence against which an operator's decision is checked.
  *
  * Apply cannot ask a database.  So the leader asks which transactions a command would decide or stop, reads
- * their evidence, and adds it to the command (node/leader/checks/decision_check.h).  Apply then compares the two
- * (transactions/decision.h). */
+ * their evidence, and adds it to the command (node/leader/checks/decision_check.h).  Apply then compares
+ * the two (transactions/decision.h). */
 #ifndef STATEMACHINE_EVIDENCE_H
 #define STATEMACHINE_EVIDENCE_H
 

@@ -2,8 +2,9 @@
  *
  * Apply has no keys and compares bytes, so it would refuse such a request after encryption was enabled or a
  * key was added.  The leader therefore converts a copy of the command to the earlier forms, and compares each
- * with its state (node/leader/checks/repeat_check.h).  If one is equal, it proposes the unconverted command behind a
- * prefix, and apply skips its own comparison.  Neither plain text nor a hash of it reaches the log that way.
+ * with its state (node/leader/checks/repeat_check.h).  If one is equal, it proposes the unconverted command
+ * behind a prefix, and apply skips its own comparison.  Neither plain text nor a hash of it reaches the log
+ * that way.
  *
  * The prefix names the original: the fingerprint that is stored under the idempotency key, or else the
  * creation time of the transaction.  It has no effect if another request has taken the key or xid since. */

@@ -255,7 +255,7 @@ def run_faults(run: Run, options: argparse.Namespace) -> None:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("build", type=os.path.abspath)
+    parser.add_argument("build", type=lambda path: os.path.abspath(str(path)))
     parser.add_argument("--frameworks", nargs="+", choices=FRAMEWORKS, default=FRAMEWORKS)
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--database", choices=["postgresql", "mariadb", "mysql"], default="postgresql")

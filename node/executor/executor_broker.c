@@ -20,7 +20,7 @@ static void hash_sized(struct sha256_ctx *hash, struct assent_bytes part)
         sha256_update(hash, part.size, part.base);
 }
 
-/* Version 8 (RFC 9562).  Consumers store these ids to recognise duplicates, so no derivation may ever change. */
+/* Version 8 (RFC 9562).  Consumers store these ids to find duplicates, so no derivation may change. */
 static void write_uuid(struct sha256_ctx *hash, char out[BROKER_ID_SIZE])
 {
     uint8_t uuid[UUID_BYTES];

@@ -11,9 +11,9 @@ static const char *const result_names[] = {"restored", "flagged", "refused"};
 /* What assent_at_check() is given on MariaDB and MySQL. */
 enum check { WITH_TEXT, WITHOUT_TEXT, NO_CHECK };
 
-/* `|` separates statements.  UPGRADE stands for the leader's periodic renewal, and another session runs a statement
- * that begins with `!`.  The tables item, word and
- * part are enrolled, stock is not, and attempt need not be restored. */
+/* `|` separates statements.  UPGRADE stands for the leader's periodic renewal, and another session runs a
+ * statement that begins with `!`.  The tables item, word and part are enrolled, stock is not, and attempt
+ * need not be restored. */
 struct way {
     const char *name;
     const char *work; /* NULL: this server has no such thing */
