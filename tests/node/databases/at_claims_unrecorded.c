@@ -40,7 +40,7 @@ struct way {
           "create procedure run() begin " body "; end")
 #define CHILD(key)  "create table extra (id int primary key, v int, foreign key (v) references item " key ")"
 #define LINES       CHILD("(id) on delete cascade") "|insert into extra values (1, 1)"
-#define ADD_KEY     "alter table extra add constraint k foreign key (v) references item (id) on delete cascade"
+#define ADD_KEY     "alter table extra add constraint k foreign key (v) references item(id) on delete cascade"
 #define DROP_KEY    AT_PG("alter table extra drop constraint k", "alter table extra drop foreign key k")
 #define NAMED_LINES "create table extra (id int primary key, v int)|insert into extra values (1, 1)|" ADD_KEY
 #define UPSERT                                                                                               \
