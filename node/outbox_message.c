@@ -122,7 +122,7 @@ static void set_step(struct fields *step, const struct assent_bytes *cells)
         (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "url: the message would have no recipient");
     else if (text.base != NULL && base64.base != NULL)
         (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "payload, payload_bytes: one of them must be NULL");
-    else if (text.size > 0)
+    else if (text.base != NULL && text.size > 0)
         set_payload(step, text);
     else if (base64.size > 0)
         set_text(step, SAGA_STEP_PAYLOAD_BASE64, base64);

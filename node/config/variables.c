@@ -23,7 +23,7 @@ static size_t find_nearest(const char *typed, char nearest[SPELLING_NAME_MAX])
 {
     size_t least = SIZE_MAX;
     for (uint32_t i = 0; i < config_options_n; i++) {
-        char known[SPELLING_NAME_MAX];
+        char known[SPELLING_NAME_MAX] = "";
         spell_as_variable(config_options[i].name, SIZE_MAX, known);
         const size_t distance = spelling_measure_distance(typed, known);
         if (distance < least) {

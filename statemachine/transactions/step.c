@@ -103,7 +103,7 @@ static void mark_path(struct apply *a, const struct step_path *path)
 int txn_step(struct apply *a)
 {
     struct branch_plan plan;
-    struct step_path path;
+    struct step_path path = {.n = 0};
     struct txn owner;
     uint32_t ordinal;
     int rv = parse_plan(a, &plan);

@@ -63,7 +63,7 @@ static void a_lost_answer_changes_nothing_twice(void **state)
         {false, SM_OP_CANCEL, "assent_branch", "assent_branch"},
         {true, SM_OP_TRY, "assent_at.begin", "assent_at_enter"},
         {true, SM_OP_TRY, "update account", "update account"},
-        {true, SM_OP_TRY, "commit; ", "commit; "},
+        {true, SM_OP_TRY, "commit; ", "\003commit"}, /* COM_QUERY, so that "committed" does not match */
         {true, SM_OP_CONFIRM, "assent_at.clear", "assent_at_clear"},
         {true, SM_OP_CANCEL, "assent_at.restore", "assent_at_restore"},
     };
