@@ -386,7 +386,7 @@ static void help_knows_every_command(void **state)
     } rows[] = {{{"txn", "lst"}, "did you mean 'txn list'?"},
                 {{"tnx", "list"}, "did you mean 'txn list'?"},
                 {{"stauts", NULL}, "did you mean 'status'?"},
-                {{"claims", NULL}, "there is no command 'claims'\n"},
+                {{"zebras", NULL}, "there is no command 'zebras'\n"},
                 {{"txn", NULL}, "  txn commit XID "}};
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         assert_int_equal(run(rows[i].words[0], rows[i].words[1]), 2);

@@ -100,6 +100,12 @@ final class StepMethod {
         return Stream.concat(Stream.of(name), formerNames.stream()).toList();
     }
 
+    /** Whether a value of this type stands for work that has not ended. */
+    static boolean isDeferred(Class<?> result) {
+        return DEFERRED_RESULTS.stream().anyMatch(deferred -> deferred.isAssignableFrom(result))
+                || DEFERRED_PACKAGES.contains(result.getPackageName());
+    }
+
     boolean keepsResult() {
         return cancel.takesResult || confirm != null && confirm.takesResult;
     }
@@ -134,8 +140,7 @@ final class StepMethod {
                     "it is " + modifier.getValue() + ", so Spring's proxy cannot intercept its calls");
         }
         Class<?> result = ResolvableType.forType(resultType).toClass();
-        require(DEFERRED_RESULTS.stream().noneMatch(deferred -> deferred.isAssignableFrom(result))
-                && !DEFERRED_PACKAGES.contains(result.getPackageName()),
+        require(!isDeferred(result),
                 "it returns a " + result.getSimpleName() + ", but its work must have ended when it returns");
         require(ClassUtils.resolvePrimitiveIfNecessary(result) != Boolean.class
                 || cancel.takesResult && (confirm == null || confirm.takesResult), "it returns a boolean that a callback does "

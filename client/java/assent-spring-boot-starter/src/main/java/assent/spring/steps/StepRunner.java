@@ -6,19 +6,16 @@ import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.DescribedDataSource;
+import assent.spring.web.ErrorResponses;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.agroal.api.AgroalDataSource;
 import java.util.HashMap;
 import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
-import org.springframework.http.HttpStatusCode;
-import org.springframework.http.ProblemDetail;
-import org.springframework.http.ResponseEntity;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.ClassUtils;
-import org.springframework.web.ErrorResponse;
 
 /** Runs a call of a step: it registers the step, and then commits the method's work with its guard row. */
 final class StepRunner {
@@ -123,8 +120,12 @@ final class StepRunner {
         CurrentStep.CURRENT.set(new CurrentStep(id, false));
         Object result = call.proceed();
         if (result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
-                || HAS_WEB && Responses.isError(result)) {
+                || HAS_WEB && ErrorResponses.isError(result)) {
             throw new ErrorResult(result);
+        }
+        if (result != null && StepMethod.isDeferred(result.getClass())) { // its declared type is Object
+            throw new IllegalStateException("the step " + method.name + " has returned a " + result.getClass().getSimpleName()
+                    + ", but its work must have ended when it returns");
         }
         if (!jta.getRollbackOnly()) {
             TransactionSynchronizationUtils.triggerFlush();
@@ -158,14 +159,5 @@ final class StepRunner {
         return Call.of(Map.of("Assent-Namespace", settings.namespace(), "Assent-Xid", owner.path("xid").asText(),
                 "Assent-Incarnation", owner.path("incarnation").asText(), "Assent-Branch", attempt.branch(),
                 "Assent-Op", "try")::get);
-    }
-
-    /** A handler that is itself a step reports a failure by its response. This class is loaded only with spring-web. */
-    private static final class Responses {
-        static boolean isError(Object result) {
-            return result instanceof ResponseEntity<?> entity && !entity.getStatusCode().is2xxSuccessful()
-                    || result instanceof HttpStatusCode status && !status.is2xxSuccessful()
-                    || result instanceof ErrorResponse || result instanceof ProblemDetail;
-        }
     }
 }
