@@ -460,6 +460,12 @@ static int check_filter(struct apply *a, const struct order *o)
     const struct field *fields = command_schema(c->type)->fields + TXN_ACT_MANY_FILTER;
     const char *empty = NULL;
     bool given = arg_present(c, TXN_ACT_MANY_ONLY);
+    const struct codec_node *rows = codec_at(c->args, TXN_ACT_MANY_ONLY);
+    for (uint32_t i = 0; i < codec_size(rows); i++) {
+        const struct assent_bytes status = codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_STATUS));
+        if (status.size > 0 && txn_status_by_name(status) == 0)
+            return refuse(a, ASSENT_INVALID, "status: no such status");
+    }
     for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++) {
         const uint32_t at = TXN_ACT_MANY_FILTER + i;
         if (i == QUERY_TXN_LIST_AFTER || i == QUERY_TXN_LIST_LIMIT || i == QUERY_TXN_LIST_ORDER ||
