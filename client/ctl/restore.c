@@ -65,10 +65,12 @@ enum exit_code restore_advance_clocks(const struct ctl *ctl, int argc, char **ar
     }
     if (code == EXIT_DONE && ctl->json)
         show_json(sums);
-    else if (code == EXIT_DONE)
+    if (code == EXIT_DONE && !ctl->json) {
         show_line("advanced by %lld: %lld sequences, %lld Lamport clocks, %lld vector clocks",
                   get_number(sums, "margin"), get_number(sums, kinds[0]), get_number(sums, kinds[1]),
                   get_number(sums, kinds[2]));
+        show_line("WARNING: those first used after the backup are unknown, and start at 1 again");
+    }
     json_decref(body);
     json_decref(sums);
     return code;
