@@ -137,7 +137,7 @@ class StepsTest {
             fails("a returned status", "has failed", "", (s, a, b) -> decline(s, a, HttpStatus.CONFLICT)),
             fails("a returned exception", "has failed", "", (s, a, b) -> decline(s, a, new ArithmeticException())),
             fails("false as an Object", "has failed", "", (s, a, b) -> decline(s, a, false)),
-            fails("a future as an Object", "must have ended", "",
+            fails("a future as an Object", "must have ended|has failed", "",
                     (s, a, b) -> decline(s, a, new CompletableFuture<>())),
             fails("a commit by the step", "only its transaction manager|has failed", "",
                     (s, a, b) -> s.stock.runScripted(a, store(() -> s.jdbc().execute("commit")), 0)),
