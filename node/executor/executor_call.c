@@ -148,20 +148,22 @@ static enum sm_outcome classify_dtm(const struct caller_call *http, int status, 
         return SM_OUTCOME_ONGOING;
     if (status == 409 || caller_answer_has(http, CALLER_WORD_FAILURE))
         return SM_OUTCOME_FAILURE;
-    *unreadable = caller_answer_size(http) > CALLER_READ_MAX;
+    *unreadable = caller_answer_is_cut_off(http);
     return status == 200 && !*unreadable ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR;
 }
 
 static enum call_outcome find_word(const struct caller_call *http)
 {
     const uint64_t size = caller_answer_size(http);
-    if (size > CALLER_READ_MAX) /* a word may be in the part that was not read */
+    if (caller_answer_is_cut_off(http)) /* a word may be in the part that was not read */
         return CALL_ERROR;
     if (size > READ_ALWAYS_BYTES && !caller_answer_has(http, CALLER_WORD_ONGOING) &&
         !caller_answer_has(http, CALLER_WORD_FAILURE))
         return CALL_SUCCESS;
     const struct assent_bytes body = caller_answer(http);
-    return body.size < size ? CALL_ERROR : call_outcome_find_word(body);
+    if (body.size < size) /* too large to be parsed */
+        return caller_answer_has_result_word(http) ? CALL_ERROR : CALL_SUCCESS;
+    return call_outcome_find_word(body);
 }
 
 static_assert((int)CALL_SUCCESS == SM_OUTCOME_SUCCESS && (int)CALL_FAILURE == SM_OUTCOME_FAILURE &&

@@ -207,6 +207,10 @@ static void act(struct link *l, const char *path, size_t path_size)
         answer_big(l, 1000 * 1000, "FAILURE");
     } else if (IS("/bigger")) {
         answer_big(l, 2000 * 1000, "FAILURE");
+    } else if (IS("/huge")) {
+        answer_big(l, 17 << 20, "");
+    } else if (IS("/huge-refusal")) {
+        answer_big(l, 17 << 20, "\",\"result\":\"FAILURE\"}");
     } else if (IS("/drip")) {
         send_text(l, "HTTP/1.1 200 OK\r\n\r\n", 19, false, false);
         l->dripping = true;

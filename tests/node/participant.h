@@ -21,6 +21,7 @@
  *   /gzip               200 with FAILURE, compressed
  *   /bomb               200 with 38 MB of 'x' in 244 KB
  *   /big, /bigger       200 with 1 MB, 2 MB and FAILURE at the end
+ *   /huge               200 with 17 MiB of 'x'; /huge-refusal ends with "result":"FAILURE"}
  *   /drip               200 with what participant_drip() sends, without end
  *   /drop               the same, 7 bytes, of which "FAI" are sent
  *

@@ -232,6 +232,17 @@ bool caller_answer_has(const struct caller_call *call, enum caller_word word)
     return strstr(call->response->body, wanted) != NULL;
 }
 
+bool caller_answer_has_result_word(const struct caller_call *call)
+{
+    return caller_answer_has(call, CALLER_WORD_ONGOING) || caller_answer_has(call, CALLER_WORD_FAILURE);
+}
+
+bool caller_answer_is_cut_off(const struct caller_call *call)
+{
+    (void)call;
+    return false;
+}
+
 struct assent_bytes caller_answer(const struct caller_call *call)
 {
     return text(call->response->body);

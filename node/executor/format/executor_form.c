@@ -331,6 +331,7 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
         .timeout_ms = options->timeout_ms,
         .redirects = dtm ? CALLER_REDIRECTS_ANY : CALLER_REDIRECTS_SAME,
         .keep_max = dtm ? 0 : CALLER_BODY_MAX,
+        .read_all = dtm || (work->op != SM_OP_CONFIRM && work->op != SM_OP_CANCEL), /* the body counts */
         .grpc = grpc_url(work->url),
     };
     if (work->content.base64 || work->content.has_key) {

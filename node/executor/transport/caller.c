@@ -325,6 +325,7 @@ int caller_start(struct caller *c, struct caller_call *call, const struct caller
     t->copy = copy;
     t->start_ms = uv_hrtime() / 1000000;
     t->response.keep_max = request->keep_max;
+    t->response.read_all = request->read_all;
     t->response.grpc = request->grpc;
     call->transfer = t;
     TAILQ_INSERT_TAIL(&c->started, t, queue);

@@ -22,7 +22,8 @@
 #define CALLER_ERROR_BYTES_MAX CALL_ERROR_BYTES_MAX
 #define CALLER_BODY_KEPT       4100               /* bytes of an answer that are kept for the error text */
 #define CALLER_BODY_MAX        (1024 * 1024)      /* most bytes of an answer that are kept */
-#define CALLER_READ_MAX        (16 * 1024 * 1024) /* bytes after which the call is cut off */
+#define CALLER_READ_MAX        (16 * 1024 * 1024) /* bytes after which the call is cut off; see `read_all` */
+#define CALLER_EXPANSION_MAX   100                /* decoded bytes for each received one; see `read_all` */
 #define CALLER_HEAD_MAX        (64 * 1024) /* bytes of all status lines and headers after which it fails */
 /* Longest URL: a branch's, and what a style appends to it. */
 #define CALLER_URL_BYTES_MAX (ASSENT_URL_BYTES_MAX + 2048)
@@ -57,6 +58,9 @@ struct caller_request {
     bool get;            /* GET without a body; else POST */
     const char *method;  /* static; sent in place of POST; NULL: POST */
     uint32_t keep_max;   /* bytes of an answer that is kept whole, for caller_answer(); 0: none is */
+    /* Read a 2xx response beyond CALLER_READ_MAX, unless it expands by more than CALLER_EXPANSION_MAX.  Then
+     * only the timeout ends an endless one. */
+    bool read_all;
     enum caller_redirects redirects;
     /* Over HTTP/2, in clear text too, with the values of headers named *-bin in base64.  The reply is read to
      * its end, whatever its size; caller_grpc_status() gives the result. */
@@ -108,6 +112,10 @@ int caller_start(struct caller *caller, struct caller_call *call, const struct c
                  caller_cb cb);
 /* During `cb`: does the answer, as far as it was read, hold the word? */
 bool caller_answer_has(const struct caller_call *call, enum caller_word word);
+/* During `cb`: does a word begin the response or closely follow "result"?  Any other word is data. */
+bool caller_answer_has_result_word(const struct caller_call *call);
+/* During `cb`: was the end of the response left unread? */
+bool caller_answer_is_cut_off(const struct caller_call *call);
 /* During `cb`: the whole answer; empty when it is larger than `keep_max`. */
 struct assent_bytes caller_answer(const struct caller_call *call);
 /* During `cb`: the size of the decoded answer, as far as it was read. */

@@ -19,6 +19,16 @@ bool caller_answer_has(const struct caller_call *call, enum caller_word word)
     return call->response->has[word];
 }
 
+bool caller_answer_has_result_word(const struct caller_call *call)
+{
+    return call->response->has_result_word;
+}
+
+bool caller_answer_is_cut_off(const struct caller_call *call)
+{
+    return call->response->is_cut_off;
+}
+
 struct assent_bytes caller_answer(const struct caller_call *call)
 {
     const struct caller_response *r = call->response;

@@ -11,6 +11,9 @@
 #include "common/codec/bytes.h"
 #include "node/base/grpc_wire.h"
 
+/* The most visible bytes between "result" and its value: a colon and two quotes in hexadecimal escapes. */
+#define RESULT_GAP_MAX 13
+
 static const char *const words[CALLER_WORD_NR] = {
     [CALLER_WORD_ONGOING] = "ONGOING",
     [CALLER_WORD_FAILURE] = "FAILURE",
@@ -29,7 +32,8 @@ void response_reset(struct caller_response *r)
     free(r->grpc_message);
     free(r->body);
     decoder_free(r->decoder);
-    *r = (struct caller_response){.keep_max = r->keep_max, .grpc = r->grpc, .sent = r->sent};
+    *r = (struct caller_response){
+        .keep_max = r->keep_max, .read_all = r->read_all, .grpc = r->grpc, .sent = r->sent};
 }
 
 /* ---- the head ---- */
@@ -98,23 +102,36 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
 
 /* ---- the body ---- */
 
+static uint64_t pack_text(const char *text)
+{
+    uint64_t packed = 0;
+    for (; *text != 0; text++)
+        packed = packed << 8 | (uint8_t)*text;
+    return packed;
+}
+
 /* Look for the words, also across pieces.  Zero bytes are skipped, for the sake of UTF-16 and UTF-32. */
 static void find_words(struct caller_response *r, const char *data, size_t size)
 {
     const uint64_t mask = (UINT64_C(1) << 8 * CALLER_WORD_BYTES_MAX) - 1;
-    uint64_t wanted[CALLER_WORD_NR] = {0}, recent = r->recent;
+    const uint64_t result = pack_text("result"), result_mask = (UINT64_C(1) << 8 * strlen("result")) - 1;
+    uint64_t wanted[CALLER_WORD_NR], recent = r->recent, since_result = r->since_result;
     for (int w = 0; w < CALLER_WORD_NR; w++)
-        for (int i = 0; i < CALLER_WORD_BYTES_MAX; i++)
-            wanted[w] = wanted[w] << 8 | (uint8_t)words[w][i];
+        wanted[w] = pack_text(words[w]);
     for (size_t i = 0; i < size; i++) {
         if (data[i] == 0)
             continue;
         recent = (recent << 8 | (uint8_t)data[i]) & mask;
-        for (int w = 0; w < CALLER_WORD_NR; w++)
-            if (recent == wanted[w])
+        since_result = (recent & result_mask) == result ? 0 : since_result + ((uint8_t)data[i] > ' ');
+        for (int w = 0; w < CALLER_WORD_NR; w++) {
+            if (recent == wanted[w]) {
                 r->has[w] = true;
+                r->has_result_word |= since_result <= RESULT_GAP_MAX + CALLER_WORD_BYTES_MAX;
+            }
+        }
     }
     r->recent = recent;
+    r->since_result = since_result;
 }
 
 static bool keep_bytes(struct caller_response *r, const char *data, size_t size)
@@ -137,41 +154,48 @@ static bool keep_bytes(struct caller_response *r, const char *data, size_t size)
     return true;
 }
 
-/* The status of a gRPC call follows the reply, which is therefore read to its end. */
-static bool is_cut_off(const struct caller_response *r)
+static bool is_too_large(const struct caller_response *r)
 {
-    return r->size > CALLER_READ_MAX && !(r->grpc && r->coding == DECODER_IDENTITY);
+    if (r->size <= CALLER_READ_MAX)
+        return false;
+    if (r->grpc) /* its status follows the reply */
+        return r->coding != DECODER_IDENTITY;
+    return !r->read_all || r->status / 100 != 2 || r->size > r->encoded * CALLER_EXPANSION_MAX;
 }
 
 static bool add_decoded(void *response, const char *data, size_t size)
 {
     struct caller_response *r = response;
-    if (r->size < CALLER_READ_MAX)
+    if (r->read_all && !r->grpc)
+        find_words(r, data, size);
+    else if (r->size < CALLER_READ_MAX)
         find_words(r, data, size < CALLER_READ_MAX - r->size ? size : (size_t)(CALLER_READ_MAX - r->size));
     if (!keep_bytes(r, data, size))
         return false;
     r->size += size;
-    return !is_cut_off(r);
+    r->is_cut_off |= is_too_large(r);
+    return !r->is_cut_off;
 }
 
 bool response_add_body(struct caller_response *r, const void *data, size_t size)
 {
     if (size == 0)
         return true;
+    r->encoded += size;
     if (r->coding == DECODER_IDENTITY)
         return add_decoded(r, data, size);
     if (r->coding == DECODER_UNKNOWN)
         return fail(r, "the response has an unsupported Content-Encoding");
     if (r->decoder == NULL && (r->decoder = decoder_new(r->coding)) == NULL)
         return fail(r, "out of memory");
-    if (!decoder_write(r->decoder, data, size, add_decoded, r) && !is_cut_off(r))
+    if (!decoder_write(r->decoder, data, size, add_decoded, r) && !r->is_cut_off)
         return fail(r, "the compressed response is corrupt");
-    return !is_cut_off(r);
+    return !r->is_cut_off;
 }
 
 bool response_is_closed(const struct caller_response *r)
 {
-    return r->failure[0] != 0 || is_cut_off(r);
+    return r->failure[0] != 0 || r->is_cut_off;
 }
 
 /* Stops as soon as the message is too large to be kept. */
@@ -220,7 +244,7 @@ void response_end(struct caller_response *r)
 {
     if (!r->head_ended || r->status < 200)
         fail(r, "the response ended within its head");
-    else if (r->decoder != NULL && !is_cut_off(r) && !decoder_is_complete(r->decoder))
+    else if (r->decoder != NULL && !r->is_cut_off && !decoder_is_complete(r->decoder))
         fail(r, "the compressed response is truncated");
     else if (r->grpc && r->has_grpc_status && r->grpc_status == GRPC_OK && r->size > 0 &&
              r->size <= r->keep_max && r->failure[0] == 0)

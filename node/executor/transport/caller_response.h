@@ -7,10 +7,10 @@
 
 #define RESPONSE_FAILURE_BYTES 256
 
-/* Zero it, then set `keep_max` and `grpc`. */
+/* Zero it, then set `keep_max`, `read_all` and `grpc`. */
 struct caller_response {
     uint32_t keep_max;
-    bool grpc;
+    bool read_all, grpc;
     bool sent, unreachable; /* see caller.h */
     int status;
     char failure[RESPONSE_FAILURE_BYTES]; /* why there is no complete response; empty: there is one */
@@ -22,9 +22,12 @@ struct caller_response {
     bool head_ended;
     size_t head_size; /* of all status lines, headers and trailers */
     uint64_t size;    /* of the decoded body */
+    uint64_t encoded; /* size of the body as it travels */
     char *body;       /* its beginning: `keep_max` bytes, but at least CALLER_BODY_KEPT */
     size_t kept, capacity;
-    bool has[CALLER_WORD_NR];
+    bool is_cut_off;
+    bool has[CALLER_WORD_NR], has_result_word;
+    uint64_t since_result;           /* visible bytes since the body's start or its last "result" */
     uint64_t recent;                 /* the last bytes of the body, to find words across pieces */
     enum decoder_coding grpc_coding; /* of a compressed message */
     enum decoder_coding coding;
@@ -39,8 +42,7 @@ void response_begin(struct caller_response *r, int status);
 bool response_count_head(struct caller_response *r, size_t size);
 /* A header or, once `head_ended` is set, a trailer. */
 void response_add_header(struct caller_response *r, struct assent_bytes name, struct assent_bytes value);
-/* A piece of the body as it travels.  False: it takes no more, because it has CALLER_READ_MAX bytes or
- * because of `failure`. */
+/* A piece of the body as it travels.  False: it takes no more, because of `is_cut_off` or `failure`. */
 bool response_add_body(struct caller_response *r, const void *data, size_t size);
 /* Nothing more will come.  Sets `failure` if the head or the encoded body is incomplete.  A gRPC reply
  * that is kept becomes one uncompressed message, or a `failure`. */

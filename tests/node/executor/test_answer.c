@@ -145,6 +145,46 @@ static void a_refusal_is_found_in_utf16_and_utf32(void **state)
     }
 }
 
+static void only_a_word_near_result_may_be_an_outcome(void **state)
+{
+    static const struct {
+        const char *body;
+        bool may_be_outcome;
+    } rows[] = {
+        {"  \"ONGOING\"", true},
+        {"{\"message\":\"no funds\",\"dtm_result\" :\n                  \"FAILURE\"}", true},
+        {"{\"message\":\"no funds\",\"d\":\"{\\u0022result\\u0022:\\u0022FAILURE\\u0022}\"}", true},
+        {"{\"result\":\"ok\",\"history\":[\"FAILURE\"]}", false},
+        {"{\"results\":[{\"status\":\"ONGOING\"}]}", false},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct caller_response r = {0};
+        for (const char *at = rows[i].body; *at != 0; at++)
+            assert_true(response_add_body(&r, at, 1));
+        assert_int_equal(r.has_result_word, rows[i].may_be_outcome);
+        response_reset(&r);
+    }
+}
+
+static void only_a_success_whose_body_counts_is_read_to_its_end(void **state)
+{
+    static const char piece[] = "more";
+    static const struct {
+        int status;
+        bool read_all, is_cut_off;
+    } rows[] = {{200, true, false}, {200, false, true}, {500, true, true}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct caller_response r = {.read_all = rows[i].read_all};
+        response_begin(&r, rows[i].status);
+        r.size = r.encoded = CALLER_READ_MAX;
+        assert_int_equal(response_add_body(&r, piece, sizeof piece), !rows[i].is_cut_off);
+        assert_int_equal(response_is_closed(&r), rows[i].is_cut_off);
+        response_reset(&r);
+    }
+}
+
 static void a_grpc_reply_is_one_plain_message_or_an_error(void **state)
 {
     enum { KEEP = 1000 };
@@ -238,6 +278,8 @@ int main(void)
         cmocka_unit_test(an_error_text_is_cut_between_characters),
         cmocka_unit_test(a_json_rpc_result_is_taken_as_it_was_written),
         cmocka_unit_test(a_refusal_is_found_in_utf16_and_utf32),
+        cmocka_unit_test(only_a_word_near_result_may_be_an_outcome),
+        cmocka_unit_test(only_a_success_whose_body_counts_is_read_to_its_end),
         cmocka_unit_test(a_grpc_reply_is_one_plain_message_or_an_error),
         cmocka_unit_test(any_body_becomes_valid_text_and_valid_json),
     };

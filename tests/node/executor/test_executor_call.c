@@ -67,9 +67,11 @@ static void answers_of_either_style(void **state)
         {"/status/500", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
         {"/later", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
         {"/gzip", SM_OUTCOME_FAILURE, SM_OUTCOME_FAILURE},
-        {"/big", SM_OUTCOME_SUCCESS, SM_OUTCOME_FAILURE},  /* searched to its end; data in native style */
-        {"/bigger", SM_OUTCOME_ERROR, SM_OUTCOME_FAILURE}, /* too large to be parsed */
-        {"/bomb", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},     /* not read to its end */
+        {"/big", SM_OUTCOME_SUCCESS, SM_OUTCOME_FAILURE}, /* searched to its end; data in native style */
+        {"/bigger", SM_OUTCOME_SUCCESS, SM_OUTCOME_FAILURE},
+        {"/huge", SM_OUTCOME_SUCCESS, SM_OUTCOME_SUCCESS},
+        {"/huge-refusal", SM_OUTCOME_ERROR, SM_OUTCOME_FAILURE}, /* too large to be parsed */
+        {"/bomb", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},           /* not read to its end */
         {"/moved", SM_OUTCOME_SUCCESS, SM_OUTCOME_SUCCESS},
         {"/redirect", SM_OUTCOME_ERROR, SM_OUTCOME_SUCCESS},
         {"/circle", SM_OUTCOME_ERROR, SM_OUTCOME_ERROR},
