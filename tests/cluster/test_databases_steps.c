@@ -13,7 +13,7 @@
 
 #include "money.h"
 
-#define CRASHED 86 /* docs/reference/participant-protocol.md, simulated faults */
+#define CRASHED 86 /* docs/how-to/simulate-faults.md */
 
 static struct money m;
 static bool passed;
