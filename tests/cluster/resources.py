@@ -16,10 +16,9 @@ import subprocess
 import sys
 import uuid
 from pathlib import Path
-from typing import Callable
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from isolation import isolate_mounts, isolate_network, mount_tmpfs  # noqa: E402
+from isolation import isolate_mounts, isolate_network  # noqa: E402
 from nodes import Cluster, Node  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
 
@@ -182,18 +181,13 @@ def await_writable(cluster: Cluster) -> None:
     until(lambda: cluster.send("POST", BEGIN, make_transaction())[0] == 200, "commands are accepted again")
 
 
-def mount_volume(stack: contextlib.ExitStack, node: Node, size: str) -> Callable[[str], None]:
-    node.data.mkdir()
-    return stack.enter_context(mount_tmpfs(node.data, size))
-
-
 def test_a_node_that_fills_its_disk_refuses_commands() -> None:
     """With small memtables it flushes, compacts and takes checkpoints; with the default it holds all in memory."""
     for options in SMALL_FILES, []:
         with contextlib.ExitStack() as stack:
             cluster = stack.enter_context(contextlib.closing(Cluster(BUILD, options=[*options, "--min-free-mb", "0"])))
             node = cluster.nodes[0]
-            resize = mount_volume(stack, node, "24m")
+            resize = stack.enter_context(node.mount_volume("24m"))
             cluster.start()
             xids = write_until_refused(cluster)
             assert len(xids) > 100 and node.read_metric("disk_reserve_bytes") > 5 << 20, len(xids)
@@ -211,7 +205,7 @@ def test_full_followers_refuse_commands_and_catch_up() -> None:
         options = [*SMALL_FILES, "--min-free-mb", "0"]
         cluster = stack.enter_context(contextlib.closing(Cluster(BUILD, 3, options)))
         roomy, second, third = cluster.nodes
-        resize_second, resize_third = (mount_volume(stack, node, "14m") for node in (second, third))
+        resize_second, resize_third = (stack.enter_context(node.mount_volume("14m")) for node in (second, third))
         cluster.start()
         write_until_refused(cluster)
         resize_second("200m")

@@ -288,8 +288,7 @@ def cause_full_volume():
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(contextlib.closing(Cluster(BUILD)))
         node = cluster.nodes[0]
-        node.data.mkdir()
-        resize = stack.enter_context(mount_tmpfs(node.data, "48m"))
+        resize = stack.enter_context(node.mount_volume("48m"))
         node.start()
         watch = Prometheus(cluster)
         watch.expect_firing("AssentDiskFills")

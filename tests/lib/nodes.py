@@ -18,6 +18,7 @@ import tempfile
 import uuid
 from pathlib import Path
 
+from isolation import mount_tmpfs
 from processes import PATIENCE_S, free_ports, until
 
 # A node that gets no CPU for a moment must not lose its leadership.
@@ -72,6 +73,18 @@ class Node:
 
     def restore(self, backup, *more):
         subprocess.run([self.program, "restore", backup, *self.identify(), *more], check=True, stdout=subprocess.DEVNULL)
+
+    @contextlib.contextmanager
+    def mount_volume(self, size):
+        """Mounts a tmpfs as the data directory, and yields a function that resizes it.  The node ends before it is unmounted."""
+        self.data.mkdir()
+        with mount_tmpfs(self.data, size) as resize:
+            try:
+                yield resize
+            finally:
+                if self.process:
+                    self.process.terminate()
+                    self.process.wait(PATIENCE_S)
 
     def adopt_state(self, source):
         """Stops a node of another cluster, and gives its state to this stopped one."""
