@@ -225,6 +225,34 @@ static size_t fit(struct table *t, int screen)
     return shown;
 }
 
+/* These columns of a listing say why a row is stuck, so they go below it if they do not fit. */
+static bool is_diagnosis(const char *name)
+{
+    return strcmp(name, "lastError") == 0 || strcmp(name, "openPaths") == 0 || strcmp(name, "next") == 0;
+}
+
+static void put_diagnoses(const struct table *t, size_t row, size_t shown)
+{
+    for (size_t c = shown; c < t->columns; c++) {
+        const char *text = t->cells[row * t->columns + c].text;
+        if (is_diagnosis(t->names[c]) && text[0] != '\0' && strcmp(text, "-") != 0 && strcmp(text, "[]") != 0)
+            (void)printf("  %s: %s\n", t->cells[c].text, text);
+    }
+}
+
+static void put_omitted(const struct table *t, size_t shown, bool listing)
+{
+    bool any = false;
+    for (size_t c = shown; c < t->columns; c++) {
+        if (listing && is_diagnosis(t->names[c]))
+            continue;
+        (void)printf("%s%s", any ? " " : "(this terminal is too narrow for ", t->cells[c].text);
+        any = true;
+    }
+    if (any)
+        (void)puts(")");
+}
+
 static void table(struct piece rows, const char *columns)
 {
     struct table t = {.columns = 0};
@@ -235,10 +263,10 @@ static void table(struct piece rows, const char *columns)
         for (size_t c = 0; c < shown; c++)
             put_cell(&t.cells[r * t.columns + c], t.widths[c], c + 1 == shown);
         (void)putchar('\n');
+        if (r > 0 && columns != NULL)
+            put_diagnoses(&t, r, shown);
     }
-    for (size_t c = shown; c < t.columns; c++)
-        (void)printf("%s%s%s", c == shown ? "(this terminal is too narrow for " : " ", t.cells[c].text,
-                     c + 1 == t.columns ? ")\n" : "");
+    put_omitted(&t, shown, columns != NULL);
     for (size_t i = 0; i < t.rows * t.columns; i++)
         free(t.cells[i].text);
     free(t.cells);

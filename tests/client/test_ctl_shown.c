@@ -150,7 +150,7 @@ static const struct reply wide_names = {
     "{\"xid\":\"\u8ba2\u5355-1\",\"status\":\"ACTIVE\",\"mode\":\"TCC\",\"businessType\":\"\u4ed8\u6b3e\","
     "\"businessKey\":\"\u738b\u5c0f\u660e\",\"createdUs\":1700000000123456},"
     "{\"xid\":\"two\",\"status\":\"COMMITTED\",\"mode\":\"SAGA\",\"businessType\":\"pay\","
-    "\"businessKey\":\"order-17\"}],\"next\":null}}"};
+    "\"businessKey\":\"order-17\",\"lastError\":\"HTTP 500\"}],\"next\":null}}"};
 
 static const struct reply one_wait = {
     200, "{\"success\":true,\"data\":{\"waits\":[{\"xid\":\"\u8ba2\u5355-1\",\"reason\":\"LOCK\"}]}}"};
@@ -203,8 +203,8 @@ static void a_table_fits_a_narrow_terminal(void **state)
     shows("a     \u5317\u4eac\u5317\u4eac\u5317\u2026   ACTIVE  -\r\n");
     run_on_terminal(64, (char *[]){ctl_path, T("--endpoints"), n.address, T("txn"), T("list"), NULL});
     shows("XID     STATUS     MODE  WAITING_FOR  BUSINESS_TY\u2026  BUSINESS_KEY\r\n");
-    shows("(this terminal is too narrow for OWNER BRANCH_COUNT PENDING_COUNT FAILURES CREATED_US "
-          "LAST_ERROR)");
+    shows("(this terminal is too narrow for OWNER BRANCH_COUNT PENDING_COUNT FAILURES CREATED_US)");
+    shows("order-17\r\n  LAST_ERROR: HTTP 500\r\n");
     run_on_terminal(80, (char *[]){ctl_path, T("--endpoints"), n.address, T("node"), T("list"), NULL});
     shows("a     \u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac\u5317\u4eac  ACTIVE  -\r\n");
     node_stop(&n);
