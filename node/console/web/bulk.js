@@ -13,7 +13,7 @@ const LISTED_MAX = 1000;
 const CHUNK = 200;
 const UNFINISHED = "ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK,SUSPENDED";
 
-/** @typedef {{rows: any[], more: boolean}} Preview `more`: further rows match, and are left alone */
+/** @typedef {{rows: any[], more: boolean}} Preview `more`: further rows match, and are not affected */
 
 /** @param {string} name @param {string} value */
 const formatFilter = (name, value) =>

@@ -683,7 +683,7 @@ export const en = {
     "step.declared": "Step {n}: {name}",
     "many.selected": "{n} selected",
     "many.wait": "The preview is not complete yet.",
-    "many.fixed": "Only these are affected. One whose status changes meanwhile is left alone.",
+    "many.fixed": "Only these are affected. One whose status changes meanwhile is skipped.",
     "many.changed": ", {n} changed since the preview",
     "override.evidence": "This contradicts the evidence from the databases",
     "override.choose": "Override the evidence. This is audited and leaves a heuristic outcome.",
