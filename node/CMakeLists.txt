@@ -222,6 +222,7 @@ add_library(assent_node STATIC
     config/secrets.c
     config/serves.c
     config/variables.c
+    leader/admission.c
     leader/checks/business_check.c
     leader/resources/binder.c
     leader/checks/archive_check.c

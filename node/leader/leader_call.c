@@ -13,6 +13,7 @@
 #include "node/databases/prune.h"
 #include "node/executor/executor.h"
 #include "node/executor/simulate.h"
+#include "node/leader/admission.h"
 #include "node/leader/checks/business_check.h"
 #include "node/leader/checks/repeat_check.h"
 #include "node/leader/fault_call.h"
@@ -959,9 +960,7 @@ int leader_call_start(struct leader_call *call, struct node *node, uint32_t spec
     if (special == 0) {
         int status = upgrade_check(&node->upgrade, bytes);
         if (status == ASSENT_OK)
-            status = room_check(node, bytes, &call->why);
-        if (status == ASSENT_OK)
-            status = orphans_check_command(node->orphans, bytes, &call->why);
+            status = admission_check(node, bytes, &call->why);
         if (status != ASSENT_OK)
             return status;
         if (is_refused(call, bytes))

@@ -12,7 +12,7 @@
 #include "node/api/rpc/rpc_private.h"
 #include "node/archive/reader.h"
 #include "node/config/serves.h"
-#include "node/leader/orphans.h"
+#include "node/leader/admission.h"
 #include "node/leader/outbox/lookup.h"
 #include "node/leader/outbox/order.h"
 #include "node/replica/cluster.h"
@@ -286,9 +286,7 @@ static void start_command(struct rpc_connection *c, uint64_t id, struct assent_b
         status = rpc->node->leader == 0 ? ASSENT_NOT_LEADER : ASSENT_UPGRADE_PENDING;
     const char *refusal = why;
     if (status == ASSENT_OK)
-        status = room_check(rpc->node, bytes, &refusal);
-    if (status == ASSENT_OK)
-        status = orphans_check_command(rpc->node->orphans, bytes, &refusal);
+        status = admission_check(rpc->node, bytes, &refusal);
     if (status == ASSENT_OK) {
         struct rpc_call *call = call_new(c, id);
         call->wait.propose.data = call;
