@@ -56,8 +56,9 @@ struct found {
 /* A resource. */
 struct orphans_place {
     struct orphans_place *next;
-    bool here;   /* seen in this round */
-    bool failed; /* the last scan did */
+    bool here;    /* seen in this round */
+    bool failed;  /* the last scan did */
+    bool counted; /* a complete round has covered it */
     struct found found[MODE_NR];
     const struct at_sql *at; /* NULL: this kind knows no AT mode */
     bool at_there;           /* it has answered as one that has it */
@@ -385,7 +386,8 @@ static void round_end(struct orphans *o)
     places_forget(o, false);
     o->round_ended_ms = uv_now(o->node->loop);
     o->has_unread = o->has_lost = false;
-    for (const struct orphans_place *p = o->places; p != NULL; p = p->next) {
+    for (struct orphans_place *p = o->places; p != NULL; p = p->next) {
+        p->counted = true;
         o->has_unread = o->has_unread || p->failed;
         for (const struct found *f = p->found; f < p->found + MODE_NR; f++)
             for (uint32_t i = 0; i < f->n; i++)
@@ -474,6 +476,14 @@ static bool scan_at(struct orphans *o)
     return o->request != NULL;
 }
 
+static bool find_next_database(struct sm *sm, struct assent_bytes after, struct sm_resource *resource)
+{
+    bool more = sm_resource_next(sm, after, resource);
+    while (more && !sm_resource_is_database(resource))
+        more = sm_resource_next(sm, resource->name, resource);
+    return more;
+}
+
 /* Look into the database behind `after`. */
 static void place(struct orphans *o, struct assent_bytes after)
 {
@@ -483,9 +493,7 @@ static void place(struct orphans *o, struct assent_bytes after)
         wait(o);
         return;
     }
-    bool more = sm_resource_next(node->sm, after, &resource);
-    while (more && !sm_resource_is_database(&resource))
-        more = sm_resource_next(node->sm, resource.name, &resource);
+    const bool more = find_next_database(node->sm, after, &resource);
     if (more) {
         o->at = place_of_name(o, resource.name);
         o->at->at = at_sql(resource.kind);
@@ -535,11 +543,10 @@ void orphans_role(struct orphans *o, bool leads)
         stop(o);
 }
 
-static bool starts_presuming(struct node *node, struct assent_bytes bytes)
+static bool starts_presuming(struct assent_bytes bytes)
 {
     struct codec_arena arena;
     struct command command;
-    struct sm_resource resource;
     char why[128];
     if (command_type(bytes) != COMMAND_SETTINGS_PUT)
         return false;
@@ -547,23 +554,33 @@ static bool starts_presuming(struct node *node, struct assent_bytes bytes)
     const bool presumes = command_decode_committed(&arena, bytes, &command, why, sizeof why) == ASSENT_OK &&
                           codec_as_bool(codec_at(command.args, SETTINGS_PUT_PRESUME_ABORT));
     codec_arena_close(&arena);
-    if (!presumes || !node_sm_enter(node))
-        return presumes;
-    bool found = sm_resource_next(node->sm, (struct assent_bytes){NULL, 0}, &resource);
-    while (found && !sm_resource_is_database(&resource))
-        found = sm_resource_next(node->sm, resource.name, &resource);
-    found = found && sm_find_horizon(node->sm).lost;
+    return presumes;
+}
+
+/* Might a registered database hold a branch from before a restore that is not in doubt yet? */
+static bool may_hide_lost_branches(const struct orphans *o)
+{
+    struct node *node = o->node;
+    struct sm_resource resource = {.name = {NULL, 0}};
+    bool hides = false;
+    if (!node_sm_enter(node))
+        return true;
+    const bool lost = sm_find_horizon(node->sm).lost;
+    while (lost && !hides && find_next_database(node->sm, resource.name, &resource)) {
+        const struct orphans_place *p = o->places;
+        while (p != NULL && !bytes_equal(place_name(p), resource.name))
+            p = p->next;
+        hides = p == NULL || !p->counted || o->has_unread || o->has_lost;
+    }
     node_sm_leave(node);
-    return found;
+    return hides;
 }
 
 int orphans_check_command(struct orphans *o, struct assent_bytes command, const char **why)
 {
-    const bool scanned = o->round_ended_ms != 0;
-    if (o->node->role != RAFTLOG_LEADER || (scanned && !o->has_unread && !o->has_lost) ||
-        !starts_presuming(o->node, command))
+    if (o->node->role != RAFTLOG_LEADER || !starts_presuming(command) || !may_hide_lost_branches(o))
         return ASSENT_OK;
-    if (scanned && o->has_unread && uv_now(o->node->loop) - o->round_ended_ms < RECENT_MS) {
+    if (o->round_ended_ms != 0 && o->has_unread && uv_now(o->node->loop) - o->round_ended_ms < RECENT_MS) {
         *why = "presumeAbort: a registered database cannot be read, and may hold branches from before the "
                "restore; repair it, or remove its resource";
         return ASSENT_CONFLICT;

@@ -229,6 +229,8 @@ static void presumed_abort_waits_for_the_scan_of_all_databases(void **state)
     json_decref(cluster_must(&m.cluster, "PUT", "/resource/gone",
                              json_pack("{s:s, s:s, s:s, s:s}", "kind", "postgresql", "address",
                                        "/nonexistent", "database", "bank", "user", "assent")));
+    assert_true(is_presumption_refused("presumeAbort: ")); /* the last scan did not cover that database */
+    assert_null(strstr(said, "first settle"));
     wait_until(is_presumption_refused("cannot be read"));
     ctl("resource", "remove", "gone", "force=true");
     ctl("txn", "settle", "unseen", "--decision", "rollback", "--by", "ann", "--reason", "a test");
