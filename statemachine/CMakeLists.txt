@@ -87,6 +87,7 @@ add_library(assent_statemachine STATIC
     transactions/nest.c
     transactions/operator/nest_query.c
     transactions/operator/operate.c
+    transactions/operator/operate_many.c
     transactions/phase_two.c
     transactions/result.c
     transactions/retention.c

@@ -1,4 +1,4 @@
-/* What operators do to transactions, one by one and to all a filter finds.
+/* What operators do to transactions, one by one; operate_many.c applies it to a filter's matches.
  *
  *   retry    what is due later is due now; a suspended one goes on where it was
  *   skip     a branch whose call has not succeeded counts as done
@@ -12,7 +12,6 @@
  * Nobody acts without a name and a reason, and every act that is not refused is on
  * record (audit.h).  What decides or stops a transaction is checked against the evidence (decision.h). */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "common/planted.h"
 #include "statemachine/shared/audit.h"
@@ -23,6 +22,7 @@
 #include "statemachine/transactions/message/broker.h"
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/operator/action.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
@@ -32,31 +32,6 @@
 #define LEVEL_CORRECTIONS 12
 
 #define BIT(n) (1u << (n))
-
-/* From this level on, a page also ends when the filter has passed, or the actions have covered, so many bytes of
- * branches. */
-#define LEVEL_ACT_BYTES 12
-#define ACT_BYTES_MAX   (UINT64_C(64) << 20)
-/* One command writes about so many rows at most; a page of larger transactions ends earlier. */
-#ifndef ACT_BRANCHES_MAX
-#define ACT_BRANCHES_MAX 50000u
-#endif
-
-/* From this level on, a filter must filter something, and a page names its first refusals. */
-#define LEVEL_STRICT_FILTERS 16
-#define REFUSALS_SHOWN       20
-
-enum act {
-    ACT_RETRY = 1,
-    ACT_SKIP,
-    ACT_FORCE,
-    ACT_PAUSE,
-    ACT_RESUME,
-    ACT_BACK,
-    ACT_CORRECT,
-    ACT_SETTLE,
-    ACT_NR
-};
 
 enum {
     GOING = BIT(TXN_ACTIVE) | BIT(TXN_RUNNING) | BIT(TXN_COMMITTING) | BIT(TXN_ROLLING_BACK),
@@ -78,15 +53,6 @@ static const struct {
     [ACT_SETTLE] = {"settle", UINT32_MAX, true},
 };
 
-/* What an operator wants; borrows from the command. */
-struct order {
-    enum act act;
-    struct assent_bytes by, branch, why;
-    struct assent_bytes decision; /* of settle */
-    struct assent_bytes change;   /* of correct, for the audit log */
-    uint32_t override_at; /* the position of that field, which the evidence follows; 0: there is none */
-};
-
 static enum act act_by_name(const struct apply *a, struct assent_bytes name)
 {
     if (a->level >= LEVEL_IN_DOUBT && bytes_equal(name, bytes_of(acts[ACT_SETTLE].name)))
@@ -97,8 +63,7 @@ static enum act act_by_name(const struct apply *a, struct assent_bytes name)
     return (enum act)0;
 }
 
-/* Of a TXN_ACT, TXN_ACT_MANY or TXN_RESUME. */
-static struct order read_order(const struct apply *a)
+struct order read_order(const struct apply *a)
 {
     const struct command *c = a->command;
     if (c->type == COMMAND_TXN_ACT)
@@ -121,7 +86,7 @@ static struct order read_order(const struct apply *a)
                           .override_at = TXN_RESUME_OVERRIDE};
 }
 
-static struct decision read_decision(const struct apply *a, const struct order *o)
+struct decision read_decision(const struct apply *a, const struct order *o)
 {
     const enum doubt_decision settled =
         o->act == ACT_SETTLE ? doubt_find_decision(o->decision) : DOUBT_CONTINUE;
@@ -141,7 +106,7 @@ static struct decision read_decision(const struct apply *a, const struct order *
     return d;
 }
 
-static int order_check(struct apply *a, const struct order *o)
+int order_check(struct apply *a, const struct order *o)
 {
     if (o->act == 0)
         return refuse(a, ASSENT_INVALID, "act: retry, skip, force, pause, resume%s",
@@ -218,8 +183,7 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
     return ASSENT_INVALID;
 }
 
-/* Do it and put it on record, or refuse and change nothing. */
-static int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)
+int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)
 {
     char text[ACT_NR + ASSENT_NAME_BYTES_MAX + AUDIT_REASON_BYTES_MAX + 32];
     struct assent_bytes why = txn_cut_error(a, o->why);
@@ -434,251 +398,4 @@ int txn_correct(struct apply *a)
     if (rv == ASSENT_OK)
         rv = act_one(a, xid, &t, &o);
     return rv == ASSENT_OK ? txn_answer(a, xid, &t) : rv;
-}
-
-/* ---- many */
-
-/* The transactions a page found, kept over what is done to them. */
-struct herd {
-    uint32_t n;
-    struct store_key *xids;
-};
-
-static void herd_add(void *data, struct assent_bytes xid, const struct txn *t)
-{
-    struct herd *herd = data;
-    (void)t;
-    key_init(&herd->xids[herd->n]);
-    key_tail(&herd->xids[herd->n++], xid);
-}
-
-/* A filter that is given but matches everything is usually a variable that was not set.  That is an error
- * if no other filter is left, or if the action cannot be undone. */
-static int check_filter(struct apply *a, const struct order *o)
-{
-    const struct command *c = a->command;
-    const struct field *fields = command_schema(c->type)->fields + TXN_ACT_MANY_FILTER;
-    const char *empty = NULL;
-    bool given = arg_present(c, TXN_ACT_MANY_ONLY);
-    const struct codec_node *rows = codec_at(c->args, TXN_ACT_MANY_ONLY);
-    for (uint32_t i = 0; i < codec_size(rows); i++) {
-        const struct assent_bytes status = codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_STATUS));
-        if (status.size > 0 && txn_status_by_name(status) == 0)
-            return refuse(a, ASSENT_INVALID, "status: no such status");
-    }
-    for (uint32_t i = 0; i < QUERY_TXN_LIST_NR; i++) {
-        const uint32_t at = TXN_ACT_MANY_FILTER + i;
-        if (i == QUERY_TXN_LIST_AFTER || i == QUERY_TXN_LIST_LIMIT || i == QUERY_TXN_LIST_ORDER ||
-            !arg_present(c, at))
-            continue;
-        if (a->level < LEVEL_STRICT_FILTERS)
-            given = true;
-        else if (fields[i].kind == FIELD_UINT)
-            given |=
-                arg_uint(c, at, 0) > 0 || (i != QUERY_TXN_LIST_FROM_US && i != QUERY_TXN_LIST_OLDER_THAN_MS);
-        else if (fields[i].kind == FIELD_BOOL ? arg_bool(c, at, false) : arg_bytes(c, at).size > 0)
-            given = true;
-        else
-            empty = fields[i].name;
-    }
-    if (empty != NULL && (!given || o->act == ACT_FORCE || o->act == ACT_BACK || o->act == ACT_SETTLE))
-        return refuse(a, ASSENT_INVALID, "%s: this value filters nothing; give another, or leave it out",
-                      empty);
-    if (!given)
-        return refuse(a, ASSENT_INVALID,
-                      "say which transactions: status, mode, olderThanMs or another filter");
-    return ASSENT_OK;
-}
-
-static void place_of(struct assent_bytes xid, const struct txn *t, struct txn_place *place)
-{
-    place->created_us = t->created_us;
-    key_init(&place->name);
-    key_tail(&place->name, scoped_name(xid, NULL));
-}
-
-static uint64_t measure_branches(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
-{
-    struct branch_plan plan;
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++)
-        bytes += plan.row_size;
-    return bytes;
-}
-
-static struct assent_bytes get_previewed_xid(const struct codec_node *rows, uint32_t i)
-{
-    return codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_XID));
-}
-
-/* The index of the first row with this xid, or the number of rows. */
-static uint32_t find_previewed_row(const struct codec_node *rows, struct assent_bytes xid)
-{
-    uint32_t i = 0;
-    while (i < codec_size(rows) && !bytes_equal(get_previewed_xid(rows, i), xid))
-        i++;
-    return i;
-}
-
-/* As txn_page(), among the rows of `only` and in their order.  A transaction that is no longer what the
- * preview showed is passed over. */
-static bool find_previewed(struct apply *a, const struct txn_filter *f, struct herd *herd,
-                           struct txn_place *next)
-{
-    const struct codec_node *rows = codec_at(a->command->args, TXN_ACT_MANY_ONLY);
-    uint32_t i = f->range.after != NULL ? find_previewed_row(rows, key_bytes(&f->after.name)) + 1 : 0;
-    for (; i < codec_size(rows) && herd->n < f->limit; i++) {
-        const struct assent_bytes name = get_previewed_xid(rows, i);
-        const struct assent_bytes status = codec_as_bytes(codec_at(codec_at(rows, i), PREVIEWED_STATUS));
-        const uint64_t created_us = codec_as_uint(codec_at(codec_at(rows, i), PREVIEWED_CREATED_US));
-        struct store_key xid;
-        struct txn t;
-        key_init(&xid);
-        if (f->range.ns.size > 0) {
-            key_tail(&xid, f->range.ns);
-            key_u8(&xid, NAMESPACE_MARK);
-        }
-        key_tail(&xid, name);
-        if (find_previewed_row(rows, name) == i && txn_load(a->txn, key_bytes(&xid), &t) &&
-            (uint64_t)wall_of(a->wall, t.created_us) == created_us &&
-            (status.size == 0 || txn_status_by_name(status) == t.status) &&
-            txn_filter_matches(a->txn, f, key_bytes(&xid), &t)) {
-            herd_add(herd, key_bytes(&xid), &t);
-            place_of(key_bytes(&xid), &t, next);
-        }
-    }
-    return i < codec_size(rows);
-}
-
-/* Find the page of a TXN_ACT_MANY.  The caller frees `herd->xids`.  `*more`: `next` is where another
- * begins. */
-static int find_page(struct apply *a, const struct order *o, struct herd *herd, struct txn_place *next,
-                     bool *more)
-{
-    struct txn_filter f;
-    if (o->act == ACT_SKIP)
-        return refuse(a, ASSENT_INVALID, "act: a branch is skipped in one transaction at a time");
-    int rv = order_check(a, o);
-    if (rv == ASSENT_OK)
-        rv = txn_filter_parse(a, TXN_ACT_MANY_FILTER, &f);
-    if (rv == ASSENT_OK)
-        rv = check_filter(a, o);
-    if (rv != ASSENT_OK)
-        return rv;
-    if (o->act != ACT_SETTLE)
-        f.range.statuses &= txn_unfinished();
-    else if (f.range.outcomes == 0)
-        f.range.outcomes = doubt_outcomes(doubt_find_decision(o->decision));
-    if (a->level >= LEVEL_ACT_BYTES)
-        f.branch_bytes_max = ACT_BYTES_MAX;
-    herd->xids = calloc(f.limit, sizeof(*herd->xids));
-    assert(herd->xids != NULL);
-    *more = arg_present(a->command, TXN_ACT_MANY_ONLY) ? find_previewed(a, &f, herd, next)
-                                                       : txn_page(a->txn, &f, herd_add, herd, next);
-    return ASSENT_OK;
-}
-
-static void write_refusal(const struct apply *a, struct codec_writer *out, struct assent_bytes xid, int code)
-{
-    codec_map(out, 2);
-    codec_pair_text(out, "xid", scoped_name(xid, NULL));
-    codec_pair_text(out, "error",
-                    a->detail[0] != '\0' ? text_cut(bytes_of(a->detail), sizeof a->detail)
-                                         : bytes_of(assent_error_name(code)));
-}
-
-/* The same act to a page of unfinished transactions, each as if it were alone: one that refuses
- * is counted and passed over.  Answers how many, and where the next page begins; nil: that
- * was all. */
-int txn_act_many(struct apply *a)
-{
-    const struct order o = read_order(a);
-    const struct decision decision = read_decision(a, &o);
-    struct herd herd = {.n = 0};
-    struct txn_place next, last;
-    bool more;
-    const int rv = find_page(a, &o, &herd, &next, &more);
-    if (rv != ASSENT_OK)
-        return rv;
-    uint64_t acted = 0, refused = 0, branches = 0, bytes = 0;
-    struct codec_writer refusals;
-    codec_writer_init(&refusals);
-    for (uint32_t i = 0; i < herd.n; i++) {
-        struct txn t;
-        bool there = txn_load(a->txn, key_bytes(&herd.xids[i]), &t);
-        assert(there); /* an act removes nothing */
-        if (i > 0 && decision_lacks_evidence(a->txn, key_bytes(&herd.xids[i]), &t, &decision)) {
-            next = last; /* the leader has had time only for those before */
-            more = true;
-            break;
-        }
-        place_of(key_bytes(&herd.xids[i]), &t, &last);
-        branches += t.branches;
-        if (a->level >= LEVEL_ACT_BYTES)
-            bytes += measure_branches(a->txn, key_bytes(&herd.xids[i]), &t);
-        a->detail[0] = '\0';
-        const int code = act_one(a, key_bytes(&herd.xids[i]), &t, &o);
-        if (code == ASSENT_OK)
-            acted++;
-        else if (refused++ < REFUSALS_SHOWN)
-            write_refusal(a, &refusals, key_bytes(&herd.xids[i]), code);
-        if (o.act == ACT_SETTLE) /* a parent further down the page may be waiting for this one */
-            nest_settle(a);
-        if ((branches >= ACT_BRANCHES_MAX || bytes >= ACT_BYTES_MAX) && i + 1 < herd.n) {
-            next = last;
-            more = true;
-            break;
-        }
-    }
-    free(herd.xids);
-    const bool explains = refused > 0 && a->level >= LEVEL_STRICT_FILTERS;
-    codec_map(a->out, explains ? 4 : 3);
-    codec_pair_uint(a->out, "acted", acted);
-    codec_pair_uint(a->out, "refused", refused);
-    if (explains) {
-        codec_cstr(a->out, "refusals");
-        codec_list(a->out, refused < REFUSALS_SHOWN ? (uint32_t)refused : REFUSALS_SHOWN);
-        codec_raw(a->out, codec_written(&refusals));
-    }
-    codec_writer_close(&refusals);
-    codec_cstr(a->out, "next");
-    if (more)
-        txn_place_write(a, &next);
-    else
-        codec_nil(a->out);
-    return ASSENT_OK;
-}
-
-/* ---- for the leader */
-
-uint32_t sm_list_subjects(struct sm *sm, const struct command *command, int64_t now_us, sm_subject_cb cb,
-                          void *data)
-{
-    struct apply a;
-    struct herd herd = {.n = 0};
-    struct store_key one;
-    struct txn_place next;
-    bool more;
-    sm_begin_query(sm, &a);
-    a.command = command;
-    a.now_us = now_us > a.now_us ? now_us : a.now_us;
-    const struct order o = read_order(&a);
-    const struct decision decision = read_decision(&a, &o);
-    if (decision.kind == DECIDES_NOTHING)
-        return 0;
-    if (command->type == COMMAND_TXN_ACT_MANY) {
-        (void)find_page(&a, &o, &herd, &next, &more); /* apply refuses it in the same way */
-    } else {
-        herd.xids = &one;
-        herd_add(&herd, arg_bytes(command, command->type == COMMAND_TXN_ACT ? TXN_ACT_XID : TXN_RESUME_XID),
-                 NULL);
-    }
-    for (uint32_t i = 0; i < herd.n; i++) {
-        struct txn t;
-        if (txn_load(a.txn, key_bytes(&herd.xids[i]), &t))
-            decision_list_subjects(a.txn, key_bytes(&herd.xids[i]), &t, &decision, cb, data);
-    }
-    if (herd.xids != &one)
-        free(herd.xids);
-    return o.override_at + 1;
 }

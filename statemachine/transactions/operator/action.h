@@ -1,0 +1,36 @@
+/* An operator's action, as operate.c and operate_many.c share it. */
+#ifndef STATEMACHINE_OPERATOR_ACTION_H
+#define STATEMACHINE_OPERATOR_ACTION_H
+
+#include "statemachine/transactions/decision.h"
+
+enum act {
+    ACT_RETRY = 1,
+    ACT_SKIP,
+    ACT_FORCE,
+    ACT_PAUSE,
+    ACT_RESUME,
+    ACT_BACK,
+    ACT_CORRECT,
+    ACT_SETTLE,
+    ACT_NR
+};
+
+/* What an operator wants; borrows from the command. */
+struct order {
+    enum act act;
+    struct assent_bytes by, branch, why;
+    struct assent_bytes decision; /* of settle */
+    struct assent_bytes change;   /* of correct, for the audit log */
+    uint32_t override_at; /* the position of that field, which the evidence follows; 0: there is none */
+};
+
+/* Of a TXN_ACT, TXN_ACT_MANY or TXN_RESUME. */
+struct order read_order(const struct apply *a);
+struct decision read_decision(const struct apply *a, const struct order *o);
+/* ASSENT_OK, or INVALID with the field at fault. */
+int order_check(struct apply *a, const struct order *o);
+/* Perform and audit the action, or refuse it and change nothing. */
+int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o);
+
+#endif /* STATEMACHINE_OPERATOR_ACTION_H */
