@@ -88,6 +88,7 @@ struct peer_space {
 };
 
 struct space {
+    uint64_t refused_bytes;   /* what a refused command needs, while the spare space is less */
     uint64_t needed_bytes;    /* what the log and the application can write without a further entry */
     uint64_t reserve_bytes;   /* with less free space, the disk counts as full */
     uint64_t unsettled_bytes; /* of entries whose effects the last measurement may have missed */

@@ -91,7 +91,10 @@ static bool charge(struct raftlog *log, uint64_t size, uint64_t spare)
 
 bool space_admit_command(struct raftlog *log, uint64_t size)
 {
-    return charge(log, size, MIN(measure_spare(log, MARGIN_BYTES), log->space.majority_bytes));
+    const uint64_t spare = measure_spare(log, MARGIN_BYTES);
+    if (AMPLIFICATION * size > spare)
+        log->space.refused_bytes = AMPLIFICATION * size;
+    return charge(log, size, MIN(spare, log->space.majority_bytes));
 }
 
 bool space_admit_entry(struct raftlog *log, uint64_t size)
@@ -129,7 +132,10 @@ void space_measure(struct raftlog *log)
                          disk_queued_bytes(log->disk);
     s->accepted_bytes = 0;
     s->majority_bytes = find_majority_spare(log);
-    const uint64_t own = s->needed_bytes + MARGIN_BYTES + estimate_next_image(log);
+    /* A disk that is too small for a command counts as full, so that the leader says so and hands over. */
+    if (s->refused_bytes <= measure_spare(log, MARGIN_BYTES))
+        s->refused_bytes = 0;
+    const uint64_t own = s->needed_bytes + MARGIN_BYTES + MAX(estimate_next_image(log), s->refused_bytes);
     /* A full disk needs an eighth more to count as free, because flushes move the threshold. */
     s->reserve_bytes = MAX(log->config.min_free_bytes, own + (log->no_space ? own / 8 : 0));
 }

@@ -177,6 +177,12 @@ def write_until_refused(cluster: Cluster) -> list[str]:
     raise AssertionError("the disk does not fill")
 
 
+def await_full(cluster: Cluster) -> None:
+    """A leader that refuses commands for its own disk must say so, or it would never hand over."""
+    until(lambda: cluster.send("POST", BEGIN, make_transaction())[0] == 507 and "disk_full" in cluster.nodes[0].read_log(),
+          "the node reports its disk")
+
+
 def await_writable(cluster: Cluster) -> None:
     until(lambda: cluster.send("POST", BEGIN, make_transaction())[0] == 200, "commands are accepted again")
 
@@ -191,6 +197,7 @@ def test_a_node_that_fills_its_disk_refuses_commands() -> None:
             cluster.start()
             xids = write_until_refused(cluster)
             assert len(xids) > 100 and node.read_metric("disk_reserve_bytes") > 5 << 20, len(xids)
+            await_full(cluster)
             backup = ["snapshot", "save", cluster.folder / "backup"]
             cluster.ctl(*backup)  # it may fail, but must not end the node
             node.stop()
