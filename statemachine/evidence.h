@@ -17,7 +17,8 @@ enum {
     SM_FOUND_ROLLED_BACK = 2,
     SM_FOUND_PREPARED = 4,
     SM_FOUND_ABSENT = 8,
-    SM_FOUND_UNREADABLE = 16
+    SM_FOUND_UNREADABLE = 16,
+    SM_FOUND_LOST_ROLLBACK = 32 /* one that has rolled back is not registered */
 };
 
 /* A transaction whose evidence is needed.  All is borrowed during the callback. */

@@ -7,9 +7,6 @@
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 
-/* From this level on, a decision on a transaction that the backup lacks leaves an outcome. */
-#define LEVEL_PRESUMED_FLAGGED 16
-
 #define REFUSAL_DETAIL_BYTES_MAX 170 /* so that the whole refusal fits */
 
 static bool is_decided(const struct txn *t)
@@ -22,11 +19,14 @@ static bool awaits_sender(const struct txn *t)
     return t->outbox && !is_decided(t);
 }
 
-/* Skipping the query of a message commits it. */
+/* Skipping the query of a message commits it.  A message that continues is decided by its sender, and a workflow
+ * repeats its lost steps. */
 static enum decision_kind find_kind(const struct txn *t, const struct decision *d)
 {
     if (d->kind == DECIDES_SKIP && awaits_sender(t) && bytes_equal(d->branch, bytes_of(SM_WHOLE)))
         return DECIDES_COMMIT;
+    if (d->kind == DECIDES_CONTINUE && (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW))
+        return DECIDES_NOTHING;
     return d->kind;
 }
 
@@ -131,6 +131,9 @@ static enum txn_outcome compare_evidence(const struct txn *t, enum decision_kind
                rolled_back = (found & SM_FOUND_ROLLED_BACK) != 0;
     if (kind == DECIDES_SKIP)
         return compare_skip(t, found);
+    /* A registered branch that is not prepared may still run, and the commit checks it. */
+    if (kind == DECIDES_CONTINUE && (committed || (found & SM_FOUND_LOST_ROLLBACK) != 0))
+        return TXN_OUTCOME_HEURISTIC;
     if ((kind == DECIDES_COMMIT && rolled_back) || (kind == DECIDES_ROLLBACK && committed) ||
         (kind == DECIDES_STOP && committed && (t->outbox || (found & SM_FOUND_PREPARED) != 0)))
         return TXN_OUTCOME_HEURISTIC;
@@ -175,6 +178,19 @@ static void inherit_outcomes(struct store_txn *store, struct assent_bytes xid, c
     free(children);
 }
 
+/* The lost cluster may have called its services differently, or have registered further ones. */
+static bool may_have_services(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                              uint64_t found)
+{
+    struct branch_plan plan;
+    if (t->outbox)
+        return false;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++)
+        if (!database_has(&plan))
+            return true;
+    return t->branches == 0 && t->children == 0 && found == 0 && !t->presumed;
+}
+
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
                    struct decision_flag *flag)
 {
@@ -186,8 +202,9 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                       "the transaction has changed while its evidence was read: try again");
     const struct codec_node *entry = needs_evidence(a->txn, xid, t, d) ? find_evidence(d, xid) : NULL;
     const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
-    const enum txn_outcome outcome =
-        compare_evidence(t, find_kind(t, d), codec_as_uint(codec_at(entry, EVIDENCE_FOUND)));
+    const uint64_t found = codec_as_uint(codec_at(entry, EVIDENCE_FOUND));
+    const enum decision_kind kind = find_kind(t, d);
+    const enum txn_outcome outcome = compare_evidence(t, kind, found);
     flag->overridden = outcome == TXN_OUTCOME_HEURISTIC;
     if (flag->overridden && !d->override) {
         const struct assent_bytes shown = text_cut(detail, REFUSAL_DETAIL_BYTES_MAX);
@@ -201,9 +218,13 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                detail);
     /* A branch that was never prepared, or left no trace, goes unseen.  One that has ended proves nothing
      * either: an operator's decision that a further restore has lost may have ended it. */
-    if (a->level >= LEVEL_PRESUMED_FLAGGED && t->presumed && entry != NULL)
+    if (a->level >= LEVEL_SETTLE_CHECKED && t->presumed && entry != NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "the backup lacks the list of its branches", bytes_of(""));
-    if (a->level >= LEVEL_SKIP_FLAGGED && find_kind(t, d) == DECIDES_SKIP && entry == NULL)
+    if (a->level >= LEVEL_SETTLE_CHECKED && t->outcome == TXN_OUTCOME_IN_DOUBT && kind != DECIDES_NOTHING &&
+        kind != DECIDES_STOP && may_have_services(a->txn, xid, t, found))
+        raise_flag(flag, TXN_OUTCOME_UNVERIFIED,
+                   "it was settled after a restore, and services cannot be asked", bytes_of(""));
+    if (a->level >= LEVEL_SKIP_FLAGGED && kind == DECIDES_SKIP && entry == NULL)
         raise_flag(flag, TXN_OUTCOME_UNVERIFIED, "an operator has skipped the branch ", d->branch);
     if (d->kind == DECIDES_STOP && nest_inside(a->txn, t)) {
         const bool voted = txn_stands(t) == TXN_PREPARING || txn_stands(t) == TXN_COMMITTING;

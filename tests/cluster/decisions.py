@@ -14,6 +14,7 @@ from processes import until  # noqa: E402
 WHY = {"by": "ann", "reason": "a test"}
 NOBODY = "http://127.0.0.1:1/"
 COMMIT, ROLLBACK = ("settle", {"decision": "commit"}), ("settle", {"decision": "rollback"})
+CONTINUE = ("settle", {"decision": "continue"})
 BACK, FORCE, DELIVER = ("back", {}), ("force", {}), ("skip", {"branch": "00"})
 Action = tuple[str, dict[str, str]]
 
@@ -21,7 +22,9 @@ Action = tuple[str, dict[str, str]]
 RESTORED: list[tuple[str, Action, bool]] = [
     ("half committed", COMMIT, True), ("half committed", ROLLBACK, False), ("half committed", FORCE, False),
     ("half rolled back", ROLLBACK, True), ("half rolled back", COMMIT, False), ("half rolled back", FORCE, True),
-    ("prepared", COMMIT, True), ("prepared", ROLLBACK, True),
+    ("prepared", COMMIT, True), ("prepared", ROLLBACK, True), ("prepared", CONTINUE, True),
+    ("half committed", CONTINUE, False), ("half rolled back", CONTINUE, True), ("child half committed", CONTINUE, False),
+    ("late branch committed", CONTINUE, False), ("late branch cancelled", CONTINUE, False), ("sent", CONTINUE, True),
     ("child half committed", ROLLBACK, False), ("child half rolled back", ROLLBACK, True),
     ("sent", COMMIT, True), ("sent", ROLLBACK, False), ("sent", FORCE, False),
     ("unsent", ROLLBACK, True), ("unsent", COMMIT, False),
@@ -66,7 +69,10 @@ def stage(cluster: Cluster, pg: Postgres, xid: str, happened: str) -> None:
         cluster.call("POST", "/transaction/commit", {"xid": f"{xid}-child"}, "shop")
     else:
         debit = begin_transfer(cluster, pg, xid)
-    if happened != "prepared":
+    if happened.startswith("late"):  # the guard row of a branch that was registered after the backup
+        pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{xid}' || chr(31) || "
+                   f"'{show(cluster, xid)['incarnation']}', 'late', {1 if happened.endswith('committed') else 4}, 0)")
+    elif happened != "prepared":
         pg.execute(f"{'commit' if happened.endswith('committed') else 'rollback'} prepared '{debit}'")
 
 

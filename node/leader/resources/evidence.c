@@ -397,10 +397,12 @@ static void add_to_summary(struct evidence_summary *s, uint32_t found, const cha
 /* A nested transaction may roll back alone, so its rollback says nothing about the one around it. */
 static void summarize(const struct evidence *e)
 {
-    const uint32_t ignored = e->nested ? SM_FOUND_ROLLED_BACK | SM_FOUND_ABSENT : 0;
+    const uint32_t ignored = e->nested ? SM_FOUND_ROLLED_BACK | SM_FOUND_LOST_ROLLBACK | SM_FOUND_ABSENT : 0;
     char text[ASSENT_NAME_BYTES_MAX + RESOURCE_NAME_BYTES_MAX + 64];
     for (const struct finding *f = e->findings; f < e->findings + e->n; f++) {
+        const bool lost_rollback = f->evidence == DATABASES_ROLLED_BACK && !f->registered;
         const uint32_t found = kinds[f->evidence].found | (f->commit_began ? SM_FOUND_COMMITTED : 0) |
+                               (lost_rollback ? SM_FOUND_LOST_ROLLBACK : 0) |
                                (f->unreadable ? SM_FOUND_UNREADABLE : 0);
         if (f->unreadable)
             snprintf(text, sizeof text, "%.*s has not responded", RESOURCE_NAME_BYTES_MAX, f->resource);

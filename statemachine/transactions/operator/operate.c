@@ -99,6 +99,8 @@ struct decision read_decision(const struct apply *a, const struct order *o)
         d.kind = DECIDES_ROLLBACK;
     else if (settled == DOUBT_COMMIT)
         d.kind = DECIDES_COMMIT;
+    else if (o->act == ACT_SETTLE && settled == DOUBT_CONTINUE && a->level >= LEVEL_SETTLE_CHECKED)
+        d.kind = DECIDES_CONTINUE;
     if (d.kind != DECIDES_NOTHING) {
         d.override = arg_bool(a->command, o->override_at, false);
         d.evidence = codec_at(a->command->args, o->override_at + 1);

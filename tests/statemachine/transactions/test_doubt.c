@@ -177,6 +177,24 @@ static void only_settle_decides_after_a_restore_in_every_mode(void **state)
     }
 }
 
+static void settling_what_may_have_services_leaves_an_outcome_from_level_16(void **state)
+{
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const bool decides_itself =
+            strcmp(cases[i].decision, "continue") == 0 &&
+            (cases[i].type == COMMAND_MESSAGE_PREPARE || cases[i].type == COMMAND_WORKFLOW_PREPARE);
+        setup(state);
+        struct sm_harness *h = *state;
+        assert_int_equal(run_on(h, cases[i].type, "t", cases[i].args), ASSENT_OK);
+        restore(h);
+        name_cluster(h, 16, 2);
+        assert_int_equal(settle(h, "t", cases[i].decision), ASSENT_OK);
+        assert_string_equal(answer_calls(h), cases[i].calls);
+        expect(h, "t", cases[i].end, decides_itself ? "" : "UNVERIFIED");
+        sm_harness_teardown(state);
+    }
+}
+
 static void decided_and_new_transactions_go_on(void **state)
 {
     struct sm_harness *h = *state;
@@ -599,6 +617,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_settle_decides_after_a_restore_in_every_mode),
+        cmocka_unit_test(settling_what_may_have_services_leaves_an_outcome_from_level_16),
         TEST(a_skipped_service_leaves_an_outcome_from_level_16),
         TEST(a_decision_on_a_lost_transaction_leaves_an_outcome),
         TEST(decided_and_new_transactions_go_on),
