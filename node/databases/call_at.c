@@ -206,7 +206,9 @@ void call_at_ended(struct databases_request *r, const struct conn_answer *a, con
                  "enrolled, perhaps through a trigger or a cascade (enrol it, or give it the comment "
                  "assent:no-rollback), or that was replaced (see assentctl at verify), or run DDL or a "
                  "procedure that commits%s",
-                 r->slot->kind == DIALECT_POSTGRESQL ? "" : ", or it did not call assent_at_check");
+                 r->slot->kind == DIALECT_POSTGRESQL
+                     ? ", or changed a large object, or written before assent_at.begin"
+                     : ", or it did not call assent_at_begin first and assent_at_check last");
         task_end(r, SM_OUTCOME_SUCCESS);
     } else {
         r->answer.heuristic = confirm ? DATABASES_ROLLED_BACK_BEFORE : DATABASES_COMMITTED_BEFORE;
@@ -234,8 +236,37 @@ static void on_upgraded(struct databases_request *r, enum at_upgrade_result resu
         task_end(r, result == AT_UPGRADE_ABSENT ? SM_OUTCOME_SUCCESS : SM_OUTCOME_ERROR);
 }
 
+/* A correct program cannot be told from a wrong one here, so the operator is warned once. */
+static void report_assumptions(struct databases_request *r, unsigned long assumed)
+{
+    static const struct {
+        enum at_assumption bit;
+        const char *text;
+    } assumptions[] = {
+        {AT_NO_WRITE_AFTER_CHECK, "the branch wrote nothing between assent_at_check and COMMIT: commit with "
+                                  "assent_at_commit(), which verifies that"},
+        {AT_NO_WRITE_BEFORE_BEGIN, "the statements before assent_at_begin wrote no table that the binary log "
+                                   "omits: call assent_at_begin first"},
+        {AT_NO_HIDDEN_DATABASE,
+         "nothing changed in a database that the resource's account cannot see: grant it "
+         "REFERENCES on *.*"},
+    };
+    const struct databases_config *config = &r->db->config;
+    struct pool *pool = r->slot->pool;
+    for (size_t i = 0; i < sizeof assumptions / sizeof assumptions[0]; i++) {
+        if ((assumed & ~pool->assumptions & assumptions[i].bit) == 0 || config->report_assumption == NULL)
+            continue;
+        pool->assumptions |= assumptions[i].bit;
+        config->report_assumption(config->data,
+                                  (struct assent_bytes){(const uint8_t *)pool->name, pool->name_size},
+                                  assumptions[i].text);
+    }
+}
+
 static void on_restored(struct databases_request *r, const struct conn_answer *a)
 {
+    if (a->class == CONN_DONE)
+        report_assumptions(r, strtoul(rows_text(a->rows, 0, 3), NULL, 10));
     if (a->class == CONN_DONE || a->class == CONN_LOST || a->class == CONN_AGAIN || r->call.retried) {
         call_at_ended(r, a, a->class == CONN_DONE ? rows_text(a->rows, 0, 2) : "");
         return;

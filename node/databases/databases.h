@@ -105,6 +105,8 @@ struct databases_config {
     /* Does the archive write there?  Then databases_test() does not require two-phase commit.  May be NULL. */
     bool (*is_archive)(void *data, struct assent_bytes resource);
     bool (*is_isolated)(void *data); /* then every request fails; may be NULL */
+    /* An AT rollback has succeeded, but rests on an assumption.  Called once for each.  May be NULL. */
+    void (*report_assumption)(void *data, struct assent_bytes resource, const char *assumption);
 };
 
 /* Copies `config`.  ASSENT_NOMEM. */

@@ -80,6 +80,7 @@ struct pool {
     uint32_t tries;         /* of them used by requests that may wait for locks */
     uint64_t tenant;        /* of the last branch; 0: there was none */
     bool shared;            /* branches of several namespaces have used it */
+    unsigned assumptions;   /* the bits of enum at_assumption that have been reported */
     struct slots slots;
     struct requests urgent, patient;  /* that wait for a connection */
     struct databases_request *clears; /* call_clear.c: clears branches, or is about to; NULL: nobody */

@@ -165,6 +165,35 @@ def test_at_flags_the_rollback_of_a_write_that_it_cannot_undo(client, bank, side
     bank.check(75, 125)
 
 
+def test_at_covers_every_write_of_the_local_transaction(client, bank, monkeypatch):
+    postgresql, mariadb = bank.servers
+    connection, write = bank.connections[1], "insert into stray values (1)"
+    mariadb.run("create table stray (n int)")
+    execute(connection, "begin")
+    execute(connection, write)
+    with pytest.raises(ValueError, match="already has a transaction"), client.transaction("AT") as tx:
+        tx.join(mariadb.name, connection)
+    connection.rollback()
+
+    async def check_and_write(database):
+        """As another task would, while the library checks the next branch."""
+        monkeypatch.undo()
+        await database.check_at()
+        execute(connection, write)
+
+    # PostgreSQL refuses its commit, which follows that of MariaDB.
+    postgresql.run("create table stray (n int)")
+    monkeypatch.setattr(assent._database.MySql, "check_at", check_and_write)
+    with pytest.raises(psycopg.Error, match="stray"), client.transaction("AT") as tx:
+        tx.join(mariadb.name, connection)
+        execute(connection, "update account set balance = balance + 1")
+        tx.join(postgresql.name, bank.connections[0])
+        execute(bank.connections[0], write)
+    state = client.state(tx.xid, wait=90)
+    assert (state.status, state.outcome, mariadb.run("select n from stray")) == ("ROLLED_BACK", "UNVERIFIED", [(1,)])
+    bank.check(100, 100)
+
+
 def test_at_before_any_enrolment_names_the_cause(client, bank):
     postgresql, mariadb = bank.servers
     client.request("PUT", "resource/bare", postgresql.resource | {"database": "template1"})

@@ -523,6 +523,7 @@ class MySql(Database):
     _wait_seconds = 0  # the limit that the session has got
     _xid = ""
     _statements: set[str] | None = None  # of an AT branch
+    _is_checked = False  # no statement has followed check_at()
 
     async def _execute(self, sql: str, *values: str | int) -> Row | None:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
@@ -610,6 +611,7 @@ class MySql(Database):
     def _record_statement(self, sql: str | bytes) -> None:
         if self._statements is not None:
             text = sql if isinstance(sql, str) else sql.decode(errors="replace")
+            self._is_checked = False
             self._statements.add(EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", text)))
 
     def _record_refusal(self, sql: str | bytes, error: Exception) -> None:
@@ -644,13 +646,16 @@ class MySql(Database):
         self._statements = set()
 
     async def check_at(self) -> None:
+        if self._is_checked:
+            return
         statements, self._statements = self._statements, None
-        try:
-            await self.execute("call assent_at_check(?)", "\n;".join(sorted(statements or ())))
+        try:  # the last word declares that the application runs nothing more
+            await self.execute("call assent_at_check(?)", "\n;".join([*sorted(statements or ()), "commit"]))
         except Exception as error:
             # With older routines, or without the privilege, the branch stays unchecked and its rollback is examined.
             if error.args[:1] not in ((ER_SP_DOES_NOT_EXIST,), (ER_PROCACCESS_DENIED_ERROR,)):
                 raise
+        self._statements, self._is_checked = statements, True
 
     async def create_guard_table(self, table: str) -> None:
         # Binary and without padding: "A" and "a", "x" and "x " are different ids.

@@ -293,6 +293,7 @@ class BaseTransaction:
                 await local.check_at()
         for branch, _, local in self._members:
             if self._mode == "AT":
+                await local.check_at()  # again, if another task has used the connection meanwhile
                 await local.commit()
             elif await Rows(local.database, self._guard_table, self._make_call(branch, "prepare")).write_evidence():
                 await local.prepare()

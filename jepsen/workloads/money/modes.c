@@ -207,7 +207,8 @@ static bool commit_at_branch(struct transfer *t, int bank, const char *id)
                      id) == 0 &&
         ledger_book(d, c, &t->half[bank]) == DATABASE_DONE &&
         (bank != DATABASE_MARIADB ||
-         database_run(d, c, NULL, "call assent_at_check('insert into entry; update account')") == 0) &&
+         database_run(d, c, NULL, "call assent_at_check('insert into entry; update account; commit')") ==
+             0) &&
         database_run(d, c, NULL, "commit") == 0;
     database_release(d, c, done);
     return done;

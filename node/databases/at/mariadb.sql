@@ -71,7 +71,8 @@ create table if not exists assent_at_released like assent_at_undo
 -- A held row is known by a hash of its table and key, see assent_at_hash().  Writers that belong to
 -- no branch look here with a locking read, because their snapshot may be older than the lock.
 -- Where no row is, such a read locks the gap, and branches may not insert into it until that writer
--- has committed.  Rows that are always there (tbl 0) divide the hashes into 4,096 gaps.
+-- has committed.  Rows that are always there (tbl 0) divide the hashes into 4,096 gaps.  Rows with a negative `tbl`
+-- are notes for assent_at_flag_unrecorded().
 create table if not exists assent_at_lock (
     hash binary(16) primary key, tbl int not null, xid varchar(128) not null, calls int not null default 1, key (xid))
 engine=InnoDB default charset=utf8mb4 collate=utf8mb4_nopad_bin
@@ -191,40 +192,110 @@ begin
     signal sqlstate 'ZA002' set message_text = said;
 end
 --//
+-- How many storage engines take part in the open transaction?  The binary log counts as one from the first write on.
+-- SAVEPOINT adds their number to a counter, whose last value is in @assent_at_savepoints.
+create or replace procedure assent_at_count_engines(out engines bigint) reads sql data
+begin
+    savepoint assent_at_branch;
+    select variable_value - @assent_at_savepoints, variable_value + 0 into engines, @assent_at_savepoints
+--if mariadb
+        from information_schema.session_status
+--else
+        from performance_schema.session_status
+--end
+        where variable_name = 'HANDLER_SAVEPOINT';
+end
+--//
+--if mariadb
+-- Its only purpose is to show a transaction its id, and no row of it is ever committed.  Servers with a binary log do not
+-- need it, and some readers of that log cannot parse its definition.
+begin not atomic
+    if not @@log_bin and not exists (select 1 from information_schema.tables where table_schema = database() and table_name = 'assent_at_probe') then
+        create table if not exists assent_at_probe (
+            id bigint unsigned primary key, writer bigint unsigned generated always as row start,
+            remover bigint unsigned generated always as row end, period for system_time (writer, remover))
+        engine=InnoDB with system versioning;
+    end if;
+end
+--//
+-- Set `engines` to 0 if the open transaction has only read.  InnoDB gives it an id when it first writes or locks a row for
+-- an update, so a write that gets a new id proves that.
+create or replace procedure assent_at_discount_reads(inout engines bigint) modifies sql data
+begin
+    declare next_id, own_id bigint unsigned;
+    declare exit handler for 1146 begin end; -- there is no such table
+    if not exists (select 1 from information_schema.engines where transactions = 'YES' and engine not in ('InnoDB', 'SEQUENCE')) then
+        select variable_value into next_id from information_schema.global_status where variable_name = 'INNODB_MAX_TRX_ID';
+        insert into assent_at_probe (id) values (connection_id());
+        select writer into own_id from assent_at_probe where id = connection_id();
+        rollback to savepoint assent_at_branch;
+        set engines = if(own_id >= next_id, 0, engines);
+        call assent_at_read_counters(@assent_at_writes, @assent_at_changes, @assent_at_undone, own_id);
+    end if;
+end
+--//
+--end
+-- The transaction had used `earlier` engines before its branch began, and no trigger has recorded what it did there.  If the
+-- row of the branch has added the binary log, it has only read, or written what that log omits: the note -4 says so.
+-- Otherwise it has written, or the server cannot tell.
+create or replace procedure assent_at_assess_earlier_work(earlier bigint) modifies sql data
+begin
+    declare engines bigint;
+    call assent_at_count_engines(engines);
+    if engines > earlier then
+        insert ignore into assent_at_lock (hash, tbl, xid) values (unhex(md5(concat('early ', @assent_at_xid))), -4, @assent_at_xid);
+    else
+        update assent_at_branch set calls = -1 where xid = @assent_at_xid and branch = @assent_at_branch;
+    end if;
+    set @assent_at_writes = @assent_at_writes + 1;
+end
+--//
 --if mariadb
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  Without a branch: `x` is the whole name of the branch, and its last part is the branch.
 --
 -- Nodes set @assent_at_managed, because they let nothing commit within a branch and reset the session after it.  That
 -- spares their statements the comparison of @assent_at_turns.
+--
+-- Other transactions may have written before this call.  That needs no examination if the session has not written since its
+-- last check, or if the writes belong to an unchecked branch of the same transaction.
 create or replace procedure assent_at_enter(x varchar(300) charset utf8mb4, b varchar(128) charset utf8mb4, token bigint)
 modifies sql data
 begin
-    declare turns, writes, changes, undone, firings bigint;
+    declare turns, writes, changes, undone, firings, earlier bigint;
     declare exit handler for 1048, 1062 call assent_at_was_here(@assent_at_xid, @assent_at_branch);
     -- What assent_at_turns() gives, and where assent_at_check() counts from.
     select sum(if(variable_name like 'COM%', variable_value, 0)), sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
            sum(if(variable_name in ('HANDLER_UPDATE', 'HANDLER_DELETE'), variable_value, 0)),
-           sum(if(variable_name like 'HANDLER%ROLLBACK', variable_value, 0)), sum(if(variable_name like 'EXEC%', variable_value, 0))
-        into turns, writes, changes, undone, firings from information_schema.session_status where variable_name in (
+           sum(if(variable_name like 'HANDLER%ROLLBACK', variable_value, 0)), sum(if(variable_name like 'EXEC%', variable_value, 0)),
+           sum(if(variable_name = 'HANDLER_SAVEPOINT', variable_value, 0))
+        into turns, writes, changes, undone, firings, @assent_at_savepoints from information_schema.session_status where variable_name in (
             'COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START', 'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE',
-            'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK', 'EXECUTED_TRIGGERS');
+            'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK', 'HANDLER_SAVEPOINT', 'EXECUTED_TRIGGERS');
     if @assent_at_turns <> turns then
         set @assent_at_xid = null;
     end if;
     if @assent_at_xid <> '' or not @@in_transaction then
         call assent_at_cannot_enter(x, b);
     end if;
+    if @assent_at_managed is null and writes <> ifnull(@assent_at_checked_writes, 0) and (@assent_at_xid is null or @assent_at_checked) then
+        call assent_at_count_engines(earlier);
+    end if;
     -- Without @assent_at_second the triggers compare the columns of their tables again.
     set @assent_at_branch = if(b <> '', b, substring_index(x, ':', -1)),
         @assent_at_xid = if(b <> '', x, left(x, char_length(x) - char_length(@assent_at_branch) - 1)),
         @assent_at_turns = if(@assent_at_managed, null, turns), @assent_at_second = null, @assent_at_writes = writes,
         @assent_at_changes = changes, @assent_at_undone = undone, @assent_at_firings = firings, @assent_at_checked = false,
-        @assent_at_saved = @assent_at_turns is not null;
+        @assent_at_saved = @assent_at_turns is not null, @assent_at_open_ended = false;
+    if earlier > 0 then
+        call assent_at_discount_reads(earlier);
+    end if;
     insert into assent_at_branch (xid, branch, state, token, owner, update_time)
         values (nullif(@assent_at_xid, ''), nullif(@assent_at_branch, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
-    if @assent_at_saved then
-        savepoint assent_at_branch; -- see assent_at_assess()
+    if earlier > 0 then
+        call assent_at_assess_earlier_work(earlier);
+    elseif @assent_at_saved then
+        savepoint assent_at_branch; -- see assent_at_end_check()
     end if;
 end
 --//

@@ -79,13 +79,15 @@ begin
 end
 --//
 -- The user's BEFORE triggers may change a row while it is restored: they set the time of the last change, or count
--- versions.  Does the table have one for this event that no trigger of assent_at_pin() follows?
-create or replace function assent_at_lacks_pin(t varchar(64) charset utf8mb4, event varchar(6) charset utf8mb4) returns bool
-reads sql data
-    return ifnull((select trigger_name not like 'assent\_at\_%' from information_schema.triggers
-                   where event_object_schema = database() and event_object_table = t and action_timing = 'BEFORE'
-                   and locate(upper(event), event_manipulation) and trigger_name not like 'assent\_at\_cascade\_%'
-                   order by action_order desc limit 1), false)
+-- versions.  Does the table have one that no trigger of assent_at_pin() follows?  One query serves both events, because MariaDB
+-- parses all triggers of the table for each.
+create or replace function assent_at_lacks_pins(t varchar(64) charset utf8mb4) returns bool reads sql data
+    return ifnull((select max(inserts * (not ours) * action_order) > max(inserts * ours * action_order)
+                       or max(updates * (not ours) * action_order) > max(updates * ours * action_order)
+                   from (select locate('INSERT', event_manipulation) > 0 inserts, locate('UPDATE', event_manipulation) > 0 updates,
+                             trigger_name like 'assent\_at\_%' ours, action_order
+                         from information_schema.triggers where event_object_schema = database() and event_object_table = t
+                         and action_timing = 'BEFORE' and trigger_name not like 'assent\_at\_cascade\_%') g), false)
 --//
 -- The trigger that fires after those and puts back the values that assent_at_write_row() is writing.  Only a session that
 -- is in assent_at_restore_exactly() has the row that it asks for.
@@ -363,15 +365,16 @@ create or replace function assent_at_rehash(t varchar(64) charset utf8mb4, n int
 create or replace function assent_at_note_gap(n int) returns text charset utf8mb4 reads sql data
     return concat('set transaction isolation level read committed; insert ignore into assent_at_lock (hash, tbl, xid) ',
         'select distinct unhex(md5(concat(''gap ', n, ' '', xid))), ', (select if(number = 0, -1, -2) from assent_at_enrolled where id = n),
-        ', xid from assent_at_branch where state = 1 and calls > 0 and branch <> ''''')
+        ', xid from assent_at_branch where state = 1 and calls >= 0 and branch <> ''''')
 --//
--- The statements that give the enrolled table `n` its triggers, one a row.
-create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int) reads sql data
+-- The statements that give the enrolled table `n` its triggers, one a row.  `is_new`: it has never had any.
+create or replace procedure assent_at_plan(t varchar(64) charset utf8mb4, n int, is_new bool) reads sql data
 begin
     declare cascades, outdated longtext charset utf8mb4;
+    declare has_triggers bool default assent_at_has_triggers(t, n);
     call assent_at_plan_renewal(t, 0, cascades, outdated);
     select 'set sql_mode = ''NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION''' as statement
-    union all select assent_at_drop_strays(t, n)
+    union all select if(is_new or has_triggers, 'do 0', assent_at_drop_strays(t, n)) -- which reads the triggers of all tables
     union all select assent_at_holder(t, n)
     union all select cascades
     union all select assent_at_trigger(t, n, 'insert')
@@ -382,7 +385,7 @@ begin
 --if mysql
     union all select assent_at_rehash(t, n)
 --end
-    union all select if(assent_at_has_triggers(t, n), 'do 0', assent_at_note_gap(n))
+    union all select if(has_triggers, 'do 0', assent_at_note_gap(n))
     union all select concat('update assent_at_enrolled set number = 4, shape = ', assent_at_shape(t), ' where id = ', n)
     union all select 'set sql_mode = default';
 end
@@ -399,13 +402,12 @@ begin
 --if mysql
                  when assent_at_lacks_json_test(tbl) then assent_at_has_triggers(tbl, id)
 --end
-                 when number < 4 or assent_at_lacks_pin(tbl, 'insert') or assent_at_lacks_pin(tbl, 'update')
-                     then assent_at_has_triggers(tbl, id) end order by rand() limit 1);
+                 when number < 4 or assent_at_lacks_pins(tbl) then assent_at_has_triggers(tbl, id) end order by rand() limit 1);
     if t is not null then
 --if mariadb
         execute immediate concat('do (select 1 from `', replace(t, '`', '``'), '` limit 0)'); -- see assent_at_enrol()
 --end
-        call assent_at_plan(t, (select id from assent_at_enrolled where tbl = t));
+        call assent_at_plan(t, (select id from assent_at_enrolled where tbl = t), false);
     else
         call assent_at_plan_renewal(null, 0, cascades, outdated);
         select cascades as statement from dual where outdated is not null;
@@ -413,10 +415,13 @@ begin
     commit;
 end
 --//
+drop function if exists assent_at_lacks_pin
+--//
 -- Enrol a table, or bring an enrolled one up to date: gives the statements that do it, one a row.
 create or replace procedure assent_at_enrol(t varchar(64) charset utf8mb4) modifies sql data
 plan: begin
     declare n int;
+    declare is_new bool;
     declare why text charset utf8mb4;
     -- MariaDB's information_schema leaves out a table while a statement changes it, such as an enrolment that was begun
     -- before: a table that a transaction has read is not changed until that ends.  MySQL's is transactional and needs no
@@ -434,6 +439,7 @@ plan: begin
         set why = left(concat(t, ' cannot be enrolled: ', why), 500);
         signal sqlstate 'ZA004' set message_text = why;
     end if;
+    select count(*) = 0 into is_new from assent_at_enrolled where tbl = t;
     insert into assent_at_enrolled (tbl, shape) values (t, assent_at_shape(t)) on duplicate key update number = number;
     set n = (select id from assent_at_enrolled where tbl = t);
     if assent_at_is_log(t) then
@@ -441,7 +447,7 @@ plan: begin
         commit;
         leave plan;
     end if;
-    call assent_at_plan(t, n);
+    call assent_at_plan(t, n, is_new);
     commit;
 end
 --//

@@ -10,6 +10,9 @@
 -- Cascades are not counted.  Triggers refuse those that they know (mariadb_cascade.sql); assent_at_compare_keys() finds
 -- the others.  A marked branch has `calls` -1, and gets state 8 when it is rolled back.
 --
+-- The count runs from assent_at_enter() to the check.  For earlier writes see assent_at_assess_earlier_work(), and for later
+-- ones assent_at_end_check().  assent_at_weigh_assumptions() has what the server cannot tell.
+--
 -- Is this a table whose changes no trigger records, although a rollback should undo them?  Guard rows and DTM's barrier are
 -- meant to stay, and so are the rows of a table whose comment says so.
 create or replace function assent_at_is_unrecorded(s varchar(64) charset utf8mb4, t varchar(64) charset utf8mb4) returns bool
@@ -32,7 +35,8 @@ end
 --//
 -- The session's counters.  writes: attempts to insert, update or delete a row, in any table.  changes: those to update or
 -- delete.  undone: statements and savepoints that were rolled back.  temporaries: the internal tables of queries, if their
--- rows are counted too.  On MariaDB, @assent_at_fired counts triggers, and assent_at_enter() has the same query.
+-- rows are counted too.  On MariaDB, @assent_at_fired counts triggers, and assent_at_enter() has the same query.  On MySQL,
+-- it sets @assent_at_savepoints for assent_at_count_engines().
 create or replace procedure assent_at_read_counters(out writes bigint, out changes bigint, out undone bigint, out temporaries bigint)
 reads sql data
     select sum(if(variable_name like 'HANDLER%E', variable_value, 0)),
@@ -42,8 +46,8 @@ reads sql data
            , sum(if(variable_name like 'EXEC%', variable_value, 0)) into writes, changes, undone, temporaries, @assent_at_fired
         from information_schema.session_status where variable_name in ('EXECUTED_TRIGGERS',
 --else
-        into writes, changes, undone, temporaries
-        from performance_schema.session_status where variable_name in ('CREATED_TMP_TABLES',
+           , sum(if(variable_name like '%SAVEPOINT', variable_value, 0)) into writes, changes, undone, temporaries, @assent_at_savepoints
+        from performance_schema.session_status where variable_name in ('CREATED_TMP_TABLES', 'HANDLER_SAVEPOINT',
 --end
         'HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_SAVEPOINT_ROLLBACK')
 --//
@@ -369,8 +373,11 @@ begin
             iterate each_key;
         end if;
         select count(*) into inserts from assent_at_undo where xid = x and tbl = n and op = 'i' and @assent_at_branch = '';
-        -- The rollback would delete rows to which others may refer.  The leader renews the triggers and tries again.
-        if inserts > 0 and event = 'delete' and s = database() then
+        -- The rollback would delete rows to which others may refer.  No trigger checks that for another database.  For this
+        -- one, the leader renews the triggers and tries again.
+        if inserts > 0 and event = 'delete' and s <> database() then
+            update assent_at_branch force index (primary) set calls = -1 where xid = x and state = 1;
+        elseif inserts > 0 and event = 'delete' then
             call assent_at_plan_cascades(parent, 0, cascades, outdated);
             if outdated is not null then
                 set said = concat('the foreign keys that refer to ', parent, ' have changed: enrol it again');
@@ -425,30 +432,34 @@ end
 -- MySQL shows a transaction the catalog of its snapshot, so a check can miss a table, trigger or foreign key that is newer.
 -- A branch whose check has relied on the catalog keeps this number, which is above 1, in `calls`, and the rollback compares
 -- it.  The tables that the branch has changed are left out: the server refuses to write one that is newer than the snapshot.
--- The remainder modulo 40,000 depends only on names, because a copy from a dump has other times.
-create or replace procedure assent_at_digest_catalog(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4, out digest int)
-reads sql data
-    select ifnull(sum(crc32(name)), 0) % 40000 + 40000 * (1 + ifnull(sum(crc32(concat(name, unix_timestamp(changed)))), 0) % 50000)
-    into digest from (
-        select convert(table_name using binary) name, create_time changed from information_schema.tables
+-- The remainder modulo 40,000 depends only on names, because a copy from a dump has other times.  `altered`: the last
+-- second in which one of the tables was altered.
+create or replace procedure assent_at_digest_catalog(x varchar(128) charset utf8mb4, b varchar(128) charset utf8mb4, out digest int,
+    out altered bigint) reads sql data
+    select ifnull(sum(crc32(name)), 0) % 40000
+               + 40000 * (1 + ifnull(sum(crc32(concat_ws(' ', name, unix_timestamp(changed), detail))), 0) % 50000),
+           max(if(is_table, unix_timestamp(changed), null))
+    into digest, altered from (
+        select convert(table_name using binary) name, create_time changed, crc32(table_comment) detail, true is_table
+            from information_schema.tables
             where table_schema = database() and table_name not like 'assent\_at\_%' and binary table_name not in (
                 select binary e.tbl from assent_at_undo u join assent_at_enrolled e on e.id = u.tbl where u.xid = x and u.branch = b)
-        union all select convert(trigger_name using binary), created from information_schema.triggers
+        union all select convert(trigger_name using binary), created, null, false from information_schema.triggers
             where trigger_schema = database() and trigger_name not like 'assent\_at\_%'
-        union all select convert(routine_name using binary), last_altered from information_schema.routines
+        union all select convert(routine_name using binary), last_altered, crc32(routine_definition), false from information_schema.routines
             where routine_schema = database() and routine_name not like 'assent\_at\_%') c
 --//
 create or replace procedure assent_at_compare_catalog(x varchar(128) charset utf8mb4) modifies sql data
 begin
     declare b varchar(128) charset utf8mb4;
-    declare digest int;
+    declare digest, unused int;
     declare installed datetime;
     declare branches cursor for select branch from assent_at_branch force index (primary) where xid = x and state = 1 and calls > 1;
     declare exit handler for not found begin end;
     open branches;
     loop
         fetch branches into b;
-        call assent_at_digest_catalog(x, b, digest);
+        call assent_at_digest_catalog(x, b, digest, unused);
         select max(create_time) into installed from information_schema.tables where table_schema = database() and table_name = 'assent_at_branch';
         update assent_at_branch set calls = if(calls = digest or installed + interval 1 second > update_time and (calls - digest) % 40000 = 0, 0, -1)
             where xid = x and branch = b;
@@ -456,6 +467,27 @@ begin
 end
 --//
 --end
+-- The last part of a check.  No trigger runs at a COMMIT, and an open transaction cannot be made read-only.  So unless the
+-- commit follows at once (`is_last`), the branch gets the note -3 with the number of its `records`.
+create or replace procedure assent_at_end_check(is_last bool, records bigint) modifies sql data
+begin
+    declare note binary(16) default unhex(md5(concat('check ', @assent_at_xid, ' ', @assent_at_branch)));
+    -- TRUNCATE and DDL are not counted, but they commit the transaction, and with that its savepoints are gone.
+    declare exit handler for 1305
+        update assent_at_branch set calls = -1 where xid = @assent_at_xid and branch = @assent_at_branch and state = 1;
+    if @assent_at_saved then
+        release savepoint assent_at_branch;
+        savepoint assent_at_branch;
+    end if;
+    if not is_last then
+        insert into assent_at_lock (hash, tbl, xid, calls) values (note, -3, @assent_at_xid, records) on duplicate key update calls = records;
+    elseif @assent_at_open_ended then
+        delete from assent_at_lock where hash = note;
+        set @assent_at_checked_writes = @assent_at_checked_writes + row_count();
+    end if;
+    set @assent_at_open_ended = not is_last;
+end
+--//
 -- Set `calls` of the session's branch, which has run `statements`.  It stays 1, as for a branch without a check, if only the
 -- statements could explain a surplus and they are NULL or do not name all recorded tables.  `said`: why the branch should
 -- not commit, because it has written a table that has `replaced` an enrolled one, or has recorded nothing; NULL: it may.
@@ -466,13 +498,13 @@ begin
     declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
     declare seen longtext charset utf8mb4;
     declare target varchar(64) charset utf8mb4;
-    declare surplus, changes, undone, temporaries, records, slack bigint;
+    declare all_writes, all_changes, surplus, changes, undone, temporaries, records, slack, altered bigint;
     declare direct, explained, changes_keys bool;
     declare allowed int;
     declare no_triggers bool default false;
     declare verdict int default 0;
-    call assent_at_read_counters(surplus, changes, undone, temporaries);
-    set surplus = surplus - ifnull(@assent_at_writes, 0), changes = changes - ifnull(@assent_at_changes, 0);
+    call assent_at_read_counters(all_writes, all_changes, undone, temporaries);
+    set surplus = all_writes - ifnull(@assent_at_writes, 0), changes = all_changes - ifnull(@assent_at_changes, 0);
     call assent_at_subtract_recorded(x, b, surplus, changes, records, slack);
     if surplus > 0 and statements is null then
         set verdict = 1;
@@ -505,14 +537,6 @@ begin
                 where u.xid = x and u.branch = b and not locate(lower(concat(e.tbl, '>')), lower(seen) collate utf8mb4_nopad_bin);
         end if;
     end if;
-    -- TRUNCATE and DDL are not counted, but they commit the transaction, and with that its savepoints are gone.
-    if @assent_at_saved then
-        begin
-            declare exit handler for 1305 set verdict = -1;
-            release savepoint assent_at_branch;
-            savepoint assent_at_branch;
-        end;
-    end if;
     -- A foreign key may be gone again when the branch is rolled back.
     call assent_at_find_key_change(x, changes_keys);
     if changes_keys and verdict >= 0 then
@@ -520,14 +544,27 @@ begin
     end if;
 --if mysql
     if verdict = 0 and (changes_keys or surplus > 0) then
-        call assent_at_digest_catalog(x, b, verdict);
+        call assent_at_digest_catalog(x, b, verdict, altered);
+        -- The catalog counts in seconds.  A foreign key that the snapshot hides can be dropped only after the commit, and that
+        -- must show as another time.
+        if changes_keys and altered = unix_timestamp() then
+            do sleep(greatest(0, altered + 1 - unix_timestamp(now(6))));
+        end if;
     end if;
 --end
     update assent_at_branch set calls = verdict where xid = x and branch = b and calls >= 0 and calls <> verdict;
-    set @assent_at_writes = @assent_at_writes + row_count(), @assent_at_checked = true; -- for a repeated check
+    set @assent_at_checked = true;
+    if @assent_at_managed is null then
+        call assent_at_end_check(statements is null or right(statements, 20) regexp '(?i)(^|;)\\s*commit[;\\s]*$', records);
+        -- A repeated check must not count the writes of this one.
+        call assent_at_read_counters(@assent_at_checked_writes, changes, undone, slack);
+        set @assent_at_writes = @assent_at_writes + @assent_at_checked_writes - all_writes,
+            @assent_at_changes = @assent_at_changes + changes - all_changes, @assent_at_temporaries = @assent_at_temporaries + slack - temporaries;
+    end if;
 end
 --//
--- Call it last in a branch that has run `statements`.  It marks a branch that a rollback would not undo, or refuses it:
+-- Call it last in a branch that has run `statements`.  If those end with COMMIT, the caller declares that nothing else follows.
+-- It marks a branch that a rollback would not undo, or refuses it:
 --   ZA004  it has written a table that has replaced an enrolled one
 --   ZA005  it has recorded nothing
 create or replace procedure assent_at_check(statements longtext charset utf8mb4) modifies sql data
@@ -550,12 +587,19 @@ end
 create or replace procedure assent_at_check_try(statements longtext charset utf8mb4) modifies sql data
     call assent_at_check(statements)
 --//
--- Commit the branch.  One without a check gets it here, but is never refused, because its statements are not known.
+-- Commit the branch.  One without a check, or with later writes, is checked here.  It is never refused, because its
+-- statements are not known.
 create or replace procedure assent_at_commit() modifies sql data
 begin
     declare said text charset utf8mb4;
     declare replaced bool;
-    if @assent_at_xid is not null and not @assent_at_checked then
+    declare writes, unused bigint;
+    if @assent_at_xid is not null and @assent_at_checked then
+        call assent_at_read_counters(writes, unused, unused, unused);
+    end if;
+    if writes = @assent_at_checked_writes then
+        call assent_at_end_check(true, null);
+    elseif @assent_at_xid is not null then
         call assent_at_assess(null, said, replaced);
     end if;
     commit;
@@ -596,9 +640,50 @@ begin
     return found;
 end
 --//
+-- Is this `user@host` of another user than the account of these routines?
+create or replace function assent_at_is_other_user(account text charset utf8mb4) returns bool no sql
+    return not binary regexp_replace(account, '@[^@]*$', '') <=> binary regexp_replace(convert(current_user() using utf8mb4), '@[^@]*$', '')
+--//
+-- Could an unchecked branch of `x` have used the privileges of another account?
+create or replace procedure assent_at_find_other_user(x varchar(128) charset utf8mb4, out found bool) reads sql data
+    select exists (select 1 from assent_at_branch force index (primary) where xid = x and state = 1 and calls > 0
+                   and assent_at_is_other_user(owner))
+        or exists (select 1 from information_schema.views where table_schema not in ('information_schema', 'mysql', 'sys')
+                   and security_type = 'DEFINER' and assent_at_is_other_user(definer))
+        or exists (select 1 from information_schema.routines where routine_schema not in ('mysql', 'sys') and security_type = 'DEFINER'
+                   and routine_name not like 'assent\_at\_%' and routine_comment not like '%assent:no-rollback%'
+                   and assent_at_is_other_user(definer))
+        or exists (select 1 from information_schema.triggers where trigger_schema = database() and trigger_name not like 'assent\_at\_%'
+                   and assent_at_is_other_user(definer)) into found
+--//
+-- What a rollback of `x` cannot verify, as the bits of enum at_assumption (at.h).  If the comment of assent_at_enrolled has
+-- `assent:strict`, it assumes nothing and marks the branches instead.  A check that recorded changes have followed is void.
+create or replace procedure assent_at_weigh_assumptions(x varchar(128) charset utf8mb4, out assumed int) modifies sql data
+begin
+    declare is_strict, open_ended, began_late, sees_all bool;
+    select count(*) into is_strict from information_schema.tables
+        where table_schema = database() and table_name = 'assent_at_enrolled' and table_comment like '%assent:strict%';
+    select ifnull(max(tbl = -3), false), ifnull(max(tbl = -4), false) into open_ended, began_late
+        from assent_at_lock force index (xid) where xid = x and tbl < -2;
+    -- The catalog omits the tables, and their foreign keys, for which an account has no privilege.
+    select count(*) > 0 into sees_all from information_schema.user_privileges
+        where privilege_type = 'REFERENCES' and binary replace(grantee, '''', '') = binary current_user();
+    if open_ended then
+        update assent_at_branch g force index (primary)
+            straight_join assent_at_lock l on l.hash = unhex(md5(concat('check ', g.xid, ' ', g.branch))) set g.calls = 1
+            where g.xid = x and g.state = 1 and g.calls = 0
+            and (is_strict or l.calls < (select count(*) from assent_at_undo u where u.xid = x and u.branch = g.branch));
+    end if;
+    if is_strict and (began_late or not sees_all) then
+        update assent_at_branch force index (primary) set calls = -1 where xid = x and state = 1;
+    end if;
+    set assumed = if(is_strict, 0, open_ended + 2 * began_late + 4 * (not sees_all));
+end
+--//
 -- No trigger runs when a branch commits.  So one that has not passed assent_at_check() gets state 8 if it can have made
--- changes that no rollback undoes: now, before a table was enrolled (assent_at_note_gap()), or along a foreign key that is
--- gone.  Dropping one sets the `create_time` of its table.  The session's time zone must be UTC.
+-- changes that no rollback undoes: now, before a table was enrolled (assent_at_note_gap()), in a database that this account
+-- cannot see, or along a foreign key that is gone.  Dropping one sets the `create_time` of its table.  The session's time zone
+-- must be UTC.  It sets @assent_at_assumed.
 create or replace procedure assent_at_flag_unrecorded(x varchar(128) charset utf8mb4) modifies sql data
 work: begin
     declare began datetime;
@@ -606,6 +691,7 @@ work: begin
 --if mysql
     call assent_at_compare_catalog(x);
 --end
+    call assent_at_weigh_assumptions(x, @assent_at_assumed);
     select min(update_time - interval microsecond(update_time) microsecond) into began from assent_at_branch force index (primary)
         where xid = x and state = 1 and calls > 0;
     if began is null then
@@ -616,7 +702,10 @@ work: begin
         select count(*) > 0 into doubtful from information_schema.tables
             where table_schema = database() and table_name not like 'assent\_at\_%' and create_time >= began;
     end if;
-    select doubtful or count(*) > 0 into doubtful from assent_at_lock force index (xid) where xid = x and tbl < 0;
+    select doubtful or count(*) > 0 into doubtful from assent_at_lock force index (xid) where xid = x and tbl in (-1, -2);
+    if not doubtful and @assent_at_assumed & 4 then
+        call assent_at_find_other_user(x, doubtful);
+    end if;
     if not doubtful then
         select assent_at_may_miss_changes() into doubtful;
     end if;

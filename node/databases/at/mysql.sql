@@ -31,6 +31,7 @@ create or replace procedure assent_at_enter(x varchar(300) charset utf8mb4, b va
 modifies sql data
 begin
     declare said text charset utf8mb4;
+    declare earlier bigint;
     declare exit handler for 1048, 1062 call assent_at_was_here(x, b);
     if @assent_at_turns is not null then
         set @assent_at_xid = if(@assent_at_turns <=> assent_at_turns(), @assent_at_xid, null);
@@ -50,10 +51,17 @@ begin
         signal sqlstate 'ZA004' set message_text = said;
     end if;
     call assent_at_read_counters(@assent_at_writes, @assent_at_changes, @assent_at_undone, @assent_at_temporaries);
+    if @assent_at_managed is null and @assent_at_writes <> ifnull(@assent_at_checked_writes, 0)
+            and (@assent_at_xid is null or @assent_at_checked) then
+        call assent_at_count_engines(earlier);
+    end if;
     insert into assent_at_branch (xid, branch, state, token, owner, update_time)
         values (nullif(x, ''), nullif(b, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
     set @assent_at_xid = x, @assent_at_branch = b, @assent_at_turns = null, @assent_at_second = null, @assent_at_checked = false,
-        @assent_at_saved = @assent_at_managed is null;
+        @assent_at_saved = @assent_at_managed is null, @assent_at_open_ended = false;
+    if earlier > 0 then
+        call assent_at_assess_earlier_work(earlier);
+    end if;
     if @assent_at_saved then
         set @assent_at_turns = assent_at_turns(); -- without autocommit the transaction may only just have begun
         savepoint assent_at_branch;

@@ -183,14 +183,22 @@ begin
     return current_query() ~* '^\s*select\s[^;(]*assent_at"?\."?begin[^;]*;?\s*$';
 end $$
 --//
+-- The rows of a relation that the open transaction has written, and earlier ones until the session reports them.
+create or replace function assent_at.count_writes(rel oid) returns bigint language sql as $$
+    select pg_catalog.pg_stat_get_xact_tuples_inserted(rel) operator(pg_catalog.+) pg_catalog.pg_stat_get_xact_tuples_updated(rel)
+        operator(pg_catalog.+) pg_catalog.pg_stat_get_xact_tuples_deleted(rel) $$
+--//
 -- Has the open transaction changed an enrolled table?  See find_unrecorded().
 create or replace function assent_at.has_written() returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
 begin
     return exists (select from pg_locks l join pg_trigger t on t.tgrelid = l.relation and t.tgname = 'RI_assent_at_capture'
-        where l.pid = pg_backend_pid() and l.mode = 'RowExclusiveLock' and (not current_setting('track_counts')::boolean
-            or pg_stat_get_xact_tuples_inserted(l.relation) + pg_stat_get_xact_tuples_updated(l.relation)
-               + pg_stat_get_xact_tuples_deleted(l.relation) > 0));
+        where l.pid = pg_backend_pid() and l.mode = 'RowExclusiveLock' and assent_at.count_writes(l.relation) > 0);
 end $$
+--//
+-- Keep the count of the pages of large objects that only earlier transactions have written, for has_written_older_object().
+create or replace function assent_at.note_earlier_pages() returns void language sql set search_path = pg_catalog, pg_temp as $$
+    select set_config('assent_at.pages', assent_at.count_writes('pg_largeobject'::regclass)::text, true)
+    where not exists (select from pg_locks where pid = pg_backend_pid() and relation = 'pg_largeobject'::regclass) $$
 --//
 -- In an open transaction, before the work of the branch: from here on its changes can be taken
 -- back.  An empty `branch`: `xid` is the whole name of the branch, and its last part is the branch.
@@ -200,6 +208,9 @@ declare
     late pg_catalog.bool := false;
     catalog refcursor;
 begin
+    if assent_at.count_writes(2613) operator(pg_catalog.>) 0 then -- pg_largeobject
+        perform assent_at.note_earlier_pages();
+    end if;
     if pg_catalog.txid_current_if_assigned() is not null
        and (pg_catalog.current_setting('assent_at.xid', true) operator(pg_catalog.<>) '') is not true then
         late := assent_at.has_written();
@@ -265,8 +276,7 @@ begin
     return array(select w from (select c.oid::regclass w from unnest(for_rows) l join pg_class c on c.oid = l
         where c.relkind in ('r', 'f') and c.relpersistence <> 't'
         and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
-        and (c.relkind = 'f' or not current_setting('track_counts')::boolean or pg_stat_get_xact_tuples_inserted(c.oid)
-             + pg_stat_get_xact_tuples_updated(c.oid) + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
+        and (c.relkind = 'f' or not current_setting('track_counts')::boolean or assent_at.count_writes(c.oid) > 0)
         and not exists (select from pg_trigger t where t.tgrelid = c.oid
                         and (t.tgenabled = 'A' or t.tgenabled = 'O' and current_setting('session_replication_role') <> 'replica')
                         and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged')) offset 0) u
@@ -304,6 +314,36 @@ exception when invalid_parameter_value then -- a frozen row
     return false;
 end $$
 --//
+-- May the open transaction have written a large object that it has not created?  Not if its own objects account for all
+-- pages that it has written.  A page of zeros does not count, unless it is the last, because it may be a hole.
+create or replace function assent_at.has_written_older_object() returns boolean language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+declare
+    pages bigint := assent_at.count_writes('pg_largeobject'::regclass) - coalesce(nullif(current_setting('assent_at.pages', true), ''), '0')::bigint;
+    page_size integer := current_setting('block_size')::integer / 4;
+    object oid;
+    handle integer;
+    page bytea;
+    following bytea;
+begin
+    if pages <= 0 or pg_stat_get_xact_tuples_updated('pg_largeobject_metadata'::regclass) > 0 then -- GRANT makes an old one look new
+        return pages > 0;
+    end if;
+    for object in select m.oid from pg_largeobject_metadata m where case when age(m.xmin) <= 0 then assent_at.is_own(m.xmin) end loop
+        handle := lo_open(object, 262144); -- INV_READ
+        page := loread(handle, page_size);
+        while page <> '' loop
+            following := loread(handle, page_size);
+            pages := pages - (following = '' or btrim(page, decode('00', 'hex')) <> '')::integer;
+            page := following;
+        end loop;
+        perform lo_close(handle);
+    end loop;
+    return pages > 0;
+exception when insufficient_privilege then
+    return true;
+end $$
+--//
 -- Has the branch changed data in a way that fires no row trigger?  TRUNCATE and ALTER TABLE leave rows of its own in the
 -- catalogs, which tells them from LOCK TABLE.  A new partition or large object harms nobody, unless it is attached with rows.
 create or replace function assent_at.has_bypassed_rows(xid text, branch text, for_rows oid[], exclusive oid[]) returns boolean
@@ -313,9 +353,7 @@ declare
     former record;
     created boolean;
 begin
-    if objects = any (exclusive) or objects = any (for_rows) and (
-            pg_stat_get_xact_tuples_updated(objects) + pg_stat_get_xact_tuples_deleted(objects) > 0
-            or pg_stat_get_xact_tuples_inserted(objects) > 0 and pg_stat_get_xact_tuples_inserted('pg_largeobject_metadata'::regclass) = 0) then
+    if objects = any (exclusive) or objects = any (for_rows) and assent_at.has_written_older_object() then
         return true;
     elsif pg_stat_get_xact_tuples_updated('pg_enum'::regclass) > 0 and exists (select from pg_enum e where assent_at.is_own(e.xmin)) then
         return true;
@@ -324,7 +362,7 @@ begin
         return true;
     -- At repeatable read the catalog is that of the snapshot.  It lacks newer tables, and has triggers that were changed since.
     elsif current_setting('transaction_isolation') not like 'read %' and exists (select from unnest(for_rows) l
-            where pg_stat_get_xact_tuples_inserted(l) + pg_stat_get_xact_tuples_updated(l) + pg_stat_get_xact_tuples_deleted(l) > 0
+            where assent_at.count_writes(l) > 0
             and (not exists (select from pg_class c where c.oid = l) and pg_relation_filenode(l) is not null
                  and not exists (select from assent_at.enrolled e where e.tbl = pg_partition_root(l))
                  or exists (select from pg_trigger t where t.tgrelid = l and t.tgname = 'RI_assent_at_capture'
@@ -406,8 +444,7 @@ begin
     locks := assent_at.read_locks();
     -- The user's deferred triggers were queued after this one.  They may write too, and queue others, so the check goes to the
     -- end of the queue until their tables have had no further write.
-    select sum(pg_stat_get_xact_tuples_inserted(l) + pg_stat_get_xact_tuples_updated(l) + pg_stat_get_xact_tuples_deleted(l))
-        into queued from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
+    select sum(assent_at.count_writes(l)) into queued from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
         where t.tgdeferrable and not t.tgisinternal and t.tgfoid <> 'assent_at.check_commit'::regproc;
     if queued <> coalesce(current_setting(progress, true), '') then
         perform set_config(progress, queued, true);
@@ -425,7 +462,7 @@ begin
             hint = 'If its rows should survive a rollback, put assent:no-rollback into the comment of the table.';
     elsif cardinality(written) > 0 or assent_at.has_bypassed_rows(new.xid, new.branch, locks.for_rows, locks.exclusive)
           or current_setting('assent_at.xid', true) is distinct from new.xid -- RESET ALL has ended the recording
-          or queued is not null and not current_setting('track_counts')::boolean then
+          or not current_setting('track_counts')::boolean then -- most of these checks need the counters
         update assent_at.branch g set calls = -1 where g.xid = new.xid and g.branch = new.branch;
     elsif recorded then
         return null;

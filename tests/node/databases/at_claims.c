@@ -20,9 +20,9 @@ void at_reply_free(struct at_reply *reply)
 
 static const char *joined(const struct at_reply *reply)
 {
-    static char *texts[256];
+    static char *texts[1024];
     static unsigned next;
-    char **text = &texts[next++ % 256];
+    char **text = &texts[next++ % 1024];
     size_t size = 1;
     for (unsigned i = 0; i < reply->rows * reply->columns; i++)
         size += strlen(reply->cells[i]) + 1;
@@ -134,6 +134,7 @@ void at_upgrade(void *conn)
 void at_commit(void *conn, const char *statements)
 {
     struct at_reply reply = {.rows = 0};
+    statements = at_format("%s; commit", statements);
     if (!at_is_postgresql())
         at_db->ask(conn, at_texts->check_try, &statements, 1, &reply);
     if (reply.state[0] != '\0' &&
@@ -187,14 +188,15 @@ const char *at_table(void *conn, const char *table)
     return at_do(conn, sql);
 }
 
+static bool has_accounts;
+
 void at_accounts(void *conn)
 {
-    static bool made;
-    if (!made) {
+    if (!has_accounts) {
         at_do(conn, "create table acc (id int primary key, v int, name varchar(20) unique)");
         at_enrol(conn, "acc");
     }
-    made = true;
+    has_accounts = true;
     at_do(conn, "delete from acc");
     at_do(conn,
           "insert into acc values (1, 100, 'a'), (2, 100, 'b'), (3, 100, 'c'), (4, 100, 'd'), (5, 100, 'e'), "
@@ -544,6 +546,18 @@ int at_claims_run(void)
     return at_run("at: one session", tests);
 }
 
+/* MariaDB parses the triggers of every table in a renewal, so the tables of earlier groups cost time. */
+static void empty_database(void)
+{
+    void *conn = at_db->connect();
+    for (const char *const *sql = at_db->anew; *sql != NULL; sql++)
+        at_do(conn, *sql);
+    has_accounts = false;
+    at_install(conn);
+    at_accounts(conn);
+    at_db->disconnect(conn);
+}
+
 int at_claims_all(int (*own)(void))
 {
     /* The first leaves nothing behind, and the second enrols acc before any other table. */
@@ -558,7 +572,10 @@ int at_claims_all(int (*own)(void))
         return at_claims_unrecorded_run();
     if (getenv("ASSENT_AT_SEEDS") != NULL)
         return at_claims_property_run();
-    for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)
+    for (size_t i = 0; i < sizeof groups / sizeof *groups; i++) {
+        if (i > 1 && !at_is_postgresql() && !at_is_mysql())
+            empty_database();
         failures += groups[i]();
+    }
     return failures;
 }

@@ -57,7 +57,7 @@ static inline bool at_is_mysql(void)
 const char *at_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Run a statement that must succeed.  The answer's cells with `|` between them and a newline after each row;
- * valid until the 256th next call. */
+ * valid until the 1,024th next call. */
 const char *at_do(void *conn, const char *sql);
 /* The same for a call of at.h with up to three arguments (NULL: none). */
 const char *at_call(void *conn, const char *sql, const char *a, const char *b, const char *c);
@@ -108,5 +108,6 @@ int at_claims_unrecorded_run(void);
 int at_claims_dump_run(void);
 int at_claims_property_run(void);
 int at_claims_postgresql_run(void);
+int at_mariadb_check_run(void);
 
 #endif /* AT_CLAIMS_H */

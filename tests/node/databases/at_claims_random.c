@@ -86,7 +86,7 @@ static void transfer(struct worker *w, int i)
     bool done = run(w, any(w, 4) == 0 ? at_db->repeatable : "begin", NULL, NULL, NULL);
     done = done && (!branch || run(w, at_db->begin, t.xid, "b", NULL)) && move(w, &t);
     if (done && branch && !at_is_postgresql())
-        done = run(w, at_texts->check_try, "update acc set v = ?", NULL, NULL);
+        done = run(w, at_texts->check_try, "update acc set v = ?; commit", NULL, NULL);
     done = run(w, done ? "commit" : "rollback", NULL, NULL, NULL) && done;
     if (!done)
         w->refused++;

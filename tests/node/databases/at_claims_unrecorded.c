@@ -21,6 +21,7 @@ struct way {
     const char *before;         /* a migration after the enrolment */
     const char *event, *action; /* of a trigger */
     const char *early;          /* in the transaction, before the branch begins */
+    const char *late;           /* after the check */
     const char *between;        /* after the branch and before its rollback */
     bool needs_text;            /* which explains writes that do no harm */
     bool needs_no_check;        /* the rollback finds out by itself */
@@ -43,6 +44,8 @@ struct way {
 #define ADD_KEY     "alter table extra add constraint k foreign key (v) references item(id) on delete cascade"
 #define DROP_KEY    AT_PG("alter table extra drop constraint k", "alter table extra drop foreign key k")
 #define NAMED_LINES "create table extra (id int primary key, v int)|insert into extra values (1, 1)|" ADD_KEY
+#define FULL_PAGE   "select lo_from_bytea(4711, repeat('x', 2048)::bytea)"
+#define APPEND      "select lo_put(4711, 2048, 'z')"
 #define UPSERT                                                                                               \
     AT_PG("insert into item values (1, 0, 0) on conflict (id) do update set v = 7",                          \
           "insert into item values (1, 0, 0) on duplicate key update v = 7")
@@ -83,10 +86,11 @@ static const char *read_rows(void *conn)
                      AT_PG(at_do(conn, "select data from pg_largeobject"), ""));
 }
 
-static bool run_branch(void *conn, const char *xid, const char *early, const char *work, enum check check)
+static bool run_branch(void *conn, const char *xid, const struct way *way, enum check check)
 {
+    const char *work = way->work;
     at_do(conn, "begin");
-    assert_true(run_statements(conn, early));
+    assert_true(run_statements(conn, way->early));
     at_call(conn, at_db->begin, xid, "b", "1");
     if (!run_statements(conn, work))
         return false;
@@ -104,7 +108,10 @@ static bool run_branch(void *conn, const char *xid, const char *early, const cha
         if (refused)
             return false;
     }
-    return run_statements(conn, "commit");
+    if (way->late == NULL)
+        return run_statements(conn, "commit");
+    return run_statements(conn, way->late) &&
+           run_statements(conn, AT_PG("commit", "call assent_at_commit()"));
 }
 
 /* As the leader does, renew the triggers if the rollback fails.  One that fails again is given up. */
@@ -155,7 +162,7 @@ static bool try_way(void *conn, const struct way *way, enum check check)
         at_trigger(conn, "fire", way->event, way->action);
     const char *before = read_rows(conn);
     enum result result = REFUSED;
-    if (run_branch(conn, xid, way->early, way->work, check)) {
+    if (run_branch(conn, xid, way, check)) {
         assert_true(run_statements(conn, way->between));
         result = roll_back(conn, xid);
     } else {
@@ -271,7 +278,15 @@ static void writes_to_enrolled_tables_are_restored(void **state)
         {"temporary table of the branch",
          AT_PG(DEBIT "create temporary table scratch (v text primary key)|drop table scratch", NULL),
          .result = RESTORED},
-        {"lock before the branch", DEBIT, .result = RESTORED, .early = "select * from item for update"},
+        {"read before the branch", DEBIT, .result = RESTORED, .early = "select * from stock",
+         .needs_text = true},
+        {"lock before the branch",
+         at_is_postgresql() || at_is_mysql() /* which has a binary log */ ? DEBIT : NULL, .result = RESTORED,
+         .early = "select * from item for update", .needs_text = true},
+        {"enrolled table after the check", DEBIT, .result = RESTORED, .late = "update word set v = 0",
+         .needs_text = true},
+        {"read after the check", DEBIT LOG, .result = RESTORED, .late = "select * from stock",
+         .needs_text = true},
         {"partition that the branch creates",
          AT_PG("create table part_4 partition of part for values from (30) to (40)|insert into part values "
                "(31, 1)",
@@ -361,7 +376,15 @@ static void other_writes_are_flagged_or_refused(void **state)
          "create constraint trigger late after insert on extra initially deferred for each row execute "
          "function take()",
          .between = "delete from extra"},
-        {"before the branch", AT_PG("update word set v = v + 1", NULL), .result = FLAGGED, .early = DEBIT},
+        {"before the branch", "update word set v = v + 1", .result = FLAGGED, .early = DEBIT,
+         .needs_text = true},
+        {"other table before the branch", DEBIT, .result = FLAGGED, .early = TAKE, .needs_text = true},
+        {"after the check", DEBIT, .result = FLAGGED, .late = TAKE, .needs_text = true},
+        {"truncate after the check", DEBIT, .result = FLAGGED, .late = "truncate stock", .needs_text = true},
+        {"trigger between the check and a plain commit", DEBIT, .result = FLAGGED,
+         .event = "after update on word", .action = "if new.v = 0 then " TAKE "; end if",
+         .late = AT_PG("update word set v = 0", "update word set v = 0|commit|call assent_at_end()"),
+         .needs_text = true},
         {"after RESET ALL",
          AT_PG("update word set v = v + 1|reset all|" DEBIT "set assent_at.report_unrecorded = on", NULL),
          .result = FLAGGED},
@@ -409,6 +432,13 @@ static void other_writes_are_flagged_or_refused(void **state)
          .between = AT_PG("alter table stock drop constraint k", "alter table stock drop foreign key k")},
         {"large object", AT_PG(DEBIT "select lo_unlink(4711)", NULL), .result = FLAGGED,
          "select lo_from_bytea(4711, 'x')"},
+        {"append to a large object beside a new one",
+         AT_PG(DEBIT "select lo_from_bytea(0, 'y')|" APPEND, NULL), .result = FLAGGED, FULL_PAGE},
+        {"append beside a large object with a hole",
+         AT_PG(DEBIT "select lo_put(lo_create(0), 2048, 'y')|" APPEND, NULL), .result = FLAGGED, FULL_PAGE},
+        {"append after a grant", AT_PG(DEBIT "grant select on large object 4711 to public|" APPEND, NULL),
+         .result = FLAGGED, FULL_PAGE},
+        {"append before the branch", AT_PG(DEBIT, NULL), .result = FLAGGED, FULL_PAGE, .early = APPEND},
     };
     try_ways(*state, ways);
 }
@@ -452,10 +482,11 @@ static void migrations_after_the_enrolment_hide_nothing(void **state)
         {"foreign key that is newer than the snapshot",
          "select * from word|!" ADD_KEY "|delete from item where id = 1", .result = FLAGGED,
          "create table extra (id int primary key, v int)|insert into extra values (1, 1)",
-         .between = AT_PG(DROP_KEY, "do sleep(1)|alter table extra drop foreign key k"), .needs_text = true},
+         .between = DROP_KEY, .needs_text = true},
         {"table that is newer than the snapshot",
-         DEBIT "!create table extra (v int)|insert into extra values (1)", .result = FLAGGED, .between = "",
-         .early = AT_PG("set transaction isolation level repeatable read", "select * from item")},
+         "select * from item|" DEBIT "!create table extra (v int)|insert into extra values (1)",
+         .result = FLAGGED, .between = "",
+         .early = AT_PG("set transaction isolation level repeatable read", NULL)},
         {"new partition", "insert into part values (21, 21)", .result = RESTORED,
          AT_PG("create table part_3 partition of part for values from (20) to (30)",
                "alter table part add partition (partition p3 values less than (30))"),
@@ -469,11 +500,25 @@ static void migrations_after_the_enrolment_hide_nothing(void **state)
 static void a_rollback_does_not_cascade_to_the_rows_of_others(void **state)
 {
     void *conn = *state;
-    assert_true(run_branch(conn, "x:way-parent", NULL, "insert into item values (4, 4, 4)", WITH_TEXT));
+    assert_true(run_branch(conn, "x:way-parent", &(struct way){.work = "insert into item values (4, 4, 4)"},
+                           WITH_TEXT));
     run_statements(conn, CHILD("(id) on delete cascade") "|insert into extra values (1, 4)");
     assert_int_equal(roll_back(conn, "x:way-parent"), FLAGGED);
     assert_string_equal(at_table(conn, "extra"), "1|4\n");
     run_statements(conn, "drop table extra|" UPGRADE);
+}
+
+/* A rollback leaves them behind, but no row refers to them any more. */
+static void new_large_objects_are_not_flagged(void **state)
+{
+    void *conn = *state;
+    const struct way way = {.work = DEBIT "select lo_from_bytea(0, repeat('x', 5000)::bytea), lo_create(0)"};
+    for (int i = 0; i < 2; i++) { /* the counters still include the first */
+        const char *xid = at_format("x:way-object-%d", i);
+        assert_true(run_branch(conn, xid, &way, WITH_TEXT));
+        assert_int_equal(roll_back(conn, xid), RESTORED);
+    }
+    at_do(conn, "select lo_unlink(oid) from pg_largeobject_metadata");
 }
 
 /* The records of the first are not those of the second, and a sequence has to refill its cache. */
@@ -495,7 +540,7 @@ static void large_and_repeated_branches_are_counted_exactly(void **state)
     for (int hidden = 0; hidden < 2; hidden++) {
         const char *xid = at_format("x:way-twice-%d", hidden), *work = hidden ? TAKE : "select 1";
         AT_BRANCH(conn, xid, "a", "update item set v = 0");
-        assert_true(run_branch(conn, xid, NULL, at_format(DEBIT "%s", work), WITH_TEXT));
+        assert_true(run_branch(conn, xid, &(struct way){.work = at_format(DEBIT "%s", work)}, WITH_TEXT));
         assert_int_equal(roll_back(conn, xid), hidden ? FLAGGED : RESTORED);
     }
 }
@@ -518,6 +563,8 @@ int at_claims_unrecorded_run(void)
         cmocka_unit_test(migrations_after_the_enrolment_hide_nothing),
         cmocka_unit_test(a_rollback_does_not_cascade_to_the_rows_of_others),
         cmocka_unit_test(large_and_repeated_branches_are_counted_exactly),
+        AT_PG((struct CMUnitTest)cmocka_unit_test(new_large_objects_are_not_flagged),
+              (struct CMUnitTest){.name = NULL}),
         cmocka_unit_test(drop_tables),
     };
     return at_run("at: ways to write", tests);

@@ -507,88 +507,6 @@ static void json_that_loses_its_types_is_flagged(void **state)
     assert_string_equal(roll_back(conn, "x:double"), "DONE\n");
 }
 
-/* Run a branch in one text, with `begin` as the procedure that begins it, and roll it back. */
-static const char *run_script(void *conn, const char *begin, const char *script)
-{
-    static unsigned round;
-    const char *xid = at_format("x:script-%u", round++);
-    at_do(conn, at_format("begin; call assent_at_%s('%s:b', null, null); %s", begin, xid, script));
-    return roll_back(conn, xid);
-}
-
-#define DEBIT   "update item set v = v - 1; "
-#define LOG     "insert into attempt values (1); "
-#define CHECKED "call assent_at_check('" DEBIT LOG "'); commit"
-
-/* The account has its own database and sees no other; the administrator has created the routines of the application. */
-static void what_a_check_cannot_prove_is_flagged(void **state)
-{
-    void *root = *state;
-    at_do(root, "create database mill character set utf8mb4; create user mill; grant all on mill.* to mill; "
-                "set global log_bin_trust_function_creators = 1");
-    if (at_is_mysql())
-        at_do(root, "grant select on performance_schema.events_transactions_current to mill");
-    MYSQL *conn = mysql_init(NULL);
-    assert_non_null(
-        mysql_real_connect(conn, NULL, "mill", NULL, "mill", 0, server.socket, CLIENT_MULTI_STATEMENTS));
-    at_install(conn);
-    at_do(conn, "create table item (id int primary key, v int); insert into item values (1, 10); "
-                "create table attempt (v int) comment 'assent:no-rollback'; "
-                "create table line (id int primary key, item int); insert into line values (1, 1)");
-    at_enrol(conn, "item");
-    at_enrol(conn, "line");
-
-    /* Without the check, only while nothing else could have been changed. */
-    assert_string_equal(run_script(conn, "begin", DEBIT "commit"), "DONE\n");
-    at_do(conn,
-          "alter table line add constraint k foreign key (item) references item (id) on delete cascade");
-    assert_string_equal(
-        run_script(conn, "begin", "delete from item; commit; alter table line drop foreign key k"),
-        "UNRECORDED\n");
-    at_do(conn, "create table part (id int primary key) partition by hash (id) partitions 2; insert into "
-                "part values (1)");
-    at_enrol(conn, "part");
-    assert_string_equal(run_script(conn, "begin", DEBIT "truncate part; commit"), "UNRECORDED\n");
-
-    /* Every way to begin has the same checks. */
-    at_do(conn, "create table stock (v int); insert into stock values (1)");
-    assert_string_equal(run_script(conn, "start", DEBIT "call assent_at_commit()"), "DONE\n");
-    assert_string_equal(run_script(conn, "start", DEBIT "update stock set v = 2; call assent_at_commit()"),
-                        "UNRECORDED\n");
-    if (!at_is_mysql()) /* which counts the rows of temporary tables too */
-        assert_string_equal(run_script(conn, "begin", DEBIT LOG "update stock set v = 3; " CHECKED),
-                            "UNRECORDED\n");
-    assert_string_equal(run_script(conn, "enter", DEBIT "truncate part; " CHECKED), "UNRECORDED\n");
-    assert_string_equal(
-        run_script(conn, "enter", DEBIT CHECKED "; begin; insert into item values (2, 2); commit"), "DONE\n");
-    assert_string_equal(at_table(conn, "item"), "1|10\n2|2\n");
-    at_do(
-        conn,
-        "set @assent_at_managed = 1; call assent_at_start('x:warm:b', null, null); update line set item = 0; "
-        "insert into line values (2, 2); rollback; alter table line add w int");
-    at_do(conn, "call assent_at_start('x:column:b', null, null)");
-    at_fails(conn, "insert into line values (3, 3, 3)", "ZA004");
-    at_do(conn, "rollback; set @assent_at_managed = null, @assent_at_xid = null");
-
-    /* Routines that the account cannot read, and tables that it cannot see. */
-    at_do(root, "create function mill.take() returns int reads sql data begin update stock set v = v + 1; "
-                "return 1; end");
-    assert_string_equal(run_script(conn, "begin", DEBIT LOG "do take(); " CHECKED), "UNRECORDED\n");
-    at_do(root, "alter function mill.take comment 'assent:no-rollback'");
-    assert_string_equal(run_script(conn, "begin", DEBIT LOG CHECKED), "DONE\n");
-    at_do(root, "create table hidden (v int); "
-                "create function hide() returns int deterministic begin insert into hidden values (1); "
-                "return 1; end");
-    void *app = connect_mariadb_to("mill");
-    AT_BRANCH(app, "x:hidden", "b", "update item set v = 0", "insert into `at`.hidden values (1)");
-    assert_string_equal(roll_back(conn, "x:hidden"), "UNRECORDED\n");
-    AT_BRANCH(app, "x:hide", "b", "insert into attempt values (`at`.hide())", "update item set v = 0");
-    assert_string_equal(roll_back(conn, "x:hide"), "UNRECORDED\n");
-    at_do(root, "drop function hide; drop table hidden"); /* the checks of later tests would find them */
-    mysql_close(app);
-    mysql_close(conn);
-}
-
 /* MySQL has 16 caches of open tables.  Their triggers pass from session to session, and must keep nothing. */
 static void triggers_serve_one_session_after_another(void **state)
 {
@@ -665,7 +583,8 @@ static void an_ordinary_account_enrols_and_is_told_what_it_lacks(void **state)
     at_do(conn, "rollback");
     at_do(root, "grant select on performance_schema.events_transactions_current to shop");
     AT_BRANCH(conn, "x:shop", "c", "delete from 库存");
-    at_restore(conn, "x:shop");
+    assert_string_equal(at_call(conn, at_texts->restore, "x:shop", "b", NULL),
+                        at_format("x:shop|b|DONE|%d\n", AT_NO_HIDDEN_DATABASE));
     assert_string_equal(at_do(conn, "select *, (select count(*) from item) from 库存"), "茶|5|0\n");
     mysql_close(conn);
 }
@@ -686,7 +605,6 @@ static int run_own(void)
         cmocka_unit_test(keys_of_texts_and_several_columns_work),
         cmocka_unit_test(a_table_that_somebody_alters_can_be_enrolled),
         cmocka_unit_test(json_that_the_branch_did_not_change_keeps_its_types),
-        cmocka_unit_test(what_a_check_cannot_prove_is_flagged),
     };
     const struct CMUnitTest mysql[] = {
         cmocka_unit_test(json_that_loses_its_types_is_flagged),
@@ -694,7 +612,7 @@ static int run_own(void)
         cmocka_unit_test(a_trigger_that_exists_twice_does_no_harm),
         cmocka_unit_test(an_ordinary_account_enrols_and_is_told_what_it_lacks),
     };
-    int failures = at_run("at: mariadb and mysql", tests);
+    int failures = at_run("at: mariadb and mysql", tests) + at_mariadb_check_run();
     return failures + (at_is_mysql() ? at_run("at: mysql", mysql) : 0);
 }
 

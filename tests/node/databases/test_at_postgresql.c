@@ -459,11 +459,9 @@ static void clearing_reads_no_other_branches(void **state)
 {
     (void)state;
     void *conn = connect_pq();
-    at_do(conn, "begin");
-    at_do(conn, "select set_config('assent_at.worked', 'yes', true)");
-    at_do(conn, "insert into assent_at.branch (xid, branch, state, token) "
-                "select 'x:open' || i, 'b', 1, 0 from generate_series(1, 5000) i");
-    at_do(conn, "commit");
+    /* Without a name, because the commit would check each branch that has one. */
+    at_do(conn, "insert into assent_at.branch (xid, branch, state, token) select 'x:open' || i, "
+                "case i when 7 then 'b' else '' end, 1, 0 from generate_series(1, 5000) i");
     at_do(conn, "analyze assent_at.branch");
     at_do(conn, "begin");
     at_call(conn, at_texts->clear, "[[\"x:open7\", \"b\"]]", NULL, NULL);

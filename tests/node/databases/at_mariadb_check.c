@@ -1,0 +1,185 @@
+/* What the check of a branch on MariaDB and MySQL cannot prove.  The resource's account has the
+ * database `mill` and sees no other; the administrator has created the routines of the application. */
+#include <mysql.h>
+
+#include <string.h>
+
+#include "at_claims.h"
+
+#define DEBIT   "update item set v = v - 1; "
+#define LOG     "insert into attempt values (1); "
+#define CHECK   "call assent_at_check('" DEBIT LOG "'); "
+#define CHECKED CHECK "call assent_at_commit()"
+
+#define FLAGGED "UNRECORDED\n"
+#define DONE    "DONE\n"
+
+static void *resource, *app;
+
+static const char *format_assumptions(unsigned assumed)
+{
+    return at_format("DONE|%u\n", assumed);
+}
+
+static const char *roll_back(const char *xid)
+{
+    return at_call(resource, at_texts->restore, xid, "b", NULL) + strlen(xid) + strlen("|b|");
+}
+
+/* Run `early` and a branch in one text, with `begin` as the procedure that begins it, and roll it back. */
+static const char *run_transaction(void *conn, const char *early, const char *begin, const char *script)
+{
+    static unsigned round;
+    const char *xid = at_format("x:script-%u", round++);
+    at_do(conn, at_format("begin; %s call assent_at_%s('%s:b', null, null); %s", early, begin, xid, script));
+    return roll_back(xid);
+}
+
+static const char *run_script(void *conn, const char *begin, const char *script)
+{
+    return run_transaction(conn, "", begin, script);
+}
+
+static void create_database(void **state)
+{
+    void *root = *state;
+    at_do(root, "create database mill character set utf8mb4; create user mill; grant all on mill.* to mill; "
+                "set global log_bin_trust_function_creators = 1");
+    if (at_is_mysql())
+        at_do(root, "grant select on performance_schema.events_transactions_current to mill");
+    resource = at_db->connect();
+    assert_int_equal(mysql_change_user(resource, "mill", NULL, "mill"), 0);
+    app = at_db->connect_to("mill");
+    at_install(resource);
+    at_do(resource, "create table item (id int primary key, v int); insert into item values (1, 10); "
+                    "create table attempt (v int) comment 'assent:no-rollback'; "
+                    "create table line (id int primary key, item int); insert into line values (1, 1)");
+    at_enrol(resource, "item");
+    at_enrol(resource, "line");
+    at_do(root, "create table hidden (v int)");
+}
+
+static void an_unchecked_branch_passes_only_if_nothing_else_could_change(void **state)
+{
+    (void)state;
+    assert_string_equal(run_script(resource, "begin", DEBIT "commit"),
+                        format_assumptions(AT_NO_HIDDEN_DATABASE));
+    assert_string_equal(run_script(app, "begin", DEBIT "insert into `at`.hidden values (1); commit"),
+                        FLAGGED);
+    at_do(app, "create view shown as select * from `at`.hidden");
+    assert_string_equal(run_script(resource, "begin", DEBIT "delete from shown; commit"), FLAGGED);
+    at_do(app, "drop view shown");
+
+    at_do(resource,
+          "alter table line add constraint k foreign key (item) references item (id) on delete cascade");
+    assert_string_equal(
+        run_script(resource, "begin", "delete from item; commit; alter table line drop foreign key k"),
+        FLAGGED);
+    at_do(resource, "create table part (id int primary key) partition by hash (id) partitions 2; "
+                    "insert into part values (1)");
+    at_enrol(resource, "part");
+    assert_string_equal(run_script(resource, "begin", DEBIT "truncate part; commit"), FLAGGED);
+}
+
+static void every_way_to_begin_has_the_same_checks(void **state)
+{
+    (void)state;
+    const char *done = format_assumptions(AT_NO_HIDDEN_DATABASE);
+    at_do(resource, "create table stock (v int); insert into stock values (1)");
+    assert_string_equal(run_script(resource, "start", DEBIT "call assent_at_commit()"), done);
+    assert_string_equal(
+        run_script(resource, "start", DEBIT "update stock set v = 2; call assent_at_commit()"), FLAGGED);
+    if (!at_is_mysql()) /* which counts the rows of temporary tables too */
+        assert_string_equal(run_script(resource, "begin", DEBIT LOG "update stock set v = 3; " CHECKED),
+                            FLAGGED);
+    assert_string_equal(run_script(resource, "enter", DEBIT "truncate part; " CHECKED), FLAGGED);
+    assert_string_equal(
+        run_script(resource, "enter", DEBIT CHECK "commit; begin; insert into item values (2, 2); commit"),
+        format_assumptions(AT_NO_HIDDEN_DATABASE | AT_NO_WRITE_AFTER_CHECK));
+    assert_string_equal(at_table(resource, "item"), "1|10\n2|2\n");
+    at_do(resource,
+          "set @assent_at_managed = 1; call assent_at_start('x:warm:b', null, null); "
+          "update line set item = 0; insert into line values (2, 2); rollback; alter table line add w int");
+    at_do(resource, "call assent_at_start('x:column:b', null, null)");
+    at_fails(resource, "insert into line values (3, 3, 3)", "ZA004");
+    at_do(resource, "rollback; set @assent_at_managed = null, @assent_at_xid = null");
+}
+
+static void unreadable_routines_and_hidden_tables_are_flagged(void **state)
+{
+    void *root = *state;
+    at_do(root, "create function mill.take() returns int reads sql data begin update stock set v = v + 1; "
+                "return 1; end");
+    assert_string_equal(run_script(resource, "begin", DEBIT LOG "do take(); " CHECKED), FLAGGED);
+    at_do(root, "alter function mill.take comment 'assent:no-rollback'");
+    assert_string_equal(run_script(resource, "begin", DEBIT LOG CHECKED),
+                        format_assumptions(AT_NO_HIDDEN_DATABASE));
+    at_do(root, "create function hide() returns int deterministic begin insert into hidden values (1); "
+                "return 1; end");
+    AT_BRANCH(app, "x:hidden", "b", "update item set v = 0", "insert into `at`.hidden values (1)");
+    assert_string_equal(roll_back("x:hidden"), FLAGGED);
+    AT_BRANCH(app, "x:hide", "b", "insert into attempt values (`at`.hide())", "update item set v = 0");
+    assert_string_equal(roll_back("x:hide"), FLAGGED);
+    at_do(root, "drop function hide"); /* the checks of later tests would find it */
+}
+
+/* The session has written since its last check.  Only MySQL has a binary log here. */
+static void earlier_statements_are_flagged_unless_they_have_only_read(void **state)
+{
+    (void)state;
+    const char *done =
+        format_assumptions(AT_NO_HIDDEN_DATABASE | (at_is_mysql() ? AT_NO_WRITE_BEFORE_BEGIN : 0));
+    assert_string_equal(run_transaction(resource, "select * from item;", "begin", DEBIT CHECKED), done);
+    assert_string_equal(run_transaction(resource, "select * from item for update;", "begin", DEBIT CHECKED),
+                        at_is_mysql() ? done : FLAGGED);
+    assert_string_equal(run_transaction(app, "delete from `at`.hidden;", "enter", DEBIT CHECKED), FLAGGED);
+}
+
+static void a_strict_database_assumes_nothing(void **state)
+{
+    void *root = *state;
+    static const char delete[] =
+        "delete from item where id = 2; call assent_at_check('delete from item; commit'); commit";
+    at_do(root, "alter table hidden add foreign key (v) references mill.item (id) on delete cascade");
+    at_do(resource, "alter table assent_at_enrolled comment 'assent:strict'");
+    at_do(root, "insert into hidden values (2)");
+    assert_string_equal(run_script(app, "begin", delete), FLAGGED);
+
+    at_do(root, "grant references on *.* to mill");
+    assert_int_equal(mysql_change_user(resource, "mill", NULL, "mill"), 0);
+    assert_string_equal(run_script(app, "begin", DEBIT CHECKED), DONE);
+    assert_string_equal(run_script(app, "begin", DEBIT "call assent_at_check('commit'); commit"), DONE);
+    assert_string_equal(run_script(app, "begin", DEBIT CHECK "update stock set v = 0; commit"), FLAGGED);
+    assert_string_equal(run_transaction(resource, "select * from item;", "begin", DEBIT CHECKED),
+                        at_is_mysql() ? FLAGGED : DONE);
+
+    /* With that privilege the foreign key is visible, also when the rollback sets it off. */
+    at_do(resource, "alter table assent_at_enrolled comment ''");
+    at_do(root, "insert into hidden values (2)");
+    assert_string_equal(run_script(app, "begin", delete), FLAGGED);
+    assert_string_equal(run_script(app, "begin",
+                                   "insert into item values (3, 3); " CHECKED
+                                   "; insert into `at`.hidden values (3)"),
+                        FLAGGED);
+}
+
+static void drop_database(void **state)
+{
+    at_db->disconnect(app);
+    at_db->disconnect(resource);
+    at_do(*state, "drop table hidden; drop database mill");
+}
+
+int at_mariadb_check_run(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(create_database),
+        cmocka_unit_test(an_unchecked_branch_passes_only_if_nothing_else_could_change),
+        cmocka_unit_test(every_way_to_begin_has_the_same_checks),
+        cmocka_unit_test(unreadable_routines_and_hidden_tables_are_flagged),
+        cmocka_unit_test(earlier_statements_are_flagged_unless_they_have_only_read),
+        cmocka_unit_test(a_strict_database_assumes_nothing),
+        cmocka_unit_test(drop_database),
+    };
+    return at_run("at: limits of the check", tests);
+}
