@@ -10,8 +10,8 @@
 set(header "/* Made by embed.cmake. */\n")
 # The order of the files.  On MariaDB those from enrol on wait for open transactions, so rollbacks must not need them.
 set(files_postgresql postgresql postgresql_enrol postgresql_seata postgresql_restore)
-set(files_mariadb mariadb mariadb_unrecorded mariadb_restore mariadb_enrol mariadb_cascade mariadb_seata)
-set(files_mysql mariadb mariadb_unrecorded mysql mariadb_restore mariadb_enrol mariadb_cascade mariadb_seata)
+set(files_mariadb mariadb mariadb_unrecorded mariadb_unchecked mariadb_restore mariadb_enrol mariadb_cascade mariadb_seata)
+set(files_mysql mariadb mariadb_unrecorded mariadb_unchecked mysql mariadb_restore mariadb_enrol mariadb_cascade mariadb_seata)
 
 # The markers become single characters, because these regular expressions cannot stop at the first of several.
 macro(select_parts kind)
