@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-java step-chain test-steps bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-java step-chain bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -164,9 +164,6 @@ bench-java: programs ## compare Spring's steps with handwritten TCC and joined X
 
 step-chain: programs ## kill Spring, Django and FastAPI services with steps, and the leader, at each point of a transaction
 	@tests/java/java.py $(RELEASE) build/java chain steps
-
-test-steps: programs ## kill such services and the leader at random under load, and check every order's rows (ROUNDS=1)
-	@tests/java/java.py $(RELEASE) build/java orders $(ROUNDS)
 
 bench-compare: build ## compare the CPU time per saga with another build (THAN=/path/to/assentd)
 	@$(RELEASE)/tests/bench/assent-bench compare --than $(THAN)

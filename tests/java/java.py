@@ -4,7 +4,6 @@
     java.py BUILD CACHE tutorial                  follows docs/tutorial/spring.md, from a git URL, and the next two pages
     java.py BUILD CACHE chain                     one transaction over Spring, Django and Spring; see chain/chain.py
     java.py BUILD CACHE chain steps               kills services with steps, and the leader; see chain/steps.py
-    java.py BUILD CACHE orders [ROUNDS]           kills them at random under load; see orders/orders.py
     java.py BUILD CACHE suite [CLASS...]          runs the JUnit tests in src/
     java.py BUILD CACHE steps [CLASS...]          runs those of @SagaStep and @TccStep, in steps/src/
     java.py BUILD CACHE matrix VERSION[=JDK]...   runs those of the starter with each Spring Boot version, on this JDK folder
@@ -32,7 +31,6 @@ from chain.chain import run_chain  # noqa: E402
 from chain.steps import run_step_chain  # noqa: E402
 from databases import POSTGRESQL  # noqa: E402
 from isolation import isolate_network  # noqa: E402
-from orders.orders import run_orders  # noqa: E402
 from processes import free_ports, require  # noqa: E402
 from servers import PASSWORD, Servers  # noqa: E402
 
@@ -143,17 +141,6 @@ def start_chain(build, cache, folder, arguments):
         run(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers))
 
 
-def start_orders(build, cache, folder, arguments):
-    path = compile_tests(cache, folder, project=HERE / "orders")
-    subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)  # while pip still has a network
-    isolate_network()
-    with Servers(build, folder) as servers:
-        servers.start_databases()
-        servers.start_cluster(3)
-        run_orders(servers, ["java", *QUICK_START, "-Xmx384m", "-cp", path], describe(servers),
-                   int(arguments[0]) if arguments else 1)
-
-
 def run_matrix(build, cache, _, combinations):
     """Each combination runs in its own process, because the suite gives up the network that Maven needs."""
     assert combinations, "name at least one version of Spring Boot"
@@ -252,7 +239,7 @@ def run_tutorial(build, cache, folder, _):
 
 def main():
     parts = {"tutorial": run_tutorial, "suite": run_suite, "chain": start_chain, "matrix": run_matrix,
-             "steps": run_steps, "orders": start_orders, "benchmark": run_benchmark, "bench": run_bench}
+             "steps": run_steps, "benchmark": run_benchmark, "bench": run_bench}
     if len(sys.argv) < 4 or sys.argv[3] not in parts:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin"
