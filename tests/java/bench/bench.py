@@ -8,7 +8,9 @@ from pathlib import Path
 from servers import KEY, Servers
 
 OLD_COMMIT, OLD_VERSION = "48c24405", "0.3.0"
-ROUNDS, THREADS = 5, 16
+ROUNDS, THREADS = 10, 16
+# The warm-up lasts until the JIT compilers work for less than this share of three rounds.
+WARM_SHARE, WARM_UP_S, WARM_UP_ROUNDS_MAX = 0.1, 5, 100
 # The title, the worker and load to measure, those to compare with, and the least ratio of their rates that is wanted.
 COMPARISONS = [
     ("TCC with two services' tries: steps / by hand", ("orders", "tcc-steps"), ("orders", "tcc-by-hand"), 0.85),
@@ -31,7 +33,7 @@ def install_old_library(sources: Path, cache: Path, folder: Path) -> list[str]:
 
 
 def measure(worker: "subprocess.Popen[str]", load: str, seconds: float) -> list[int]:
-    """Returns the operations, nanoseconds, CPU nanoseconds, requests to the cluster and round trips to the databases."""
+    """Returns the figures that Worker.java lists."""
     assert worker.stdin and worker.stdout
     print(load, seconds, THREADS, file=worker.stdin, flush=True)
     for line in worker.stdout:
@@ -42,19 +44,23 @@ def measure(worker: "subprocess.Popen[str]", load: str, seconds: float) -> list[
 
 
 def compare(workers: "dict[str, subprocess.Popen[str]]", sides: list[tuple[str, str]], seconds: float) -> float:
-    """Runs each side for `seconds` after as long a warm-up, prints its figures, and returns the ratio of the rates."""
+    """Runs each side for `seconds` after a warm-up, prints its figures, and returns the ratio of the rates."""
     results: dict[tuple[str, str], list[list[int]]] = {side: [] for side in sides}
     for worker, load in sides:
-        measure(workers[worker], load, seconds)
+        compiling_ms: list[int] = []
+        while len(compiling_ms) < 3 or (sum(compiling_ms[-3:]) > 3000 * WARM_UP_S * WARM_SHARE
+                                        and len(compiling_ms) < WARM_UP_ROUNDS_MAX):
+            compiling_ms.append(measure(workers[worker], load, WARM_UP_S)[-1])
     for turn in range(ROUNDS):
         for worker, load in sides[::-1] if turn % 2 else sides:
             results[worker, load].append(measure(workers[worker], load, seconds / ROUNDS))
     rates = []
     for (worker, load), rounds in results.items():
-        operations, elapsed, cpu, requests, trips = (sum(column) for column in zip(*rounds))
+        operations, elapsed, cpu, requests, trips, compiled_ms = (sum(column) for column in zip(*rounds))
         rates.append(operations * 1e9 / elapsed)
         print(f"  {load:13}{worker:7}{rates[-1]:8.0f}/s {cpu / operations / 1000:7.0f} us of the JVM's CPU "
-              f"{requests / operations:5.1f} requests {trips / operations:5.1f} SQL round trips")
+              f"{requests / operations:5.1f} requests {trips / operations:5.1f} SQL round trips, "
+              f"compiling for {compiled_ms * 1e8 / elapsed:.0f} % of the time")
     return rates[0] / rates[1]
 
 

@@ -70,7 +70,13 @@ class GuardTest {
     @ParameterizedTest
     @MethodSource("databases")
     void verdictsAndRowsMatchTheVectors(String url) throws Exception {
+        replayVectors(url, false);
+        replayVectors(url, true);
+    }
+
+    private static void replayVectors(String url, boolean encloses) throws Exception {
         SingleConnectionDataSource source = new SingleConnectionDataSource(url, "assent", World.PASSWORD, true);
+        source.setAutoCommit(false);
         for (List<String> v : Vectors.read("call", "row")) {
             if (v.get(0).equals("row")) {
                 assertEquals(v.get(2) + " " + v.get(3), new JdbcTemplate(source).queryForObject(
@@ -80,15 +86,16 @@ class GuardTest {
             }
             Call call = new Call(v.get(2), v.get(3), v.get(4), "b", v.get(5), Long.parseLong(v.get(6)));
             try (Connection connection = source.getConnection()) {
-                connection.setAutoCommit(false);
                 GuardRows rows = new GuardRows(connection, call, v.get(1).equals("old") ? null : call.scopedKey(), 0);
-                String verdict = !call.op().equals("outcome") ? rows.enter().name() : rows.hasCommitted()
-                        ? "COMMITTED" : "ABORTED";
-                connection.commit();
+                String verdict = call.op().equals("outcome") ? (rows.hasCommitted() ? "COMMITTED" : "ABORTED")
+                        : (encloses ? rows.enterUnfinished() : rows.enter()).name();
+                if (encloses && verdict.equals("RUN")) {
+                    rows.markFinished();
+                }
                 assertEquals(v.get(7), verdict, v.toString());
             }
         }
-        source.destroy();
+        source.destroy(); // without a commit, so that the next replay finds no rows
     }
 
     @ParameterizedTest

@@ -23,6 +23,9 @@ import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.regex.Matcher;
@@ -143,6 +146,7 @@ class EscapeTest {
                 new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(s -> World.add(own, account, 1));
             });
             assertFalse(FLAG.matcher(output.getAll()).find());
+            assertTrue(output.getAll().contains("bean 'own' runs outside the transaction, and may call a function"));
             runAndFail(context, write);
             assertFlagged(output);
             assertNotNull(new DirectFieldAccessor(own).getPropertyValue("pool")); // as Spring Boot's metrics do
@@ -166,6 +170,33 @@ class EscapeTest {
             runAndFail(context, declared.isEmpty() ? () -> { } : () -> addDirectly(own));
         }
         assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"own, ''", "bank-a, ''", "own, none", "bank-a, none", "own, 'none,worker-'", "bank-a, 'none,worker-'"})
+    void aWorkerThatWritesMustBeListed(String bean, String listed, CapturedOutput output) throws Exception {
+        ExecutorService workers = Executors.newSingleThreadExecutor(task -> new Thread(task, "worker-1"));
+        try (ConfigurableApplicationContext context =
+                start(addHikari(POSTGRESQL, false, true), "assent.writing-threads=" + listed)) {
+            DataSource source = context.getBean(bean, DataSource.class);
+            Guard guard = Guard.unsigned(source);
+            guard.createTable();
+            CompletableFuture.runAsync(() -> new JdbcTemplate(source).queryForList("select 1"), workers).join();
+            assertFalse(output.getAll().contains("worker-1"));
+            Executable call = () -> guard.consume("worker", UUID.randomUUID().toString(),
+                    (connection, c) -> CompletableFuture.runAsync(() -> World.add(source, account, 1), workers).join());
+            if (listed.equals("none")) {
+                assertRefused("thread 'worker-1' changes data", call);
+            } else {
+                assertDoesNotThrow(call);
+            }
+            assertEquals(listed.isEmpty(), output.getAll().contains("thread 'worker-1' changes data"));
+            assertTrue(workers.submit(() -> guard.consume("worker", UUID.randomUUID().toString(),
+                    (connection, c) -> World.add(source, account, 10))).get());
+        } finally {
+            workers.shutdown();
+        }
+        assertEquals(listed.equals("none") ? 10 : 11, World.balance(POSTGRESQL, account));
     }
 
     @ParameterizedTest

@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.Guard;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.HashMap;
@@ -27,8 +28,8 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /**
  * Runs the loads that bench.py names. Each line of input is "LOAD SECONDS THREADS", and each line of output has the operations,
- * nanoseconds, CPU nanoseconds, requests to the cluster and round trips to the databases. With the argument "library" it
- * uses only what version 0.3 has.
+ * nanoseconds, CPU nanoseconds, requests to the cluster, round trips to the databases and milliseconds of compilation. With
+ * the argument "library" it uses only what version 0.3 has.
  */
 final class Worker {
     static final String POSTGRESQL = describe("TEST_POSTGRESQL");
@@ -123,7 +124,8 @@ final class Worker {
 
     private static long[] readCounters() {
         Duration cpu = ProcessHandle.current().info().totalCpuDuration().orElseThrow();
-        return new long[] {System.nanoTime(), cpu.toNanos(), REQUESTS.sum(), CountingSockets.WRITES.sum()};
+        return new long[] {System.nanoTime(), cpu.toNanos(), REQUESTS.sum(), CountingSockets.WRITES.sum(),
+            ManagementFactory.getCompilationMXBean().getTotalCompilationTime()};
     }
 
     private static void measure(ExecutorService threads, Load load, double seconds, int count) throws Exception {
@@ -142,7 +144,7 @@ final class Worker {
         long elapsed = System.nanoTime() - before[0];
         Thread.sleep(100); // the library sends its last reports after 50 ms
         long[] after = readCounters();
-        System.out.printf("result %d %d %d %d %d%n", operations, elapsed, after[1] - before[1], after[2] - before[2],
-                after[3] - before[3]);
+        System.out.printf("result %d %d %d %d %d %d%n", operations, elapsed, after[1] - before[1], after[2] - before[2],
+                after[3] - before[3], after[4] - before[4]);
     }
 }

@@ -28,10 +28,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.autoconfigure.AutoConfigurationPackage;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
@@ -46,6 +48,7 @@ import org.springframework.transaction.annotation.Transactional;
 class DeclarationTest {
     private static final List<Long> UNDONE = new CopyOnWriteArrayList<>();
 
+    @AutoConfigurationPackage
     @ImportAutoConfiguration(AssentAutoConfiguration.class)
     static class Bare {
     }
@@ -91,6 +94,58 @@ class DeclarationTest {
                     take(1);
                 }
             };
+        }
+    }
+
+    static class Published extends Base {
+        static Base instance;
+
+        Published() {
+            instance = this;
+        }
+    }
+
+    static class Lent extends Base {
+        void order() {
+            help(1, this, 2);
+        }
+
+        static void help(long count, Base steps, double factor) {
+            steps.take(count);
+        }
+    }
+
+    /** It reaches the {@code new} through a class that is no bean, a lambda and a static method. */
+    static class Maker {
+        Object order() {
+            return new Object() {
+                @Override
+                public String toString() {
+                    return Stream.of(1).map(each -> create()).toList().toString();
+                }
+            };
+        }
+
+        static Base create() {
+            return new Base();
+        }
+    }
+
+    static class Wiring {
+        @Bean
+        List<Base> shop() {
+            return List.of(new Base());
+        }
+    }
+
+    static class Factory {
+        @Bean
+        Injected steps() {
+            return create();
+        }
+
+        static Injected create() {
+            return new Injected();
         }
     }
 
@@ -252,6 +307,10 @@ class DeclarationTest {
                 refuse("Lambda.order() calls it on 'this'", add(Lambda.class)),
                 refuse("Reference.order() calls it on 'this'", add(Reference.class)),
                 refuse("Inner$1.run() calls it on 'this'", add(Inner.class), "spring.main.lazy-initialization=true"),
+                refuse("Published.<init>() hands out 'this'", add(Published.class)),
+                refuse("Lent.order() hands out 'this'", add(Lent.class)),
+                refuse("Maker.create() creates a assent.steps.DeclarationTest$Base", add(Maker.class).andThen(add(Base.class))),
+                refuse("Wiring.shop() creates a", add(Wiring.class)),
                 refuse("must return void or boolean", add(Counting.class)),
                 refuse("it is private", add(Hidden.class)),
                 refuse("it is final", add(FinalMethod.class)),
@@ -280,7 +339,7 @@ class DeclarationTest {
 
     @Test
     void aCallOnTheInjectedProxyIsAStep() {
-        try (ConfigurableApplicationContext context = start(add(Injected.class).andThen(add(StepTester.class)))) {
+        try (ConfigurableApplicationContext context = start(add(Factory.class).andThen(add(StepTester.class)))) {
             assertEquals(List.of("take", "take"),
                     context.getBean(StepTester.class).commit(() -> context.getBean(Injected.class).order(1)));
         }
@@ -332,16 +391,15 @@ class DeclarationTest {
             jta.suspend();
         }
         UNDONE.clear();
-        Service.connect(System.getenv("TEST_POSTGRESQL") + "?user=postgres").execute("create database other owner assent");
         for (Class<?> deployment : List.of(Renamed.class, Base.class, Changed.class, Successor.class)) {
-            String database = deployment == Base.class ? POSTGRESQL.replace("/bank?", "/other?") : POSTGRESQL;
+            String database = deployment == Base.class ? MARIADB : POSTGRESQL; // both are named bank
             try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Served.class, deployment).properties(
                     "assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "server.port=" + port,
                     "ASSENT_SERVICE_URL=http://127.0.0.1:" + port, "assent.propagation.key=" + "n".repeat(32) + "," + Service.KEY,
                     "spring.main.lazy-initialization=true", "server.shutdown=immediate", "logging.level.root=off").run()) {
                 CLIENT.post("/transaction/rollback", Map.of("xid", xid));
                 String expected = deployment == Renamed.class ? "has no step take"
-                        : deployment == Base.class ? "an instance that uses other"
+                        : deployment == Base.class ? "ran in another database"
                         : deployment == Changed.class ? "now has the parameters [amount]" : "ROLLED_BACK";
                 Service.await(expected + " at " + context, () -> CLIENT.get("/transaction/" + xid).toString().contains(expected));
             }

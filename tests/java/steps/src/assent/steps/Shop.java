@@ -234,6 +234,28 @@ class Shop {
             throw new ArithmeticException();
         }
 
+        @SagaStep(compensate = "undoMeddled")
+        public void meddle(int account, int runs, int undoRuns) {
+            add(account, -1, Way.JDBC);
+        }
+
+        void undoMeddled(int account, int runs, int undoRuns) {
+            add(account, 1, Way.JDBC);
+        }
+
+        @SagaStep(compensate = "undoOpen")
+        public Account open(int account, boolean saves) {
+            add(account, -1, Way.JPA);
+            return load(account);
+        }
+
+        void undoOpen(int account, boolean saves, Account made) {
+            made.balance += 1;
+            if (saves) {
+                entities.merge(made);
+            }
+        }
+
         @Override
         public void inherit(int account) {
             add(account, -1, Way.JPA);
@@ -265,6 +287,15 @@ class Shop {
     /** It runs within Spring's transaction interceptor. */
     @Aspect
     static class Fallback {
+        /** An argument says how often the method runs, or with -1 that it gets another account. */
+        @Around("execution(* meddle(..)) || execution(* undoMeddled(..))")
+        void meddle(ProceedingJoinPoint call) throws Throwable {
+            int runs = (Integer) call.getArgs()[call.getSignature().getName().equals("meddle") ? 1 : 2];
+            for (int i = 0; i < Math.abs(runs); i++) {
+                call.proceed(runs < 0 ? new Object[] {0, 1, 1} : call.getArgs());
+            }
+        }
+
         @Around("execution(* swallow(..))")
         Object swallow(ProceedingJoinPoint call) throws Throwable {
             try {

@@ -52,6 +52,7 @@ import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.function.Executable;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
@@ -477,6 +478,30 @@ class StepsTest {
             }
         });
         assertEquals(-1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void workThatWouldDifferFromTheGuardRowIsRefused() {
+        StepTester tester = mixed.context.getBean(StepTester.class);
+        Shop.Stock stock = mixed.stock;
+        int account = openAccount(POSTGRESQL);
+        tester.rollBack(() -> stock.meddle(account, 1, 1));
+        tester.rollBack(() -> stock.open(account, true));
+        assertRefused("has skipped meddle", () -> tester.commit(() -> stock.meddle(account, 0, 1)));
+        assertRefused("has repeated meddle", () -> tester.commit(() -> stock.meddle(account, 2, 1)));
+        assertRefused("changed the arguments of meddle", () -> tester.commit(() -> stock.meddle(account, -1, 1)));
+        assertRefused("changed the field balance", () -> {
+            Shop.Account detached = stock.load(account);
+            tester.commit(() -> stock.change(detached));
+        });
+        assertRefused("was never executed", () -> tester.commit(() -> stock.runScripted(account, store(() -> mixed.jdbc().execute(
+                "delete from account", (PreparedStatementCallback<Object>) statement -> {
+                    statement.addBatch();
+                    return null;
+                })), 0)));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+        assertRefused("has skipped undoMeddled", () -> tester.rollBack(() -> stock.meddle(account, 1, 0)));
+        assertRefused("changed the field balance", () -> tester.rollBack(() -> stock.open(account, false)));
     }
 
     @Test

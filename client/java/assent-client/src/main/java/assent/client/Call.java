@@ -2,6 +2,7 @@ package assent.client;
 
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Objects;
 import java.util.function.UnaryOperator;
@@ -110,7 +111,8 @@ public final class Call {
         while (size < bytes.length && (bytes[size] & 0xc0) == 0x80) {
             size--;
         }
-        String scope = incarnation.isEmpty() ? String.format("@%016x", fnv1a(namespace + '\u001f' + xid)) : incarnation;
+        String scope = incarnation.isEmpty() ? "@" + HexFormat.of().toHexDigits(fnv1a(namespace + '\u001f' + xid))
+                : incarnation;
         return new String(bytes, 0, size, StandardCharsets.UTF_8) + '\u001f' + scope;
     }
 

@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLContext;
 import org.apache.hc.core5.http.ClassicHttpRequest;
+import org.apache.hc.core5.http.ClassicHttpResponse;
 import org.apache.hc.core5.http.ContentType;
 import org.apache.hc.core5.http.Header;
 import org.apache.hc.core5.http.HttpException;
@@ -135,8 +136,6 @@ final class Connections {
             if (used && System.nanoTime() - usedAt > CHECK_AFTER_NS && isClosedByPeer()) {
                 throw new StaleException();
             }
-            used = true;
-            usedAt = System.nanoTime();
             setSocketTimeout(request.timeout);
             if (request.getEntity() != null && request.getEntity().getContentLength() > BUFFERED_BYTES_MAX) {
                 request.ended.orTimeout(request.timeout.toMilliseconds(), TimeUnit.MILLISECONDS).exceptionally(late -> {
@@ -146,6 +145,12 @@ final class Connections {
             }
             request.sent = true;
             super.sendRequestHeader(request);
+        }
+
+        @Override
+        protected void onResponseReceived(ClassicHttpResponse response) {
+            used = true;
+            usedAt = System.nanoTime();
         }
 
         private boolean isClosedByPeer() {

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.CallThreads;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -135,6 +136,7 @@ public final class Guard {
         if (connection.getAutoCommit()) {
             throw new IllegalStateException("the guard needs an open transaction");
         }
+        CallThreads.noteCall();
         return new GuardRows(connection, call, call.scopedKey(), 0).enter();
     }
 
@@ -177,15 +179,14 @@ public final class Guard {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = rows.enter();
-            if (verdict == Verdict.RUN && fenced) {
+            Verdict verdict = fenced ? rows.enter() : rows.enterUnfinished();
+            if (verdict == Verdict.RUN) {
                 effect.apply(connection, call);
-            } else if (verdict == Verdict.RUN) {
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
-                rows.markUnfinished();
-                effect.apply(connection, call);
-                rows.markFinished();
+                if (!fenced) {
+                    rows.markFinished();
+                }
             }
             return verdict;
         });

@@ -1,11 +1,14 @@
 package assent.client;
 
+import static assent.client.internal.GuardBegin.SQL_MARK;
+
 import assent.client.Guard.Verdict;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.util.Set;
 
 /** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
 final class GuardRows {
@@ -20,9 +23,17 @@ final class GuardRows {
     /** The token of a plain row that a transaction has claimed. */
     private static final long CLAIMED = 1;
     private static final String INSERT = "insert into assent_branch (state, token, xid, branch) values (?, ?, ?, ?) ";
+    /** Only the statement that creates a row leaves {@code calls} at 1. */
+    private static final String OR_LOCK =
+            "on conflict (xid, branch) do update set calls = assent_branch.calls + 1 returning state, token, calls";
+    /** PostgreSQL: the scoped row, and then the plain row unless the scoped one holds the state. */
+    private static final String INSERT_BOTH = "with scoped as (" + INSERT + OR_LOCK + "), plain as (insert into assent_branch "
+            + "(state, token, xid, branch) select ?, ?, ?, ? from scoped where state in (" + SHARED + ", " + UNBOUND + ") "
+            + OR_LOCK + ") select * from scoped left join plain on true";
+    private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
 
-    /** {@code found} is false if the row did not exist before this call. */
-    private record Row(int state, long token, boolean found) {
+    /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
+    private record Row(int state, long token, boolean found, Row next) {
     }
 
     private final Connection connection;
@@ -33,6 +44,8 @@ final class GuardRows {
     /** The branch's state and largest token, wherever they are kept. */
     private Row row;
     private boolean shared;
+    /** The factor of the state that the verdict {@code RUN} writes. */
+    private int sign = 1;
 
     /** Without a {@code scopedKey} only the plain row is used. A timeout of 0 is none. */
     GuardRows(Connection connection, Call call, String scopedKey, int timeoutSeconds) throws SQLException {
@@ -45,7 +58,7 @@ final class GuardRows {
 
     static boolean isPostgresql(Connection connection) throws SQLException {
         String product = connection.getMetaData().getDatabaseProductName();
-        if (!product.matches("PostgreSQL|MariaDB|MySQL")) {
+        if (!PRODUCTS.contains(product)) {
             throw new SQLFeatureNotSupportedException("the guard needs PostgreSQL, MariaDB or MySQL, not " + product);
         }
         return product.equals("PostgreSQL");
@@ -69,6 +82,9 @@ final class GuardRows {
             case "cancel", "compensate" -> TOMBSTONE;
             default -> throw new IllegalArgumentException("Assent-Op: the guard does not know '" + call.op() + "'");
         };
+        if (first == UNBOUND && scopedKey == null && call.token() == 0 && replaceState(TRIED, sign * CONFIRMED)) {
+            return Verdict.RUN;
+        }
         lock(first);
         if (!row.found) {
             return first == TRIED ? Verdict.RUN : first == UNBOUND ? Verdict.NO_TRY : Verdict.EMPTY;
@@ -92,7 +108,7 @@ final class GuardRows {
             verdict = Verdict.RUN;
             state = TRIED;
         }
-        store(state, Math.max(call.token(), row.token));
+        store(verdict == Verdict.RUN ? sign * state : state, Math.max(call.token(), row.token));
         return verdict;
     }
 
@@ -114,14 +130,18 @@ final class GuardRows {
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
-    /** After the verdict {@code RUN}: negates the state, so that a commit during the work does not record it as done. */
-    void markUnfinished() throws SQLException {
-        replaceState(targetState(), -targetState());
+    /** Like {@link #enter}, but {@code RUN} negates the state, so that a commit during the work does not record it as done. */
+    Verdict enterUnfinished() throws SQLException {
+        sign = -1;
+        return enter();
     }
 
     /** The last statement before the commit. It fails if the transaction was rolled back during the work. */
     void markFinished() throws SQLException {
-        replaceState(-targetState(), targetState());
+        if (!replaceState(-targetState(), targetState())) {
+            throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
+                    + " was rolled back before its work had finished");
+        }
     }
 
     private int targetState() {
@@ -132,18 +152,15 @@ final class GuardRows {
         };
     }
 
-    private void replaceState(int expected, int state) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(
-                "update assent_branch set state = ? where xid = ? and branch = ? and state = ?")) {
+    private boolean replaceState(int expected, int state) throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(SQL_MARK + "update assent_branch set state = ?, "
+                + "update_time = current_timestamp(6) where xid = ? and branch = ? and state = ?")) {
             statement.setInt(1, state);
             statement.setString(2, shared || scopedKey == null ? call.xid() : scopedKey);
             statement.setString(3, call.branch());
             statement.setInt(4, expected);
             run(statement);
-            if (statement.getUpdateCount() != 1) {
-                throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
-                        + " was rolled back before its work had finished");
-            }
+            return statement.getUpdateCount() == 1;
         }
     }
 
@@ -151,7 +168,8 @@ final class GuardRows {
         if (scopedKey == null) {
             row = lockPlain(first, call.token());
         } else {
-            row = insertOrLock(scopedKey, SHARED, call.token());
+            row = !postgresql || first == UNBOUND ? insertOrLock(scopedKey, SHARED, call.token()) : execute(INSERT_BOTH,
+                    SHARED, call.token(), scopedKey, call.branch(), applySign(first), CLAIMED, call.xid(), call.branch());
             if (row.state == SHARED || row.state == UNBOUND) {
                 bind(first, row);
             }
@@ -168,7 +186,7 @@ final class GuardRows {
 
     /** The scoped row holds no state: decides whether the plain row is this transaction's. */
     private void bind(int first, Row own) throws SQLException {
-        Row plain = lockPlain(first, CLAIMED);
+        Row plain = own.next != null ? own.next : lockPlain(first, CLAIMED);
         shared = plain.found ? own.found && own.state == SHARED || mayAdopt(first, plain) : first != UNBOUND;
         boolean found = shared && plain.found;
         long token = own.state == UNBOUND && !found ? call.token() : own.token;
@@ -176,11 +194,16 @@ final class GuardRows {
             token = Math.max(token, plain.token);
             update(call.xid(), plain.state, CLAIMED);
         }
-        int state = shared ? SHARED : first;
+        int state = shared ? SHARED : applySign(first);
         if (state != own.state || token != own.token) {
             update(scopedKey, state, token);
         }
-        row = new Row(plain.state, token, found);
+        row = new Row(plain.state, token, found, null);
+    }
+
+    /** Of the calls that find no state, only a try runs. */
+    private int applySign(int first) {
+        return first == TRIED ? sign * first : first;
     }
 
     private boolean mayAdopt(int first, Row plain) {
@@ -192,14 +215,12 @@ final class GuardRows {
 
     /** A confirm never creates the plain row. */
     private Row lockPlain(int first, long token) throws SQLException {
-        return first == UNBOUND ? select(call.xid(), "2") : insertOrLock(call.xid(), first, token);
+        return first == UNBOUND ? select(call.xid(), "2") : insertOrLock(call.xid(), applySign(first), token);
     }
 
-    /** Only the statement that creates a row leaves {@code calls} at 1. */
     private Row insertOrLock(String key, int state, long token) throws SQLException {
         if (postgresql) {
-            return execute(INSERT + "on conflict (xid, branch) do update set calls = assent_branch.calls + 1 "
-                    + "returning state, token, calls", state, token, key, call.branch());
+            return execute(INSERT + OR_LOCK, state, token, key, call.branch());
         }
         execute(INSERT + "on duplicate key update calls = calls + 1", state, token, key, call.branch());
         return select(key, "calls");
@@ -216,15 +237,19 @@ final class GuardRows {
     }
 
     private Row execute(String sql, Object... values) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(sql)) {
+        try (PreparedStatement statement = connection.prepareStatement(SQL_MARK + sql)) {
             statement.setQueryTimeout(timeoutSeconds);
             for (int i = 0; i < values.length; i++) {
                 statement.setObject(i + 1, values[i]);
             }
             ResultSet rows = run(statement) ? statement.getResultSet() : null;
-            return rows != null && rows.next() ? new Row(rows.getInt(1), rows.getLong(2), rows.getInt(3) != 1)
-                    : new Row(0, 0, false);
+            return rows != null && rows.next() ? readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null)
+                    : new Row(0, 0, false, null);
         }
+    }
+
+    private static Row readRow(ResultSet rows, int column, Row next) throws SQLException {
+        return new Row(rows.getInt(column), rows.getLong(column + 1), rows.getInt(column + 2) != 1, next);
     }
 
     private boolean run(PreparedStatement statement) throws SQLException {

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.CallThreads;
 import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
@@ -20,6 +21,7 @@ final class LocalTransaction {
 
     /** With Spring, everything that the work does through this data source takes part. */
     static <T> T run(DataSource source, Work<T> work) throws SQLException {
+        CallThreads.noteArrival();
         return HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
     }
 

@@ -1,20 +1,19 @@
 package assent.client;
 
+import assent.client.internal.Hmac;
 import java.nio.charset.StandardCharsets;
-import java.security.GeneralSecurityException;
 import java.security.MessageDigest;
 import java.util.HashMap;
-import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.UnaryOperator;
-import javax.crypto.Mac;
-import javax.crypto.spec.SecretKeySpec;
+import java.util.regex.Pattern;
 
 /** Version 3 of the header {@code Assent-Signature}; docs/reference/participant-protocol.md specifies it. */
 final class Signature {
     private static final long TOLERANCE_MS = 300_000;
+    private static final Pattern TIME = Pattern.compile("[0-9]{1,18}");
     private static final List<String> SIGNED = List.of("Assent-Xid", "Assent-Namespace", "Assent-Encoding",
             "Assent-Branch", "Assent-Op", "Assent-Token", "Assent-Incarnation");
 
@@ -29,7 +28,7 @@ final class Signature {
             parts.put(pair[0], pair.length == 2 ? pair[1] : "");
         }
         String time = parts.getOrDefault("t", "");
-        return time.matches("[0-9]{1,18}") && Math.abs(nowMs - Long.parseLong(time)) < TOLERANCE_MS
+        return TIME.matcher(time).matches() && Math.abs(nowMs - Long.parseLong(time)) < TOLERANCE_MS
                 && MessageDigest.isEqual(compute(key, time, method, target, headers, body).getBytes(StandardCharsets.UTF_8),
                         parts.getOrDefault("v3", "").getBytes(StandardCharsets.UTF_8));
     }
@@ -38,13 +37,6 @@ final class Signature {
             byte[] body) {
         StringBuilder lines = new StringBuilder(time + '\n' + method + '\n' + target + '\n');
         SIGNED.forEach(name -> lines.append(Objects.requireNonNullElse(headers.apply(name), "")).append('\n'));
-        try {
-            Mac mac = Mac.getInstance("HmacSHA256");
-            mac.init(new SecretKeySpec(key, "HmacSHA256"));
-            mac.update(lines.toString().getBytes(StandardCharsets.UTF_8));
-            return HexFormat.of().formatHex(mac.doFinal(body == null ? new byte[0] : body));
-        } catch (GeneralSecurityException e) {
-            throw new IllegalStateException(e);
-        }
+        return Hmac.compute(key, lines.toString().getBytes(StandardCharsets.UTF_8), body == null ? new byte[0] : body);
     }
 }

@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.CallThreads;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -10,6 +11,7 @@ import jakarta.transaction.SystemException;
 import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -87,7 +89,12 @@ public final class AssentPropagation {
                     + "requests: repeat the entire transaction", null);
         }
         try {
+            if (jta.framework().workerWrites().watchesThread() && !method.equals("GET")) {
+                jta.framework().workerWrites().checkWrite();
+            }
             return new Call(transaction, method, URI.create(uri.toASCIIString()));
+        } catch (SQLException e) {
+            throw refuseCall(e.getMessage());
         } catch (RuntimeException e) {
             transaction.markForRollback(e);
             throw e instanceof OutcomeUnknownException ? new AssentException("UNREACHABLE", e.getMessage(), null) : e;
@@ -115,6 +122,7 @@ public final class AssentPropagation {
                 nesting.begin(timeout.toMillis());
             }
             jta.begin(timeout, nesting);
+            CallThreads.noteArrival();
             return new Joined(requireTransaction());
         } catch (AssentException e) {
             throw explainRefusal(e);
@@ -161,7 +169,8 @@ public final class AssentPropagation {
             Completion completion = transaction.completion;
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
             this.transaction = transaction;
-            this.name = method + " " + uri.getScheme() + "://" + uri.getRawAuthority().replaceFirst(".*@", "") + path;
+            String authority = uri.getRawAuthority();
+            this.name = method + " " + uri.getScheme() + "://" + authority.substring(authority.lastIndexOf('@') + 1) + path;
             this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
                     TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()))
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());

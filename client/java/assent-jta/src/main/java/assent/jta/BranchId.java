@@ -25,7 +25,7 @@ record BranchId(String gtrid, String bqual) implements Xid {
 
     /** For a branch that starts while the cluster's tag is unknown. It must never be prepared. */
     static BranchId composeLocal(String xid, String branch) {
-        return compose(LOCAL_TAG, "", xid, "", branch);
+        return new BranchId(prefix(LOCAL_TAG) + xid, branch); // the library has made both, and neither needs encoding
     }
 
     boolean isLocal() {

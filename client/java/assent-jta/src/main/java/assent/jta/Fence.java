@@ -1,5 +1,8 @@
 package assent.jta;
 
+import assent.client.internal.GuardBegin;
+import assent.jta.internal.Jdbc;
+import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -18,8 +21,8 @@ final class Fence {
      * The cursor takes the transaction's snapshot, which must follow SET TRANSACTION and LOCK TABLE. Such a statement may
      * precede the fence, if it has none of the words that could end the transaction or later remove the cursor.
      */
-    private static final Pattern MAY_PRECEDE = Pattern.compile("(?is)(?!.*\\b(?:commit|end|rollback|abort|prepare|savepoint)\\b)"
-            + Session.LEADING + "(?:set|lock|show|begin|start)\\b");
+    private static final Pattern MAY_PRECEDE = Pattern.compile("(?=" + Jdbc.LEADING + "(?:set|lock|show|begin|start)\\b)"
+            + "(?is)(?!.*\\b(?:commit|end|rollback|abort|prepare|savepoint)\\b)");
 
     private final Session session;
     private boolean declared;
@@ -32,15 +35,30 @@ final class Fence {
 
     /** Call it before each statement of the application. {@code sql} is null if it is unknown. */
     void declareBefore(String sql) throws SQLException {
-        if (!declared && (sql == null || !MAY_PRECEDE.matcher(sql).lookingAt())) {
-            try (Statement statement = session.driver.createStatement()) {
-                session.execute(statement, DECLARE);
-                ResultSet row = findRows(statement);
-                row.next();
-                backend = row.getLong(1);
+        if (!declared && (sql == null || !isCarriedBy(sql) && !MAY_PRECEDE.matcher(sql).lookingAt())) {
+            try (PreparedStatement statement = session.driver.prepareStatement(DECLARE)) {
+                session.run(statement, statement::execute);
+                finishDeclaration(statement);
             }
-            declared = true;
         }
+    }
+
+    /** The guard's first statement declares the fence, which saves a round trip. */
+    boolean isCarriedBy(String sql) {
+        return !declared && sql.startsWith(GuardBegin.SQL_MARK);
+    }
+
+    static String prependDeclaration(String sql) {
+        return DECLARE + "; " + sql;
+    }
+
+    /** Reads the results of the declaration, and returns what {@code execute()} would have returned for the SQL after it. */
+    boolean finishDeclaration(Statement statement) throws SQLException {
+        ResultSet row = findRows(statement);
+        row.next();
+        backend = row.getLong(1);
+        declared = true;
+        return statement.getMoreResults();
     }
 
     /** The SQL that removes the fence, to be run at once. Pass its error to {@link #detectLoss}. */

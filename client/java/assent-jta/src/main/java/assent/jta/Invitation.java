@@ -1,15 +1,12 @@
 package assent.jta;
 
+import assent.client.internal.Hmac;
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
-import java.security.GeneralSecurityException;
 import java.security.MessageDigest;
-import java.util.HexFormat;
 import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import javax.crypto.Mac;
-import javax.crypto.spec.SecretKeySpec;
 
 /**
  * The header {@code Assent-Transaction}, which permits one request to begin the transaction {@code xid} within
@@ -19,6 +16,7 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs)
     private static final long TIMEOUT_MS_MAX = 999_999_999;
     private static final Pattern FORMAT = Pattern.compile("(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),"
             + "incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8})),v1=([0-9a-f]{64})");
+    private static final Pattern LONE_PERCENT = Pattern.compile("%(?![0-9A-Fa-f]{2})");
 
     String format(byte[] key, String method, String target) {
         String fields = "xid=" + xid + ",parent=" + BranchId.encode(parent) + ",incarnation=" + incarnation + ",timeoutMs="
@@ -47,26 +45,13 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs)
 
     /** The target is decoded, because clients, proxies and servers encode it differently. */
     private static String sign(byte[] key, String fields, String method, String target) {
-        return computeHmac(key, ("assent-join\n" + fields + "\n" + method + "\n").getBytes(StandardCharsets.UTF_8),
-                decode(target.replaceFirst("\\?$", "")));
-    }
-
-    static String computeHmac(byte[] key, byte[]... parts) {
-        try {
-            Mac mac = Mac.getInstance("HmacSHA256");
-            mac.init(new SecretKeySpec(key, "HmacSHA256"));
-            for (byte[] part : parts) {
-                mac.update(part);
-            }
-            return HexFormat.of().formatHex(mac.doFinal());
-        } catch (GeneralSecurityException e) {
-            throw new IllegalStateException(e);
-        }
+        return Hmac.compute(key, ("assent-join\n" + fields + "\n" + method + "\n").getBytes(StandardCharsets.UTF_8),
+                decode(target.endsWith("?") ? target.substring(0, target.length() - 1) : target));
     }
 
     /** A plus sign, and a percent sign without two hexadecimal digits, stand for themselves. */
     private static byte[] decode(String text) {
-        String escaped = text.replaceAll("%(?![0-9A-Fa-f]{2})", "%25").replace("+", "%2B");
+        String escaped = LONE_PERCENT.matcher(text).replaceAll("%25").replace("+", "%2B");
         return URLDecoder.decode(escaped, StandardCharsets.ISO_8859_1).getBytes(StandardCharsets.ISO_8859_1);
     }
 }

@@ -13,6 +13,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 import javax.sql.XADataSource;
 import javax.transaction.xa.XAException;
@@ -27,8 +28,9 @@ final class Pool {
             + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
             + "join pg_catalog.pg_foreign_table on ftrelid = relation where pid = pg_backend_pid() "
             + "and mode not in ('AccessShareLock', 'RowShareLock')) end";
-    private static final String VOTE = "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
-            + WROTE_FOREIGN + ", current_user, current_database(), current_setting('search_path'), current_setting('role')";
+    private static final String SETTINGS = "select current_setting('search_path'), current_setting('role')";
+    private static final String VOTE = SETTINGS + ", pg_current_xact_id_if_assigned()::text, "
+            + "current_setting('transaction_isolation'), " + WROTE_FOREIGN + ", current_user, current_database()";
     /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
     private static final String CHECK_CONSTRAINTS = "set constraints all immediate; ";
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
@@ -52,6 +54,7 @@ final class Pool {
     private final XADataSource target;
     private final RoleCheck roleCheck;
     private final IdentityCheck identityCheck;
+    private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
     /** Qualified, because the application may change its search path or database; null if there is none to write. */
     private volatile String guardTable;
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
@@ -167,6 +170,11 @@ final class Pool {
             if (session.isPostgresql() && !voting) {
                 fence.declareBefore(sql);
             }
+        }
+
+        /** The fence, if this prepared statement is to declare it; otherwise null. */
+        Fence findCarriedFence(String sql) {
+            return session.isPostgresql() && !voting && fence.isCarriedBy(sql) ? fence : null;
         }
 
         Object execute(String sql, Session.Execution<Object, Throwable> execution) throws Throwable {
@@ -286,8 +294,17 @@ final class Pool {
             }
             handler.transactionBeforeCompletion(true);
             voting = true;
+            if (session.hasUnsentBatch()) {
+                noteUnsentBatch();
+            }
             if (countsAsWriter()) {
                 return writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead() ? Vote.READ : Vote.WROTE;
+            }
+            if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
+                try (PreparedStatement statement = prepareVote(SETTINGS)) { // it commits in one phase even if it only read
+                    runVote(statement);
+                    return Vote.WROTE;
+                }
             }
             String table = guard && !metReadOnly ? findGuardTable() : null;
             if (table != null) {
@@ -311,6 +328,16 @@ final class Pool {
             }
             try (PreparedStatement statement = prepareVote(VOTE)) {
                 return readVote(statement);
+            }
+        }
+
+        private void noteUnsentBatch() throws SQLException {
+            String reason = "a batch of statements at " + resource.name() + " was never executed, so the commit lacks it. A "
+                    + "StatelessSession loses its batch if it is closed before the commit";
+            if (jta.isStrict() || transaction.completion.step() != null) {
+                throw new SQLException(reason, "25000");
+            } else if (!warnedOfBatch.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
             }
         }
 
@@ -406,7 +433,7 @@ final class Pool {
             return session.driver.prepareStatement(fence.takeRemoval() + CHECK_CONSTRAINTS + sql);
         }
 
-        private Vote readVote(PreparedStatement statement) throws SQLException {
+        private ResultSet runVote(PreparedStatement statement) throws SQLException {
             try {
                 session.run(statement, statement::execute);
             } catch (SQLException e) {
@@ -415,13 +442,18 @@ final class Pool {
             }
             ResultSet row = Fence.findRows(statement);
             row.next();
-            role = row.getString(4);
-            database = row.getString(5);
-            session.recordSettings(row.getString(6), row.getString(7));
-            if (row.getString(1) != null) {
-                evidence.put("transaction", row.getString(1));
-            } else if (!row.getBoolean(3)) {
-                return row.getString(2).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
+            session.recordSettings(row.getString(1), row.getString(2));
+            return row;
+        }
+
+        private Vote readVote(PreparedStatement statement) throws SQLException {
+            ResultSet row = runVote(statement);
+            role = row.getString(6);
+            database = row.getString(7);
+            if (row.getString(3) != null) {
+                evidence.put("transaction", row.getString(3));
+            } else if (!row.getBoolean(5)) {
+                return row.getString(4).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
             }
             return Vote.WROTE;
         }

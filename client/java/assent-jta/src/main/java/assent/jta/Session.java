@@ -1,5 +1,6 @@
 package assent.jta;
 
+import static assent.jta.internal.Jdbc.LEADING;
 import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
@@ -14,10 +15,13 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -35,16 +39,15 @@ final class Session implements InvocationHandler {
             + "no part in it. Obtain it within the transaction";
     static final String INVALID_TRANSACTION_TERMINATION = "2D000";
     static final String READ_ONLY_TRANSACTION = "25006";
-    static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
-    private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
     private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
     private static final Pattern MAY_DISCARD = Pattern.compile("(?i)rollback|abort|prepare");
     private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
     private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final long CANCEL_WAIT_MS = 5000;
     private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
@@ -53,6 +56,7 @@ final class Session implements InvocationHandler {
     final Connection driver;
     private final AssentJta jta;
     private final Map<Method, Object[]> restorations = new HashMap<>();
+    private final Set<Statement> unsentBatches = Collections.newSetFromMap(new IdentityHashMap<>());
     private String product;
     private String catalog;
     private Array schemas;
@@ -160,6 +164,11 @@ final class Session implements InvocationHandler {
         return opaque;
     }
 
+    /** Whether the borrower has added statements to a batch and not executed it. */
+    boolean hasUnsentBatch() {
+        return !unsentBatches.isEmpty();
+    }
+
     /** Until {@link #reset}, the session belongs to a branch. */
     void join(Pool.Lease branch) {
         lease = branch;
@@ -179,6 +188,7 @@ final class Session implements InvocationHandler {
             restoreSettings();
         }
         restorations.clear();
+        unsentBatches.clear();
         changedBySql = false;
         used = false;
         opaque = false;
@@ -232,14 +242,19 @@ final class Session implements InvocationHandler {
             expose();
         }
         used |= name.equals("setSavepoint") || name.equals("getMetaData");
-        Object result = forward(driver, method, args);
+        String prepared = name.startsWith("prepare") ? (String) args[0] : null;
+        Fence carried = prepared != null && branch != null ? branch.findCarriedFence(prepared) : null;
+        Object result = carried != null ? driver.prepareStatement(Fence.prependDeclaration(prepared))
+                : forward(driver, method, args);
         if (result instanceof Statement statement && !name.equals("unwrap")) {
-            String prepared = name.startsWith("prepare") ? (String) args[0] : null;
             int concurrency = prepared == null ? 1 : 2;
             boolean updatable = args != null && args.length > concurrency
                     && Integer.valueOf(ResultSet.CONCUR_UPDATABLE).equals(args[concurrency]);
             return createProxy(method.getReturnType(), (proxy, call, values) -> {
                 Object returned = invokeStatement(statement, prepared, call, values);
+                if (carried != null && call.getName().equals("execute")) {
+                    return carried.finishDeclaration(statement);
+                }
                 return updatable && returned instanceof ResultSet rows ? watchRows(rows) : returned;
             });
         }
@@ -286,13 +301,9 @@ final class Session implements InvocationHandler {
         }
     }
 
-    void execute(Statement statement, String sql) throws SQLException {
-        run(statement, () -> statement.execute(sql));
-    }
-
     void execute(String sql) throws SQLException {
         try (Statement statement = driver.createStatement()) {
-            execute(statement, sql);
+            run(statement, () -> statement.execute(sql));
         }
     }
 
@@ -323,16 +334,22 @@ final class Session implements InvocationHandler {
         if (name.equals("unwrap")) {
             expose();
         }
+        if (name.equals("addBatch")) {
+            unsentBatches.add(statement);
+        } else if (executes && name.endsWith("Batch")) {
+            unsentBatches.remove(statement);
+        }
         if (!executes) {
             return forward(statement, method, args);
         }
         used = true;
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
         String text = given != null ? given : prepared;
+        jta.framework().workerWrites().check(method, text);
         Pool.Lease branch = lease;
         boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
-        if (refuses && (!Jdbc.mayQuery(method) || text != null && WRITES.matcher(text).lookingAt())) {
+        if (refuses && Jdbc.isWrite(method, text)) {
             throw new SQLException(OTHER_TRANSACTION, "25000");
         }
         Object result = branch != null ? branch.execute(text, execution)
@@ -342,6 +359,8 @@ final class Session implements InvocationHandler {
                 throw branch.fail(new SQLException(OTHER_TRANSACTION, "25000"));
             }
             jta.noteOutsideWrite(OTHER_TRANSACTION);
+        } else if (outside && !refuses && !WARNED.getAndSet(true)) {
+            AssentJta.LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", OTHER_TRANSACTION);
         }
         return result;
     }

@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.Hmac;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
@@ -44,7 +45,7 @@ public final class StepTransactions {
     /** The keys with which a step's callbacks may be signed. A new step uses the first. */
     public List<String> deriveKeys(String step, String branch) {
         byte[] text = ("assent-step\n" + step + "\n" + branch).getBytes(StandardCharsets.UTF_8);
-        return keys.stream().map(key -> Invitation.computeHmac(key, text)).toList();
+        return keys.stream().map(key -> Hmac.compute(key, text)).toList();
     }
 
     /** The resource name of the pool to which {@code source} now leads, or null if that is not one of this manager. */
@@ -104,8 +105,8 @@ public final class StepTransactions {
             return (int) Math.max(1, Math.min(Integer.MAX_VALUE, seconds));
         }
 
-        /** {@code plan} has the URLs and the payload. Returns the cluster's response, which names the step's owner. */
-        public JsonNode register(Map<String, Object> plan) {
+        /** {@code plan} has the URLs and the payload. Returns the xid of the outermost transaction. */
+        public String register(Map<String, Object> plan) {
             Map<String, Object> fields = new HashMap<>(plan);
             fields.putAll(Map.of("xid", completion.xid(), "branch", branch, "step", step,
                     "signingKey", deriveKeys(step, branch).get(0)));
@@ -116,7 +117,7 @@ public final class StepTransactions {
                 JsonNode response = completion.isDeferred() ? completion.nesting().registerStep(fields)
                         : post("/transaction/step", fields);
                 owner = response.path("xid").asText();
-                return response;
+                return owner;
             } catch (AssentException e) {
                 throw explain("register", e);
             }

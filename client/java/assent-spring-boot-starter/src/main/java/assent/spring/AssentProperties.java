@@ -44,6 +44,7 @@ record AssentProperties(
         boolean strict,
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,
+        @DefaultValue List<String> writingThreads,
         @DefaultValue Propagation propagation,
         @DefaultValue Steps steps,
         @DefaultValue Map<String, Database> datasources) {

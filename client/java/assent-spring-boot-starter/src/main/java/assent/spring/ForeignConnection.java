@@ -83,6 +83,7 @@ final class ForeignConnection implements InvocationHandler {
     }
 
     private Object execute(Object statement, Method method, Object[] args, String prepared) throws Throwable {
+        pools.workerWrites().check(method, Jdbc.findSql(prepared, args));
         if (!outside || !pools.isInScope()) {
             if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
                 LocalScope.find().noteOwnStatement();
@@ -106,6 +107,8 @@ final class ForeignConnection implements InvocationHandler {
             if (refuses) {
                 throw pools.fail(new SQLException(ForeignPools.explain(name), "25000"));
             }
+        } else if (!refuses) {
+            pools.noteUncheckedQuery(name);
         }
         return result;
     }

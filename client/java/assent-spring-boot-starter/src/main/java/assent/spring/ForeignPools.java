@@ -5,6 +5,7 @@ import assent.client.internal.GuardScope;
 import assent.jta.AssentJta;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
+import assent.jta.internal.WorkerWrites;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -34,7 +35,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
     private final ListableBeanFactory beans;
     private final AssentProperties properties;
+    private final WorkerWrites workerWrites;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
     /** Null without JTA. */
     private AssentJta jta;
     /** Null until the application has started. */
@@ -43,6 +46,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
         this.beans = beans;
         this.properties = properties;
+        this.workerWrites = new WorkerWrites(properties.writingThreads());
     }
 
     @Override
@@ -108,7 +112,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        if (!outside && !hasLocalManager || connection.isWrapperFor(Framework.Tracked.class)) {
+        if (!outside && !hasLocalManager && !workerWrites.watchesThread() || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;
         }
         return ForeignConnection.open(connection, this, name, outside);
@@ -132,6 +136,10 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         return properties.strict() || isInJta() && jta.refusesOutsideWrites();
     }
 
+    WorkerWrites workerWrites() {
+        return workerWrites;
+    }
+
     Framework framework() {
         return isInJta() ? jta.framework() : Framework.NONE;
     }
@@ -148,6 +156,14 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         return "a write through the DataSource bean '" + name + "' commits by itself, outside the transaction. Use a pool of "
                 + "assent, or JdbcTemplate in an effect of the guard. If the write is meant to be outside, use "
                 + "Propagation.NOT_SUPPORTED or list the bean in assent.outside-datasources";
+    }
+
+    void noteUncheckedQuery(String name) {
+        if (warnedOfQuery.add(name)) {
+            LOG.log(Level.WARNING, "A query through the DataSource bean ''{0}'' runs outside the transaction, and may call a "
+                    + "function that writes. Set assent.strict=true to refuse such a write, or list the bean in "
+                    + "assent.outside-datasources", name);
+        }
     }
 
     void noteCommittedWrite(String name) {

@@ -3,6 +3,7 @@ package assent.spring;
 import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
+import assent.jta.internal.WorkerWrites;
 import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.Map;
@@ -19,8 +20,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param sideManager it covers neither a pool of assent nor the default data source
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
-record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict)
-        implements Framework {
+record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
+        WorkerWrites workerWrites) implements Framework {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
 

@@ -45,7 +45,8 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         }
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
-        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.strict()));
+        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.strict(),
+                beans.getBean(ForeignPools.class).workerWrites()));
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
             RoutedEntities.install(jta, beans);
         }

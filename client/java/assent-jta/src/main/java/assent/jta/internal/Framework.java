@@ -16,6 +16,10 @@ public interface Framework {
         return false;
     }
 
+    default WorkerWrites workerWrites() {
+        return WorkerWrites.UNDECLARED;
+    }
+
     /** A statement of this thread that seems to write has run outside any branch, in auto-commit mode. */
     default void noteAutoCommit() {
     }

@@ -9,6 +9,9 @@ import java.util.regex.Pattern;
 
 /** Not part of the API. What the wrappers of connections and statements share. */
 public final class Jdbc {
+    /** The white space and comments before a statement. */
+    public static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
+    private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
     private static final Pattern WRITES_AND_RETURNS = Pattern.compile(
             "(?is)\\b(?:insert|replace|merge|update|delete)\\b.*\\b(?:returning|output)\\b|^\\W*call\\b");
 
@@ -30,6 +33,11 @@ public final class Jdbc {
     /** Whether this {@code execute} method of a statement can run a query. */
     public static boolean mayQuery(Method method) {
         return method.getName().equals("execute") || method.getName().equals("executeQuery");
+    }
+
+    /** An estimate before an {@code execute} method runs. {@code sql} is null if it is unknown. */
+    public static boolean isWrite(Method method, String sql) {
+        return !mayQuery(method) || sql != null && (WRITES.matcher(sql).lookingAt() || WRITES_AND_RETURNS.matcher(sql).find());
     }
 
     /** The SQL that an {@code execute} method runs, or null if it is unknown. */

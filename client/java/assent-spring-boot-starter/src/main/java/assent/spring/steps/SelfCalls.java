@@ -4,6 +4,8 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.util.Arrays;
 import java.util.BitSet;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -19,16 +21,22 @@ import org.springframework.asm.Opcodes;
 import org.springframework.asm.SpringAsmInfo;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * Finds a call of a step on {@code this}, which bypasses Spring's proxy. A call on an injected reference to the same bean is
  * correct, so it follows the operand stack to see the receiver. It covers lambdas, method references and inner classes.
+ * It also finds a {@code this} that is passed on or stored as a type which has the step, through which any code could call it.
  */
 final class SelfCalls extends ClassVisitor {
     /** The internal names of the bean's class and its supertypes. */
     private final Set<String> owners = new HashSet<>();
     /** The name and descriptor of the step and of what it overrides. */
     private final Set<String> signatures = new HashSet<>();
+    /** The descriptors of those among them that have the step. */
+    private final Set<String> stepTypes = new HashSet<>();
+    /** The internal names of the nested classes that have an outer object. */
+    private final Set<String> innerClasses = new HashSet<>();
     private String className;
     private String caller;
 
@@ -36,7 +44,7 @@ final class SelfCalls extends ClassVisitor {
         super(SpringAsmInfo.ASM_VERSION);
     }
 
-    /** Returns the method that makes such a call, or null. */
+    /** Returns which method does what, or null. */
     static String findCaller(Class<?> type, Method step) {
         SelfCalls scan = new SelfCalls();
         Set<Class<?>> hierarchy = new LinkedHashSet<>();
@@ -44,17 +52,24 @@ final class SelfCalls extends ClassVisitor {
         Set<Class<?>> scanned = new LinkedHashSet<>(hierarchy);
         for (Class<?> each : hierarchy) {
             scan.owners.add(Type.getInternalName(each));
-            for (Method method : each.getDeclaredMethods()) {
+            for (Method method : ReflectionUtils.getAllDeclaredMethods(each)) {
                 if (method.getName().equals(step.getName())
                         && AopUtils.getMostSpecificMethod(method, type).equals(step)) {
                     scan.signatures.add(method.getName() + Type.getMethodDescriptor(method));
+                    scan.stepTypes.add(Type.getDescriptor(each));
                 }
             }
             List.of(each.getNestMembers()).stream().filter(member -> member.getName().startsWith(each.getName() + "$"))
                     .forEach(scanned::add);
         }
+        scanned.stream().filter(each -> each.getEnclosingClass() != null && !Modifier.isStatic(each.getModifiers()))
+                .forEach(each -> scan.innerClasses.add(Type.getInternalName(each)));
         scanned.forEach(scan::read);
         return scan.caller;
+    }
+
+    static String describe(String owner, String method) {
+        return owner.replace('/', '.') + "." + method.replaceFirst("^lambda\\$(.*)\\$\\d+$", "$1") + "()";
     }
 
     private static void collectHierarchy(Class<?> type, Set<Class<?>> found) {
@@ -112,7 +127,18 @@ final class SelfCalls extends ClassVisitor {
 
         private void noteCall(String name, String descriptor) {
             if (signatures.contains(name + descriptor)) {
-                caller = className.replace('/', '.') + "." + method.replaceFirst("^lambda\\$(.*)\\$\\d+$", "$1") + "()";
+                caller = describe(className, method) + " calls it on 'this'";
+            }
+        }
+
+        /** Call it before values of these types are popped. */
+        private void noteEscape(Type... types) {
+            int slot = depth;
+            for (int i = types.length - 1; i >= 0; i--) {
+                slot -= types[i].getSize();
+                if (slot >= 0 && slots.get(slot) && stepTypes.contains(types[i].getDescriptor())) {
+                    caller = describe(className, method) + " hands out 'this'";
+                }
             }
         }
 
@@ -166,6 +192,9 @@ final class SelfCalls extends ClassVisitor {
             Type type = Type.getType(descriptor);
             int receiver = opcode == Opcodes.GETFIELD || opcode == Opcodes.PUTFIELD ? 1 : 0;
             boolean reads = opcode == Opcodes.GETFIELD || opcode == Opcodes.GETSTATIC;
+            if (!reads) {
+                noteEscape(type);
+            }
             apply(receiver + (reads ? 0 : type.getSize()), reads ? type.getSize() : 0);
             if (reads && name.startsWith("this$") && owners.contains(type.getInternalName())) {
                 slots.set(depth - 1);
@@ -177,6 +206,11 @@ final class SelfCalls extends ClassVisitor {
         public void visitMethodInsn(int opcode, String owner, String name, String descriptor, boolean isInterface) {
             int sizes = Type.getArgumentsAndReturnSizes(descriptor);
             boolean isStatic = opcode == Opcodes.INVOKESTATIC;
+            Type[] parameters = Type.getArgumentTypes(descriptor);
+            boolean isInner = name.equals("<init>") && parameters.length > 0 && innerClasses.contains(owner);
+            if (!name.startsWith("access$")) { // a compiler's accessor; an inner class's first parameter is its outer object
+                noteEscape(Arrays.copyOfRange(parameters, isInner ? 1 : 0, parameters.length));
+            }
             if (apply((sizes >> 2) - (isStatic ? 1 : 0), sizes & 3) && !isStatic
                     && !(isStep && opcode == Opcodes.INVOKESPECIAL)) {
                 noteCall(name, descriptor);

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.CallThreads;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -18,6 +19,7 @@ final class StepCallbacks {
 
     /** Returns the guard's verdict. After an exception nothing has been committed, and the call is to be repeated. */
     Guard.Verdict run(String name, Call call, JsonNode body) throws Throwable {
+        CallThreads.noteArrival();
         BoundStep step = steps.findStep(name);
         if (step == null) {
             throw new IllegalArgumentException("this service has no step " + name + ". If it was renamed, add that name to "
@@ -43,23 +45,24 @@ final class StepCallbacks {
                 throw new IllegalStateException("the step " + name + " ran at " + payload.path("database").asText() + ", but its "
                         + "routing data source now chooses " + resource + ". Declare the router's key as a StepContext bean");
             }
-            return runGuarded(step, call, payload, body.path("result"), database.catalog());
+            return runGuarded(step, call, payload, body.path("result"), database);
         } finally {
             contexts.values().forEach(context -> context.setter().accept(null));
         }
     }
 
-    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result, String catalog)
-            throws Throwable {
+    private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result,
+            StepScope.Database database) throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         return runner.scope.run(null, callback.isolation(), () -> {
-            Guard.Verdict verdict = StepScope.enterGuard(step, call);
+            Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
-            if (verdict == Guard.Verdict.EMPTY && !payload.path("catalog").asText(catalog).equals(catalog)) {
-                throw new IllegalStateException("the step " + method.name + " ran in the database "
-                        + payload.path("catalog").asText() + ", but its callback has reached an instance that uses " + catalog
-                        + ". Check assent.steps.url");
+            if ((verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY)
+                    && !(payload.path("catalog").asText(database.catalog()).equals(database.catalog())
+                            && payload.path("identity").asText(database.identity()).equals(database.identity()))) {
+                throw new IllegalStateException("the step " + method.name + " ran in another database than that of the service "
+                        + "which its callback has reached. Check assent.steps.url");
             }
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
                 return verdict;
@@ -74,12 +77,16 @@ final class StepCallbacks {
                 arguments[arguments.length - 1] = current;
             }
             CurrentStep.CURRENT.set(current);
-            Object returned = step.invoke(callback, arguments, runner::observeFailure);
+            Execution execution = new Execution(runner.jta, callback.method(), arguments);
+            Runnable checkEntities = runner.watchEntities(method, arguments);
+            Object returned = step.invoke(callback, arguments, execution);
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
             }
             if (!runner.jta.getRollbackOnly()) {
+                execution.verify();
                 TransactionSynchronizationUtils.triggerFlush();
+                checkEntities.run();
             }
             return verdict;
         });

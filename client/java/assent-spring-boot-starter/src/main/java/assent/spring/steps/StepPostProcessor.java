@@ -1,13 +1,18 @@
 package assent.spring.steps;
 
+import assent.jta.AssentJta;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
 import java.util.Collection;
 import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.framework.Advised;
@@ -15,9 +20,11 @@ import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.StaticMethodMatcherPointcutAdvisor;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.boot.autoconfigure.AutoConfigurationPackages;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.util.ClassUtils;
@@ -117,16 +124,30 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
     /** A new instance must know all steps for their callbacks, so lazy beans are created too. */
     @Override
     public void afterSingletonsInstantiated() {
+        Set<Class<?>> types = new HashSet<>();
         for (String name : beans.getBeanDefinitionNames()) {
             Class<?> type = beans.getBeanDefinition(name).isAbstract() ? null : beans.getType(name, false);
             if (type != null && !findAnnotated(type).isEmpty()) {
                 requireSingleton(name);
                 beans.getBean(name);
             }
+            Stream.of(type, beans.isFactoryBean(name) ? beans.getType(BeanFactory.FACTORY_BEAN_PREFIX + name, false) : null)
+                    .filter(Objects::nonNull).map(ClassUtils::getUserClass).forEach(types::add);
+        }
+        if (beans.getBeanNamesForType(AssentJta.class).length > 0) {
+            new NewCalls(beans.getBeanClassLoader(), listPackages(), type -> !findAnnotated(type).isEmpty()).check(types);
         }
         started = true;
         verify(steps.values());
         annotated.clear();
+    }
+
+    /** Those of the application and of its steps, cut to two parts, such as {@code com.example}. */
+    private List<String> listPackages() {
+        Stream<String> declared = AutoConfigurationPackages.has(beans) ? AutoConfigurationPackages.get(beans).stream()
+                : Stream.empty();
+        return Stream.concat(declared, steps.values().stream().map(step -> step.method.type.getPackageName()))
+                .map(name -> name.replaceFirst("^([^.]+\\.[^.]+)\\..*", "$1")).distinct().toList();
     }
 
     private void verify(Collection<BoundStep> added) {
@@ -147,8 +168,8 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
     private BoundStep register(StepMethod method, Object bean, String beanName) {
         requireSingleton(beanName);
         String caller = SelfCalls.findCaller(method.type, method.method);
-        method.require(caller == null, caller + " calls it on 'this', which bypasses Spring's proxy, so nothing would "
-                + "compensate it. Move the step to another bean");
+        method.require(caller == null, caller + ", which bypasses Spring's proxy, so nothing would compensate it. Move the "
+                + "step to another bean");
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),
                 "its class is final, so Spring cannot create a proxy");
         BoundStep step = new BoundStep(method, bean);
@@ -164,13 +185,13 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
 
     /**
      * The step encloses its own {@code @Transactional}, which would otherwise hide that the caller has no transaction. An aspect
-     * within it may swallow an exception, so a second interceptor sits next to the method.
+     * within it may change the call, so a second interceptor sits next to the method.
      */
     private Object intercept(Object bean, Class<?> type, Map<Method, BoundStep> declared) {
         StepAdvisor outer = new StepAdvisor(type, declared);
         StepAdvisor inner = new StepAdvisor(type, declared);
         outer.setAdvice((MethodInterceptor) call -> runner.obtain().runStep(outer.findStep(call.getMethod()), call));
-        inner.setAdvice((MethodInterceptor) call -> runner.obtain().observeFailure(call));
+        inner.setAdvice((MethodInterceptor) call -> runner.obtain().observeMethod(call));
         if (bean instanceof Advised advised && !advised.isFrozen()) {
             Advisor[] present = advised.getAdvisors();
             int position = 0;

@@ -1,18 +1,17 @@
 package assent.spring.steps;
 
 import assent.client.AssentException;
-import assent.client.Call;
 import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.DescribedDataSource;
 import assent.spring.web.ErrorResponses;
-import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.agroal.api.AgroalDataSource;
 import java.util.HashMap;
 import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.ClassUtils;
@@ -20,6 +19,7 @@ import org.springframework.util.ClassUtils;
 /** Runs a call of a step: it registers the step, and then commits the method's work with its guard row. */
 final class StepRunner {
     static final String PATH = "/assent/steps/";
+    private static final String EXECUTION = Execution.class.getName();
     private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
 
     final AssentJta jta;
@@ -68,11 +68,11 @@ final class StepRunner {
             if (attempt == null) {
                 return runAlone(step, call);
             }
-            Call guardCall = register(step, attempt, call.getArguments());
+            String owner = register(step, attempt, call.getArguments());
             Object result = scope.run(attempt, method.isolation, () -> {
-                if (StepScope.enterGuard(step, guardCall) != Guard.Verdict.RUN) {
+                if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
-                            + guardCall.xid() + " has been rolled back", null);
+                            + owner + " has been rolled back", null);
                 }
                 Object value = runMethod(method, attempt.branch(), call);
                 if (method.keepsResult() && !jta.getRollbackOnly()) {
@@ -93,16 +93,15 @@ final class StepRunner {
         }
     }
 
-    /** Makes the local transaction rollback-only if the method throws, whatever an aspect makes of that. */
-    Object observeFailure(MethodInvocation call) throws Throwable {
-        try {
-            return call.proceed();
-        } catch (Throwable e) {
-            if (jta.isActive()) {
-                jta.markForRollback(e);
-            }
-            throw e;
-        }
+    /** The interceptor next to the method. */
+    Object observeMethod(MethodInvocation call) throws Throwable {
+        return ((ProxyMethodInvocation) call).getUserAttribute(EXECUTION) instanceof Execution execution ? execution.invoke(call)
+                : new Execution(jta, call.getMethod(), call.getArguments()).invoke(call);
+    }
+
+    /** The result throws if the work since this call has changed an entity among the arguments in vain. */
+    Runnable watchEntities(StepMethod method, Object[] arguments) {
+        return StepScope.HAS_JPA ? StepEntities.watchChanges(method, arguments, settings.beans()) : () -> { };
     }
 
     /** Within a callback, or within another step without a transaction, it is part of that one's work. */
@@ -118,6 +117,9 @@ final class StepRunner {
 
     private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {
         CurrentStep.CURRENT.set(new CurrentStep(id, false));
+        Execution execution = new Execution(jta, method.method, call.getArguments());
+        ((ProxyMethodInvocation) call).setUserAttribute(EXECUTION, execution);
+        Runnable checkEntities = watchEntities(method, call.getArguments());
         Object result = call.proceed();
         if (result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
                 || HAS_WEB && ErrorResponses.isError(result)) {
@@ -128,13 +130,15 @@ final class StepRunner {
                     + ", but its work must have ended when it returns");
         }
         if (!jta.getRollbackOnly()) {
+            execution.verify();
             TransactionSynchronizationUtils.triggerFlush();
+            checkEntities.run();
         }
         return result;
     }
 
-    /** Returns the identity of the try for the guard. */
-    private Call register(BoundStep step, StepTransactions.Attempt attempt, Object[] arguments) {
+    /** Returns the xid of the outermost transaction. */
+    private String register(BoundStep step, StepTransactions.Attempt attempt, Object[] arguments) {
         StepMethod method = step.method;
         ObjectNode payload = json.createObject();
         payload.set("arguments", json.encodeArguments(method, arguments, argument -> {
@@ -146,18 +150,14 @@ final class StepRunner {
         StepScope.Database database = scope.prepareDatabase(step);
         if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
-        } else {
-            payload.put("catalog", database.catalog());
         }
+        payload.put("catalog", database.catalog()).put("identity", database.identity());
         String url = settings.url() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
                 Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));
         if (method.confirm != null) {
             plan.put("confirmUrl", url);
         }
-        JsonNode owner = attempt.register(plan);
-        return Call.of(Map.of("Assent-Namespace", settings.namespace(), "Assent-Xid", owner.path("xid").asText(),
-                "Assent-Incarnation", owner.path("incarnation").asText(), "Assent-Branch", attempt.branch(),
-                "Assent-Op", "try")::get);
+        return attempt.register(plan);
     }
 }

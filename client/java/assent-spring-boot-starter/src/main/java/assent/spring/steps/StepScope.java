@@ -5,18 +5,22 @@ import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.EntityManagers;
+import io.agroal.api.AgroalDataSource;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
+import java.security.SecureRandom;
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
-import org.springframework.jdbc.core.ConnectionCallback;
-import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.UncategorizedSQLException;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
@@ -38,7 +42,7 @@ final class StepScope {
     private final Map<String, Database> ready = new ConcurrentHashMap<>();
 
     /** {@code resource} is the name of the pool, and {@code catalog} the server's name of the database. */
-    record Database(String resource, String catalog) {
+    record Database(String resource, String catalog, String identity) {
     }
 
     @FunctionalInterface
@@ -58,7 +62,7 @@ final class StepScope {
             String resource = transactions.findResource(step.dataSource);
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
             if (!ready.containsKey(resource)) {
-                ready.put(resource, new Database(resource, createTable(step.dataSource)));
+                ready.put(resource, createRows(resource, step.dataSource));
             }
             return ready.get(resource);
         } catch (SQLException e) {
@@ -94,11 +98,18 @@ final class StepScope {
         }
     }
 
-    /** Writes the guard rows, as the first work of {@link #run}. */
-    static Guard.Verdict enterGuard(BoundStep step, Call call) {
-        JdbcTemplate jdbc = new JdbcTemplate(step.dataSource);
-        jdbc.setExceptionTranslator(TRANSLATOR);
-        return jdbc.execute((ConnectionCallback<Guard.Verdict>) connection -> Guard.enter(connection, call));
+    /** Writes the guard row, as the first work of {@link #run}. The name of a step's branch is random, so it needs no scope. */
+    static Guard.Verdict enterGuard(BoundStep step, String xid, String branch, String op) {
+        Call call = Call.of(Map.of("Assent-Xid", xid, "Assent-Branch", branch, "Assent-Op", op)::get);
+        Connection connection = DataSourceUtils.getConnection(step.dataSource);
+        try {
+            return Guard.enter(connection, call);
+        } catch (SQLException e) {
+            throw Objects.requireNonNullElseGet(TRANSLATOR.translate("the guard", null, e),
+                    () -> new UncategorizedSQLException("the guard", null, e));
+        } finally {
+            DataSourceUtils.releaseConnection(connection, step.dataSource);
+        }
     }
 
     /** A rollback fails only if the application has ended the transaction by itself, and so may have committed work. */
@@ -111,14 +122,16 @@ final class StepScope {
         }
     }
 
-    /** Returns the name of the database. */
-    private String createTable(DataSource source) throws SQLException {
+    /** The identity is that of the pool itself, because a data source around it may choose a tenant's schema. */
+    private Database createRows(String resource, DataSource source) throws SQLException {
         try {
             Transaction suspended = jta.suspend();
             try {
+                DataSource pool = source.unwrap(AgroalDataSource.class);
                 createMissingTable(source);
-                try (Connection connection = source.getConnection()) {
-                    return String.valueOf(connection.getCatalog());
+                createMissingTable(pool);
+                try (Connection connection = pool.getConnection()) {
+                    return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
                 }
             } finally {
                 if (suspended != null) {
@@ -127,6 +140,27 @@ final class StepScope {
             }
         } catch (SystemException | InvalidTransactionException e) {
             throw new IllegalStateException(e);
+        }
+    }
+
+    /** docs/reference/steps.md specifies the row. */
+    private static String findOrCreateIdentity(Connection connection) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            for (int attempt = 0;; attempt++) {
+                ResultSet row = statement.executeQuery(
+                        "select token from assent_branch where xid = 'assent-steps' and branch = 'database'");
+                if (row.next()) {
+                    return row.getString(1);
+                }
+                try {
+                    statement.execute("insert into assent_branch (xid, branch, state, token) values ('assent-steps', "
+                            + "'database', 0, " + (new SecureRandom().nextLong() >>> 1) + ")");
+                } catch (SQLException e) {
+                    if (attempt > 0 || !String.valueOf(e.getSQLState()).startsWith("23")) { // or another instance was faster
+                        throw e;
+                    }
+                }
+            }
         }
     }
 

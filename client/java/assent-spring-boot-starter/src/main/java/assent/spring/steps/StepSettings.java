@@ -1,6 +1,5 @@
 package assent.spring.steps;
 
-import assent.client.AssentClient;
 import assent.jta.internal.OpenManagers;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import com.fasterxml.jackson.databind.Module;
@@ -24,14 +23,12 @@ final class StepSettings {
     private final ListableBeanFactory beans;
     private final Environment environment;
     private final String url;
-    private final String namespace;
     private final SingletonSupplier<Map<String, StepContext>> contexts;
 
     StepSettings(ListableBeanFactory beans, Environment environment) {
         this.beans = beans;
         this.environment = environment;
         this.url = StepConfiguration.findUrl(environment).replaceFirst("/+$", "");
-        this.namespace = beans.getBean(AssentClient.class).namespace();
         this.contexts = SingletonSupplier.of(() -> beans.getBeansOfType(StepContext.class));
         if (!url.matches("https?://[^\\s/?#@]+(/[A-Za-z0-9._~%/-]*)?") || url.matches(".*://(0\\.0\\.0\\.0|\\[::]).*|.*:0")) {
             throw new IllegalArgumentException("assent.steps.url: '" + url + "' is not a URL at which the cluster can reach this "
@@ -39,13 +36,13 @@ final class StepSettings {
         }
     }
 
+    ListableBeanFactory beans() {
+        return beans;
+    }
+
     /** Without a final slash. */
     String url() {
         return url;
-    }
-
-    String namespace() {
-        return namespace;
     }
 
     List<String> keys() {
