@@ -9,8 +9,8 @@ from servers import KEY, Servers
 
 OLD_COMMIT, OLD_VERSION = "48c24405", "0.3.0"
 ROUNDS, THREADS = 10, 16
-# The warm-up lasts until the JIT compilers work for less than this share of three rounds.
-WARM_SHARE, WARM_UP_S, WARM_UP_ROUNDS_MAX = 0.1, 5, 100
+# On two cores, the JIT compilers compete with the load and take minutes.
+WARM_UP_FACTOR = 3
 # The title, the worker and load to measure, those to compare with, and the least ratio of their rates that is wanted.
 COMPARISONS = [
     ("TCC with two services' tries: steps / by hand", ("orders", "tcc-steps"), ("orders", "tcc-by-hand"), 0.85),
@@ -47,10 +47,7 @@ def compare(workers: "dict[str, subprocess.Popen[str]]", sides: list[tuple[str, 
     """Runs each side for `seconds` after a warm-up, prints its figures, and returns the ratio of the rates."""
     results: dict[tuple[str, str], list[list[int]]] = {side: [] for side in sides}
     for worker, load in sides:
-        compiling_ms: list[int] = []
-        while len(compiling_ms) < 3 or (sum(compiling_ms[-3:]) > 3000 * WARM_UP_S * WARM_SHARE
-                                        and len(compiling_ms) < WARM_UP_ROUNDS_MAX):
-            compiling_ms.append(measure(workers[worker], load, WARM_UP_S)[-1])
+        measure(workers[worker], load, WARM_UP_FACTOR * seconds)
     for turn in range(ROUNDS):
         for worker, load in sides[::-1] if turn % 2 else sides:
             results[worker, load].append(measure(workers[worker], load, seconds / ROUNDS))
