@@ -9,9 +9,7 @@ import secrets
 import ssl
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Any, ClassVar, Literal, NamedTuple, Self
-
-import httpx
+from typing import Any, Literal, NamedTuple, Self
 
 from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from ._call import Call
@@ -54,8 +52,6 @@ class VectorStamp(NamedTuple):
 
 
 class BaseClient:
-    _HTTP: ClassVar[type[httpx.Client] | type[httpx.AsyncClient]]
-
     def __init__(
         self,
         nodes: str | Sequence[str] | None = None,
@@ -91,7 +87,7 @@ class BaseClient:
                 raise FileNotFoundError(f"the CA file {os.fspath(tls)!r} does not exist")
             tls = ssl.create_default_context(cafile=tls)
         self._transport = Transport(
-            self._HTTP,
+            isinstance(self, AsyncClient),
             nodes.split(",") if isinstance(nodes, str) else nodes,
             namespace=namespace or "",
             token=token,
@@ -111,8 +107,6 @@ class BaseClient:
 
 class AsyncClient(BaseClient):
     """`Client` for asyncio.  Tasks may share it; each event loop gets its own connections."""
-
-    _HTTP = httpx.AsyncClient
 
     async def __aenter__(self) -> Self:
         return self
@@ -254,8 +248,6 @@ class AsyncClient(BaseClient):
 
 class Client(BaseClient):
     """A client of one cluster and namespace.  Threads may share it; a forked process gets its own connections."""
-
-    _HTTP = httpx.Client
 
     def __enter__(self) -> Self:
         return self

@@ -119,6 +119,7 @@ class Membership:
         if configured is not None and not is_valid_identity(configured):
             raise ValueError(f"{configured!r} is not a cluster identity: copy it from `assentctl status`")
         self.binding: Binding | None = None
+        self.verified_at = 0.0  # when a node last reported its cluster
         self._endpoints = endpoints
         self._configured = configured
         self._warned: set[int] = set()

@@ -14,7 +14,12 @@ def decode(text: bytes) -> Any:
     return json.loads(text, parse_float=Decimal)
 
 
+encode_plain = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
+
+
 def encode(value: object) -> str:
+    if type(value) in (str, int):
+        return encode_plain(value)
     if isinstance(value, Decimal):
         if not value.is_finite():
             raise ValueError(f"JSON has no number {value}")
@@ -35,7 +40,7 @@ def encode(value: object) -> str:
         return encode({field.name: getattr(value, field.name) for field in dataclasses.fields(value)})
     if hasattr(value, "model_dump") and not isinstance(value, type):  # pydantic, in the form that the model reads
         return encode(value.model_dump(mode="json", by_alias=True))
-    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+    return encode_plain(value)
 
 
 def name_fields(**fields: Any) -> dict[str, Any]:

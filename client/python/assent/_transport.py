@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import copy
-import functools
 import itertools
 import os
 import random
@@ -12,8 +11,9 @@ import ssl
 import time
 import urllib.parse
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
+import httpcore
 import httpx
 
 from . import _json
@@ -23,8 +23,11 @@ from ._errors import Error, OutcomeUnknown
 
 Token = str | Callable[[], str | Awaitable[str]]
 Trace = Callable[[dict[str, str]], object]
+# The layer below httpx, whose URLs, cookies and redirects would add two thirds to the CPU time of a request.
+Pool = httpcore.ConnectionPool | httpcore.AsyncConnectionPool
 
 CONNECT_SECONDS = 2.0
+KEEPALIVE_SECONDS = 5.0
 PAUSE_SECONDS_MAX = 1.0
 # How long an endpoint that does not respond delays the first request.  Every further round adds as much.
 PROBE_SECONDS = 1.0
@@ -36,6 +39,7 @@ FORWARD_SECONDS = 30.0
 NOT_RUN = (429, 503, 507)
 # Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
 STORED = (404, 409, 422)
+TARGET_CHARACTERS = "/:@!$&'()*+,;=?%"
 
 
 def quote(segment: str) -> str:
@@ -61,7 +65,7 @@ def encode_header(name: str, value: str) -> bytes:
 
 def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[str, bytes | None, float]:
     """Return the path with its query, the body, and the seconds for which the node may delay its response."""
-    path, query, body, wait_ms = path.lstrip("/"), dict(fields), None, 0
+    path, query, body, wait_ms = urllib.parse.quote(path.lstrip("/"), safe=TARGET_CHARACTERS), dict(fields), None, 0
     if method in ("POST", "PUT"):
         if path != "freeze":  # whose waitMs is an ordinary field
             wait_ms = query.pop("waitMs", 0)
@@ -82,7 +86,13 @@ class Failure(Exception):
         self.pause = pause
 
 
-def parse_response(node: httpx.URL, response: httpx.Response) -> dict[str, Any]:
+class Response(NamedTuple):
+    status_code: int
+    headers: dict[str, str]  # by names in title case
+    content: bytes
+
+
+def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
     status = response.status_code
     try:
         body = _json.decode(response.content)
@@ -106,7 +116,7 @@ class Transport:
 
     def __init__(
         self,
-        http: type[httpx.Client] | type[httpx.AsyncClient],
+        is_async: bool,
         nodes: Sequence[str],
         *,
         namespace: str,
@@ -130,10 +140,9 @@ class Transport:
         self._trace = trace
         self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
         self._membership = Membership([node.netloc.decode() for node in self._nodes], cluster_identity)
-        self._verified_at = 0.0
         self._current = 0
         self._forward_until = 0.0
-        headers = {b"Content-Type": b"application/json"}
+        headers = self._headers = {b"Content-Type": b"application/json", b"User-Agent": b"assent-python"}
         if namespace:
             headers[b"X-Assent-Namespace"] = encode_header("the namespace", namespace)
         application = (os.environ.get("ASSENT_APPLICATION") or os.environ.get("OTEL_SERVICE_NAME", "")).strip()
@@ -141,11 +150,10 @@ class Transport:
             headers[b"Assent-Application"] = application.encode()
         if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
             tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        limits = httpx.Limits(max_connections=None, max_keepalive_connections=64)
+        self._tls = tls
         self._twin: Transport | None = None
-        self._is_async = http is httpx.AsyncClient
-        self._create_pool = functools.partial(http, headers=headers, verify=tls, limits=limits, trust_env=False)
-        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], httpx.Client | httpx.AsyncClient] = {}
+        self._is_async = is_async
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], Pool] = {}
 
     def adapt(self) -> "Transport":
         """Return a transport for the caller, which may be synchronous although the client is not, or the reverse."""
@@ -154,28 +162,30 @@ class Transport:
         if self._twin is None:
             twin = copy.copy(self)
             twin._is_async, twin._pools, twin._twin = not self._is_async, {}, self
-            http = httpx.AsyncClient if twin._is_async else httpx.Client
-            twin._create_pool = functools.partial(http, **self._create_pool.keywords)
             self._twin = twin
         return self._twin
 
     def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
         return os.getpid(), asyncio.get_running_loop() if self._is_async else None
 
-    def _get_pool(self) -> httpx.Client | httpx.AsyncClient:
+    def _get_pool(self) -> Pool:
         """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
         key = self._get_pool_key()
         if key not in self._pools:
             for pid, loop in list(self._pools):
                 if loop is not None and loop.is_closed():
                     self._pools.pop((pid, loop), None)
-            self._pools.setdefault(key, self._create_pool())
+            kind = httpcore.AsyncConnectionPool if self._is_async else httpcore.ConnectionPool
+            pool = kind(
+                self._tls, max_connections=None, max_keepalive_connections=64, keepalive_expiry=KEEPALIVE_SECONDS
+            )
+            self._pools.setdefault(key, pool)
         return self._pools[key]
 
     async def close(self) -> None:
         """Close the connections of this process and event loop."""
         pool = self._get_pool()
-        if isinstance(pool, httpx.Client):
+        if isinstance(pool, httpcore.ConnectionPool):
             pool.close()
         else:
             await pool.aclose()
@@ -249,8 +259,8 @@ class Transport:
         """Return the identity of the client's cluster, after learning it if need be."""
         if self._membership.binding is None:
             await self._learn_cluster()
-        elif time.monotonic() - self._verified_at > FRESH_SECONDS:
-            self._verified_at = time.monotonic()
+        elif time.monotonic() - self._membership.verified_at > FRESH_SECONDS:
+            self._membership.verified_at = time.monotonic()
             self._membership.binding.confirmed.discard(self._current)
             with contextlib.suppress(Error, Failure):
                 await self._select_node(PROBE_SECONDS)
@@ -323,7 +333,7 @@ class Transport:
             raise Failure(failure.error.code, failure.error.message) from failure
         if cluster == UNKNOWN:
             raise Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
-        self._verified_at = time.monotonic()
+        self._membership.verified_at = time.monotonic()
         return cluster
 
     def _pass_node(self, index: int) -> None:
@@ -363,11 +373,11 @@ class Transport:
                 self._pass_node(index)
             raise
 
-    def _accept_response(self, binding: Binding, index: int, response: httpx.Response) -> dict[str, Any]:
+    def _accept_response(self, binding: Binding, index: int, response: Response) -> dict[str, Any]:
         node, status = self._nodes[index], response.status_code
         cluster = read_cluster(response.headers)
         if cluster == binding.cluster:
-            self._verified_at = time.monotonic()
+            self._membership.verified_at = time.monotonic()
         elif cluster == UNKNOWN:
             pass  # it has refused the request if that named a cluster
         elif binding.cluster == NO_IDENTITY:
@@ -402,15 +412,17 @@ class Transport:
 
     async def _send(
         self, node: httpx.URL, method: str, target: str, headers: dict[bytes, bytes], body: bytes | None, limit: float
-    ) -> httpx.Response:
-        timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
+    ) -> Response:
+        url = httpcore.URL(scheme=node.raw_scheme, host=node.raw_host, port=node.port, target=target)
+        fields = [(b"Host", node.netloc), *(self._headers | headers).items()]
+        timeout = {"connect": min(limit, CONNECT_SECONDS), "read": limit, "write": limit, "pool": limit}
         try:
-            url = str(node).rstrip("/") + target  # URL.join() would cost a tenth of the request
-            sent = self._get_pool().request(method, url, headers=headers, content=body, timeout=timeout)
-            response: httpx.Response = await resolve(sent)
-        except httpx.RequestError as error:
-            connected = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
+            sent = self._get_pool().request(method, url, headers=fields, content=body, extensions={"timeout": timeout})
+            response: httpcore.Response = await resolve(sent)
+        except (httpcore.TimeoutException, httpcore.NetworkError, httpcore.ProtocolError) as error:
+            connected = not isinstance(error, httpcore.ConnectError | httpcore.ConnectTimeout)
             raise Failure(
                 "UNREACHABLE", f"{node}: {str(error) or type(error).__name__}", may_have_run=connected
             ) from error
-        return response
+        received = {name.decode().title(): value.decode("latin-1") for name, value in response.headers}
+        return Response(response.status, received, response.content)
