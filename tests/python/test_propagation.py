@@ -11,6 +11,7 @@ import django.core.asgi
 import django.core.wsgi
 import django.http
 import django.urls
+import django.utils.deprecation
 import fastapi
 import httpx
 import pytest
@@ -31,7 +32,7 @@ import assent
 import assent.fastapi
 import assent.httpx
 import assent.requests
-from assent import _lock_waits, _propagation
+from assent import _joined, _lock_waits, _propagation
 from assent._scope import warn_once
 
 KEY = "k" * 32
@@ -43,6 +44,11 @@ KINDS = ["fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql", "django-wsgi",
 
 def for_services(*kinds):
     return pytest.mark.parametrize("service", kinds, indirect=True)
+
+
+class Envelope(django.utils.deprecation.MiddlewareMixin):
+    def process_exception(self, request, error):
+        return django.http.HttpResponse() if isinstance(error, FileExistsError) else None
 
 
 class Service:
@@ -92,6 +98,8 @@ class Service:
         def add_without_reading(id: str, session=fastapi.Depends(open_session)):
             session.execute(sqlalchemy.update(Account).filter_by(id=id).values(balance=Account.balance + 1))
 
+        app.exception_handler(FileExistsError)(lambda *_: fastapi.Response())
+        app.exception_handler(418)(lambda *_: fastapi.Response())
         app.post("/in-loop")(credit_in_loop)
         with serve_asgi(app) as url:
             yield url
@@ -112,7 +120,8 @@ class Service:
                 patch.setitem(connections.settings, alias, connections.configure_settings({"default": settings})["default"])
             routes = (django.urls.re_path("^(?:required/)?credit$", credit),)
             for name, value in {"ROOT_URLCONF": routes, "ASSENT_CLIENT": self.client,
-                                "MIDDLEWARE": ["assent.django.JoinMiddleware"], "ASSENT_PROPAGATION_KEY": KEY,
+                                "MIDDLEWARE": ["assent.django.JoinMiddleware", f"{__name__}.Envelope"],
+                                "ASSENT_PROPAGATION_KEY": KEY,
                                 "ASSENT_REQUIRED": REQUIRED,
                                 "ASSENT_DATABASES": {self.server.name: "joined"}}.items():
                 patch.setattr(django.conf.settings, name, value, raising=False)
@@ -218,6 +227,22 @@ def test_a_failure_that_the_caller_ignores_rolls_both_back(caller, service):
     with pytest.raises(assent.Error, match="responded with 500"), caller.debit():
         assert caller.credit(-500).status_code == 500  # violates a constraint
     caller.check_rollback()
+
+
+@for_services("fastapi-asyncpg", "django-asgi")
+def test_an_exception_that_becomes_a_successful_response(caller, service, monkeypatch, caplog):
+    def fail(_):
+        raise error
+
+    service.then, error, create = fail, FileExistsError(), _joined.JoinedRequest.__init__
+    with monkeypatch.context() as patch:
+        patch.setattr(_joined.JoinedRequest, "__init__", lambda *arguments: create(*arguments[:-1], is_strict=True))
+        for error in [error, fastapi.HTTPException(418)][:2 if service.engine else 1]:
+            caller.check_refusal(f"has raised {type(error).__name__}, which became a successful response")
+    warn_once.cache_clear()
+    with caller.debit():
+        caller.credit()
+    assert "the request may still commit" in caplog.text
 
 
 @for_services("fastapi-psycopg", "django-asgi")
@@ -331,7 +356,7 @@ def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(calle
     caller.check_rollback(125, "HEURISTIC")
 
 
-def test_other_hosts_get_no_header(client):
+def test_other_hosts_get_no_header(client, caplog):
     seen = {}
 
     def respond(request):
@@ -343,6 +368,8 @@ def test_other_hosts_get_no_header(client):
         with pytest.raises(assent.Error, match="responded with 307"), client.transaction():
             for url in others:
                 http.get(url, headers={HEADER: "copied from an incoming request"})
+            warn_once.cache_clear()
+            assert "not listed" not in caplog.text and http.post(others[0]) and "not listed" in caplog.text
             http.get("http://BANK:80/api/pay")
     assert seen == dict.fromkeys(others, False) | {"http://bank/api/pay": True}
 

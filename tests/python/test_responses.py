@@ -15,9 +15,11 @@ import fastapi
 import fastapi.responses
 import flask
 import httpx
+import pydantic
 import pytest
 import sqlalchemy
 import stacks
+from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, Stack, enter, resolve
@@ -423,6 +425,86 @@ def test_a_guard_in_a_dependency_follows_the_response(sqlite):
         for status in 503, 200:
             assert http.post(f"{url}/{status}", headers=make_request("action", "x").headers).status_code == status
     assert sqlite.run("select id from account") == [("200",)]
+
+
+@pytest.mark.parametrize("framework", ["django", "fastapi", "flask"])
+def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypatch, caplog):
+    """The application responds to each exception with 200, and its middleware may replace the status."""
+    def serve(request):
+        for fails in {"retried": (True, False), "swallowed": (True,), "raised": (True,)}.get(way, (False,)):
+            with contextlib.suppress(*[KeyError] * (way != "raised")), guard.enter(sqlite.connect, request):
+                if fails:
+                    raise KeyError
+        return {}
+
+    def rewrite(response):
+        response.status_code = 409 if way == "rewritten" else 200
+        return response
+
+    def serve_fastapi(request: assent.fastapi.Incoming):
+        return serve(request)
+
+    async def rewrite_async(request, call_next):
+        return rewrite(await call_next(request))
+
+    with contextlib.ExitStack() as stack:
+        if framework == "django":
+            view = assent.django.participant(lambda request: django.http.JsonResponse(serve(request)))
+            monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (django.urls.path("", view),), raising=False)
+            (client := django.test.Client(raise_request_exception=False)).handler.load_middleware()
+            chain = client.handler._middleware_chain
+            client.handler._middleware_chain = lambda request: rewrite(chain(request))
+        elif framework == "flask":
+            (app := flask.Flask(__name__)).post("/")(assent.flask.participant(serve))
+            app.after_request(rewrite)
+            client = app.test_client()
+        else:
+            (app := fastapi.FastAPI()).post("/")(serve_fastapi)
+            app.middleware("http")(rewrite_async)
+            app.exception_handler(Exception)(lambda *_: fastapi.Response())
+            client = stack.enter_context(httpx.Client(base_url=stack.enter_context(serve_asgi(app)), trust_env=False,
+                                                      verify=False, timeout=90, headers={"Connection": "close"}))
+        for is_strict, way, status, logged in [
+                (True, "raised", 500, "has not committed"), (True, "swallowed", 500, "has not committed"),
+                (False, "raised", 200, "has not committed"), (True, "retried", 200, ""),
+                (True, "rewritten", 409, "then responded with an error")]:
+            guard, request = assent.Guard(key=None, strict=is_strict), make_request("action", secrets.token_hex(8), "5")
+            caplog.clear()
+            assert client.post("/", headers=request.headers).status_code == status
+            messages = [record.getMessage() for record in caplog.records if record.name == "assent"]
+            assert [logged in message for message in messages] == [True] * bool(logged)
+    with pytest.raises(assent.Error, match="CORRUPT"), guard.enter(sqlite.connect, request):
+        pass
+
+
+def test_fastapi_judges_models_and_watches_synchronous_dependencies(sqlite, tmp_path, caplog):
+    class Result(pydantic.BaseModel):
+        dtm_result: str
+
+    def admit(request: assent.fastapi.Incoming):
+        with orm.Session(engine) as session, assent.Guard(key=None, strict=True).enter(session, request):
+            yield
+
+    app = fastapi.FastAPI()
+    engine, other = (sqlalchemy.create_engine(f"sqlite:///{path}") for path in (sqlite.path, tmp_path / "b"))
+    app.post("/model")(lambda _=fastapi.Depends(admit, scope="function"): Result(dtm_result="FAILURE"))
+
+    @app.post("/other")
+    def write_elsewhere(_=fastapi.Depends(admit, scope="function")):
+        with other.begin() as connection:
+            connection.exec_driver_sql("create table if not exists log (n int)")
+            connection.exec_driver_sql("insert into log values (1)")
+
+    @app.post("/later")
+    def enter_later(request: assent.fastapi.Incoming, tasks: fastapi.BackgroundTasks):
+        tasks.add_task(lambda: next(admit(request)))
+
+    with serve_asgi(app) as url:
+        for path, status in ("model", 200), ("other", 500), ("later", 200):
+            headers = make_request("action", path).headers
+            assert httpx.post(f"{url}/{path}", headers=headers, trust_env=False, verify=False, timeout=90).status_code == status
+        until(lambda: "begins after its handler has returned" in caplog.text, "the late block is reported")
+    assert sqlite.run("select * from assent_branch") == []
 
 
 def test_a_fastapi_endpoint_may_be_any_callable(sqlite):

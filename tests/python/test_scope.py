@@ -4,6 +4,7 @@ Each row compares what has stayed in the other database with what the library re
 """
 import concurrent.futures
 import contextlib
+import contextvars
 import io
 import logging
 import secrets
@@ -106,7 +107,7 @@ class Blocks:
             return "flagged"
         if raised.type is not failure:
             return raised.type.__name__
-        return "logged" if "has failed, but a" in self.caplog.text else "own"
+        return "logged" if "has failed, but" in self.caplog.text else "own"
 
     async def repeatable_guard(self, work):
         return await self.guard(work, failure=KeyError)
@@ -242,7 +243,8 @@ def test_a_routed_write_stops_a_call_that_fails(run_test, stack, monkeypatch):
         for is_second in False, True:
             assert [await blocks.guard(write), await blocks.repeatable_guard(write)] == ["flagged"] * 2
         before, is_second = read_balance(), False
-        assert (await blocks.empty_call(write), read_balance()) == ("Error", before)
+        assert (await blocks.strict_empty_call(write), read_balance()) == ("Error", before)
+        assert (await blocks.empty_call(write), read_balance()) == ("own", before + 1)  # it may be an audit log
 
     run_test(test)
 
@@ -319,26 +321,108 @@ def test_a_threads_write_that_returns_rows_is_flagged(run_test, stack, closes):
 
 
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
-def test_pool_work_that_outlives_a_failed_block_is_refused(run_test, stack):
+def test_work_that_outlives_a_failed_block_is_refused_or_logged(run_test, stack, caplog):
     async def test(layer, blocks, account, read_balance):
-        def write(ended):
+        def write():
             assert ended.wait(60)
-            try:
+            with contextlib.suppress(assent.Error):
                 run(run_alone(layer, UPDATE.format(account)))
-            finally:
-                connections.close_all()
+            connections.close_all()
+
+        def use_timer():
+            (timer := threading.Timer(0, write)).start()
+            return timer.join
 
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            for fails in True, False:
-                ended = threading.Event()
-                with contextlib.suppress(KeyError), blocks.client.transaction(strict=True):
-                    work = pool.submit(write, ended)
-                    if fails:
-                        raise KeyError
-                ended.set()
-                assert (type(work.exception()), read_balance()) == ((assent.Error, 0) if fails else (type(None), 1))
+            for start in (use_timer, lambda: pool.submit(write).result,
+                          lambda: pool.submit(contextvars.copy_context().run, write).result):  # as a task
+                for fails, is_strict, growth in (True, True, 0), (True, False, 1), (False, True, 1):
+                    ended, before = threading.Event(), read_balance()
+                    warn_once.cache_clear()
+                    caplog.clear()
+                    with contextlib.suppress(KeyError), blocks.client.transaction(strict=is_strict):
+                        finish = start()
+                        if fails:
+                            raise KeyError
+                    ended.set()
+                    finish()
+                    assert (read_balance() - before, "assent.outside()" in caplog.text) == (growth, fails)
 
     run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Session, "sqlite3", "sqlite")], ids=str)
+def test_a_block_that_commits_inside_another_is_an_outside_write(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        def add(connection):
+            connection.execute(UPDATE.format(account))
+
+        async def commit_transaction():
+            with blocks.client.transaction(), assent.outside():
+                await run_alone(layer, UPDATE.format(account))
+
+        async def commit_message():
+            with blocks.client.message_on_commit(layer.handle, [assent.Step("")], query_url="http://127.0.0.1:1"):
+                await layer.execute(UPDATE.format(account))
+
+        async def commit_step():
+            step()
+
+        step = assent.Steps(layer.server.connect).saga_step(compensate=add, require_transaction=False)(add)
+        for work, block in (commit_transaction, "transaction"), (commit_transaction, "guard"), (
+                commit_message, "transaction"), (commit_step, "guard"):
+            for name in block, f"strict_{block}":
+                before = read_balance()
+                assert (await getattr(blocks, name)(work), read_balance() - before) == EXPECTED[name]
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.server == "mariadb" and stack.driver != "aiomysql"
+                                   and stack.layer in (stacks.Django, stacks.Session)], ids=str)
+def test_a_guard_notices_a_table_without_transactions(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        layer.server.run("create table if not exists lasting (n int) engine=MyISAM")
+        blocks.connection = layer.handle
+        for sql, reports in ("insert into lasting values (1)", ["logged", "flagged"]), (UPDATE.format(account), ["own"] * 2):
+            assert [await block(lambda: layer.execute(sql)) for block in (blocks.guard, blocks.strict_guard)] == reports
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Driver, "psycopg", "postgresql"), Stack(stacks.Connection, "pymysql", "mariadb"),
+                                   Stack(stacks.Driver, "sqlite3", "sqlite")], ids=str)
+def test_a_guard_notices_a_commit_after_a_rollback(run_test, stack, caplog):
+    async def test(layer, blocks, account, read_balance):
+        async def work():
+            await layer.end("rollback")
+            await run_alone(layer, UPDATE.format(account))
+
+        async def use_sql():
+            for sql in "rollback", "begin", UPDATE.format(account), "commit":
+                await layer.execute(sql)
+
+        blocks.connection = layer.handle
+        warn_once.cache_clear()
+        if stack.driver == "sqlite3":  # whose methods cannot be replaced
+            assert (await blocks.guard(work), "has ended its own transaction" in caplog.text) == ("own", True)
+        else:
+            assert [await blocks.guard(work), await blocks.strict_guard(work)] == ["logged", "flagged"]
+            assert await blocks.strict_guard(lambda: layer.end("rollback")) == "own"
+            assert [await blocks.guard(use_sql), await blocks.strict_guard(use_sql)] == ["logged", "flagged"]
+
+    run_test(test)
+
+
+def test_a_transaction_that_its_handler_cannot_see_is_reported(assent_client, caplog):
+    """FastAPI enters and leaves a synchronous dependency in copies of the request's context."""
+    for is_strict in False, True:
+        block = assent_client.transaction(strict=is_strict)
+        contextvars.copy_context().run(block.__enter__)
+        warn_once.cache_clear()
+        with pytest.raises(assent.Error, match="synchronous dependency") if is_strict else contextlib.nullcontext():
+            contextvars.copy_context().run(block.__exit__, None, None, None)
+    assert caplog.text.count("synchronous dependency") == 1
 
 
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)

@@ -215,10 +215,16 @@ def test_the_helper_finds_an_effect_that_a_failed_step_leaves(sqlite):
     assert len(assent.testing.check_steps(step, lambda: charges)) == 1
 
 
-@pytest.mark.parametrize("is_listed", [False, True])
-def test_a_compensation_in_another_tenants_database_does_not_count(assent_client, tmp_path, is_listed):
+@pytest.mark.parametrize("is_listed, file, error", [
+    (True, "db", ""), (False, "{}", "ran in the database acme, but this callback uses public"),
+    (False, "db", "ran in another database than this callback")])
+def test_a_compensation_in_another_database_does_not_count(assent_client, tmp_path, is_listed, file, error):
+    """That of another tenant or service, which may have the same name."""
     tenant, app, undone = contextvars.ContextVar("tenant", default="public"), fastapi.FastAPI(), []
-    engines = {name: sqlalchemy.create_engine(f"sqlite:///{tmp_path}/{name}") for name in ("public", "acme")}
+    engines = {}
+    for name in "public", "acme":
+        (tmp_path / name).mkdir()
+        engines[name] = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/{name}/{file.format(name)}")
     with serve_asgi(app) as url:
         steps = assent.Steps(lambda: orm.Session(engines[tenant.get()]), url=url, key=KEY, context=[tenant] * is_listed)
         step = steps.saga_step(compensate=lambda session: undone.append(tenant.get()))(undo)
@@ -230,8 +236,7 @@ def test_a_compensation_in_another_tenants_database_does_not_count(assent_client
         if is_listed:
             assert (assent_client.state(tx.xid, wait=90).status, undone) == ("ROLLED_BACK", ["acme"])
         else:
-            until(lambda: "ran in the database acme, but this callback uses public" in
-                  str(assent_client.request("GET", f"transaction/{tx.xid}")), "the error is visible")
+            until(lambda: error in str(assent_client.request("GET", f"transaction/{tx.xid}")), "the error is visible")
 
 
 def test_an_async_step_is_a_route(assent_client, postgresql):

@@ -247,6 +247,7 @@ def test_no_failure_of_a_step_counts_as_success(shop, client):
             (5, lambda _: HTTPStatus.CONFLICT, "the status 409"), (5, lambda _: KeyError(), "the exception KeyError"),
             (5, lambda _: fastapi.responses.StreamingResponse(iter(())), "a StreamingResponse"),
             (5, lambda _: django.http.StreamingHttpResponse(iter(())), "a StreamingHttpResponse"),
+            (5, lambda _: concurrent.futures.Future(), "a Future"),
             (5, lambda _: "5", "cannot store its result"), (5, lambda _: (one for one in ()), "a generator")]:
         shop.reset()
         shop.inside["pay"] = inside
@@ -357,6 +358,24 @@ def test_a_failed_compensation_is_visible_and_retried(shop, client, monkeypatch)
     shop.inside["undo"] = lambda _: seen.append((tenant.get(), assent.get_step_id()))
     shop.check(tx, "ROLLED_BACK", 100)
     assert seen == [("acme", client.request("GET", f"transaction/{tx.xid}")["branches"][0]["branch"])]
+
+
+@for_kinds(["fastapi-sqlite3-sqlite", "wsgi-psycopg-postgresql"])
+def test_a_callback_whose_hook_fails_is_unfinished(shop, client):
+    def add_hook(session):
+        if shop.is_django:
+            transaction.on_commit(lambda: 1 / 0, "steps")
+        else:
+            sqlalchemy.event.listen(session, "after_commit", lambda _: 1 / 0, once=True)
+
+    shop.inside |= {"undo": add_hook, "void": add_hook, "pay": fail}
+    for step in shop.saga, shop.pay:  # the second has not committed
+        with pytest.raises(KeyError), client.transaction(wait=0, retry_base_ms=20, retry_cap_ms=50) as tx:
+            shop.send((step, 10))
+            raise KeyError
+        until(lambda: "the state -3" in str(client.request("GET", f"transaction/{tx.xid}")), "the error is visible")
+        shop.server.run(f"update assent_branch set state = 3 where xid = '{tx.xid}'")
+        shop.check(tx, "ROLLED_BACK", 100)
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])

@@ -473,3 +473,12 @@ def test_a_branch_that_the_cluster_could_not_finish_is_not_prepared(client, bank
     with pytest.raises(assent.Error, match="registered as mariadb"):
         debit("mariadb", server.dsn)
     bank.check(50, 100)
+
+
+def test_a_refused_rollback_in_a_procedure_prevents_the_commit(client, bank):
+    bank.servers[1].run("create or replace procedure give_up() rollback")
+    with pytest.raises(assent.Error, match="was refused inside the block"), client.transaction() as tx:
+        bank.transfer(tx)
+        with pytest.raises(pymysql.OperationalError):
+            execute(bank.connections[1], "call give_up()")
+    bank.check(100, 100)

@@ -2,30 +2,59 @@
 
 import contextlib
 import functools
+import sys
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ._blocking import run
 from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
 from ._errors import Refused
-from ._joined import JoinedRequest, Stack
+from ._handler import FinalResponse
+from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
 from ._scope import current
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 
 CALLBACK_THREADS = 40
+EXCEPTION_HANDLERS = "starlette.exception_handlers"
 
 
 def read_request(scope: Scope, body: bytes) -> Request:
     prefix = scope.get("app_root_path", scope.get("root_path", ""))
     return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix)
+
+
+class RecordingHandlers(dict[Any, Any]):
+    """Starlette searches its exception handlers for each exception that leaves a route, below all middleware."""
+
+    def __contains__(self, key: object) -> bool:
+        record_exception(sys.exception())
+        return super().__contains__(key)
+
+    def get(self, key: object, default: Any = None, /) -> Any:
+        record_exception(sys.exception())
+        return super().get(key, default)
+
+
+call_router = Router.__call__
+
+
+@functools.wraps(call_router)
+async def route_request(router: Router, scope: Scope, receive: Receive, send: Send) -> None:
+    if EXCEPTION_HANDLERS in scope and (joined := current.get()) is not None and joined.is_joined:
+        scope[EXCEPTION_HANDLERS] = tuple(map(RecordingHandlers, scope[EXCEPTION_HANDLERS]))
+    await call_router(router, scope, receive, send)
+
+
+Router.__call__ = route_request  # type: ignore[method-assign,assignment]
 
 
 class JoinMiddleware:
@@ -154,6 +183,7 @@ class JoinMiddleware:
                 await self._app(scope, receive, keep)
             except BaseException as error:
                 await self._run(joined.roll_back(error))
+                scope.get(FinalResponse.KEY, FinalResponse()).uncommitted[joined] = True
                 if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
                     await PlainTextResponse("Internal Server Error", 500)(scope, receive, respond)
                 raise

@@ -11,6 +11,7 @@ from typing import Any
 
 from . import _json
 from ._errors import Refused
+from ._handler import FinalResponse
 
 SIGNED = ("xid", "namespace", "encoding", "branch", "op", "token", "incarnation")
 SIGNATURE_AGE_MS_MAX = 300_000
@@ -29,6 +30,7 @@ class Request:
     body: bytes = b""
     prefix: str = dataclasses.field(default="", kw_only=True)
     """The path under which the application is published.  A proxy may have removed it, or the server added it."""
+    _response: FinalResponse = dataclasses.field(default_factory=FinalResponse, kw_only=True, repr=False, compare=False)
     _open_blocks: list[object] = dataclasses.field(default_factory=list, kw_only=True, repr=False, compare=False)
 
 

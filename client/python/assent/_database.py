@@ -44,7 +44,7 @@ VALUE = re.compile(
 EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
-NO_ROLLBACK = "rollback() was refused inside the block, so the transaction cannot commit: raise an exception instead"
+NO_ROLLBACK = "an attempt to end the transaction was refused inside the block, so it cannot commit: raise an exception"
 # Their exceptions report the end of a statement.  Any other may have left it half sent, or its response unread.
 REPORTING_PACKAGES = {
     "assent",
@@ -64,11 +64,6 @@ def check_table_name(table: str) -> str:
     if not re.fullmatch(r"([A-Za-z_]\w*\.)?[A-Za-z_]\w*", table, re.ASCII):
         raise ValueError(f"{table!r} is not the name of a table: write NAME or SCHEMA.NAME")
     return table
-
-
-def read_start(sql: str | bytes) -> str:
-    start = sql[:4096]
-    return start if isinstance(start, str) else start.decode(errors="replace")
 
 
 def is_interruption(error: BaseException) -> bool:
@@ -100,6 +95,7 @@ class Database:
     )
     HAS_RETURNING: ClassVar[bool] = True
     FOR_UPDATE: ClassVar[str] = " for update"
+    NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
     NOW: ClassVar[str]
     MARK: ClassVar[str] = "savepoint assent_work"
     UNMARK: ClassVar[str] = "release savepoint assent_work"
@@ -115,7 +111,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
-        self.has_kept_writes = False  # the rollback of a branch has not restored a table without transactions
+        self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
 
@@ -136,9 +132,16 @@ class Database:
     async def end_work(self) -> None:
         """The deadline must not interrupt the statements that follow."""
 
+    def can_replace_methods(self) -> bool:
+        return hasattr(self.connection, "__dict__")
+
+    def may_have_aborted(self, error: BaseException | None) -> bool:
+        """Whether the server may have ended the transaction with this error, or with one that has led to it."""
+        return False
+
     def _replace_method(self, name: str, replacement: Callable[..., Any]) -> None:
         """Until `_restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
-        if hasattr(self.connection, name) and hasattr(self.connection, "__dict__"):
+        if hasattr(self.connection, name) and self.can_replace_methods():
             attributes = vars(self.connection)
             self._replaced.append((name, attributes.get(name)))
             attributes[name] = functools.partial(replacement, getattr(self.connection, name))
@@ -188,6 +191,11 @@ class Database:
         self.is_rollback_only = True
         return roll_back()
 
+    def _record_commit(self, commit: Callable[[], object]) -> object:
+        """After a rollback, no guard row shows that work has been committed."""
+        self.has_kept_writes |= self.is_rollback_only
+        return commit()
+
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         """With `prepared_id`, begin an XA branch."""
         self.is_fenced, self.prepared_id = is_fenced, prepared_id
@@ -197,8 +205,9 @@ class Database:
             # If the transaction ends early, the application's next statements must not commit by themselves.
             self._had_autocommit = await self._set_autocommit(False)
             await self._start()
-        if is_fenced:
-            self._replace_method("rollback", self._record_rollback)
+        self._replace_method("rollback", self._record_rollback)
+        if not is_fenced:
+            self._replace_method("commit", self._record_commit)
 
     async def mark(self) -> None:
         """Call it before the application's work in a branch."""
@@ -207,6 +216,7 @@ class Database:
     async def begin_discarding(self) -> None:
         """What the application writes until `end_discarding()` is not committed."""
         await self.execute("savepoint assent_repeat")
+        self._restore_methods()
         self._replace_method("commit", lambda _: resolve(None) if self.is_async else None)
 
     async def end_discarding(self) -> bool:
@@ -256,6 +266,9 @@ class Database:
         async with DiscardOnInterruption(self):
             await self._end("commit")
         self._is_busy = self.is_prepared = False
+
+    def adopt_transaction(self) -> None:
+        """A framework has begun it.  Let `rollback()` end it, if that can reveal writes that the server keeps."""
 
     async def rollback(self) -> None:
         """A failure is not raised: `release()` then closes the connection, and the server or the leader rolls back."""
@@ -512,6 +525,7 @@ class MySql(Database):
         "insert into {table} (xid, branch, state, token) values (?, ?, ?, ?) on duplicate key update calls = calls + 1"
     )
     HAS_RETURNING = False
+    NO_SNAPSHOT = " lock in share mode"
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")
     SAVE_WAIT = "@assent_row_wait = @@innodb_lock_wait_timeout, @assent_table_wait = @@lock_wait_timeout"
@@ -563,6 +577,15 @@ class MySql(Database):
     async def end_work(self) -> None:
         self.deadline = None
 
+    def adopt_transaction(self) -> None:
+        self._is_busy = True
+
+    def may_have_aborted(self, error: BaseException | None) -> bool:
+        return error is not None and (
+            any(package in ("MySQLdb", "pymysql") for package, _ in list_classes(error))
+            or self.may_have_aborted(error.__context__)
+        )
+
     def is_autocommitting(self) -> bool:
         return bool(self.connection.get_autocommit())
 
@@ -596,7 +619,7 @@ class MySql(Database):
         try:
             return query(sql, *args, **options)
         except Exception as error:
-            self._record_refusal(sql, error)
+            self._record_refusal(error)
             raise
 
     async def _send_async(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
@@ -605,7 +628,7 @@ class MySql(Database):
         try:
             return await query(sql, *args, **options)
         except Exception as error:
-            self._record_refusal(sql, error)
+            self._record_refusal(error)
             raise
 
     def _record_statement(self, sql: str | bytes) -> None:
@@ -614,9 +637,9 @@ class MySql(Database):
             self._is_checked = False
             self._statements.add(EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", text)))
 
-    def _record_refusal(self, sql: str | bytes, error: Exception) -> None:
-        """The server refuses COMMIT, ROLLBACK and DDL with the same error."""
-        self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,) and "rollback" in read_start(sql).lower()
+    def _record_refusal(self, error: Exception) -> None:
+        """The server refuses COMMIT, DDL and ROLLBACK, also that of a procedure, with the same error."""
+        self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
 
     async def _prepare(self) -> None:
         await self.execute(f"xa end {self._xid}")
@@ -632,7 +655,7 @@ class MySql(Database):
             with contextlib.suppress(Exception):  # refused after a deadlock, and after itself
                 await self.execute(f"xa end {self._xid}")
             await self.execute(f"xa commit {self._xid} one phase" if verb == "commit" else f"xa rollback {self._xid}")
-        if self._xid and verb == "rollback":
+        if verb == "rollback":
             warning = await self.execute("show warnings")
             self.has_kept_writes |= warning is not None and warning[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK
 
@@ -696,6 +719,9 @@ class Sqlite(Database):
                 raise
             return True
         return False
+
+    def is_idle(self) -> bool:
+        return not self.is_closed() and not self.connection.in_transaction
 
     def is_autocommitting(self) -> bool:
         begins_implicitly = self._get_mode() is None and self.connection.isolation_level is not None

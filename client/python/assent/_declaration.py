@@ -1,5 +1,6 @@
 """The functions of a declared step, and the rules that their signatures must follow."""
 
+import concurrent.futures
 import functools
 import http
 import inspect
@@ -108,6 +109,9 @@ class Declaration:
                 "if that is false, the step's work in the database is rolled back already, and must not be undone"
             )
 
+    def runs_callback(self, verdict: str) -> bool:
+        return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)
+
     def _find_type(self, callback: Function, name: str) -> Any:
         if (kind := callback.types[name]) is not Any:
             return kind
@@ -162,6 +166,7 @@ class Declaration:
             result.close()
         if (
             inspect.isawaitable(result)
+            or isinstance(result, concurrent.futures.Future)
             or inspect.isgenerator(result)
             or inspect.isasyncgen(result)
             or is_streamed(result)

@@ -112,6 +112,11 @@ class DjangoLocal(Local):
             async with DiscardOnInterruption(self.database):
                 self._exit_atomic(commits=True)
 
+    async def rollback(self) -> None:
+        if self._atomic is not None and not self._is_in_test and not self.database.is_fenced:
+            self.database.adopt_transaction()
+        await super().rollback()
+
     async def release(self) -> None:
         if self._is_enlisted:
             blocks.pop(self.handle, None)

@@ -228,7 +228,7 @@ class Watch:
         if self._start is not None and (scope is not self._scope or commits_alone != self._commits_alone):
             self._update(self.server.count())
             self._start = None
-        if scope is not None and commits_alone and (scope.is_refusing(self.name) or not self.server.COUNTS_COMMITS):
+        if scope is not None and commits_alone and (scope.is_strict or not self.server.COUNTS_COMMITS):
             return self._run_alone(scope, cursor, send)
         self.server.allow_writes()
         if scope is None:
@@ -241,7 +241,9 @@ class Watch:
             scope.record_write(self.name)
         elif commits_alone and cursor.description is not None and is_insert(sql):
             scope.record_write(self.name)  # a thread may compare the counts only after its block has ended
-        elif not self._has_written and has_changed_rows(cursor):  # so that the error points to the statement
+        elif not self._has_written and (
+            has_changed_rows(cursor) or is_insert(sql)
+        ):  # so that the error points to the statement
             self._update(self.server.count_statement())
             if self._has_written:
                 scope.check_write(self.name)

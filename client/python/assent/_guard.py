@@ -14,7 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
-from ._scope import Block, current, get_transaction, log, warn_once
+from ._scope import Block, check_inner_block, current, get_transaction, log, warn_once
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
 
@@ -36,6 +36,15 @@ NOT_DISCARDED = (
 NOT_HELD = (
     "a guarded block on a bare connection commits before the response is known: pass guard.enter() a session, or a "
     "function that opens the connection"
+)
+KEPT = "work may have stayed: a table has no transactions, or the block has ended its transaction and gone on"
+ENDED_EARLY = (
+    "a guarded block has ended its own transaction and then failed.  If it has committed work after a rollback, that "
+    "work stays unnoticed: leave both to the block"
+)
+AFTER_RESPONSE = (
+    "a guarded block begins after its handler has returned, so the response does not report its failure: enter it in "
+    "the handler, unless the call is acknowledged later"
 )
 
 # The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
@@ -100,6 +109,8 @@ class GuardedBlock:
     """
 
     keeps_empty_work = False  # a cancel whose try has not committed may write
+    register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
+    is_committed = False
 
     def __init__(
         self,
@@ -115,11 +126,10 @@ class GuardedBlock:
         self._local = local
         self._table = table
         self._call = call
-        self._rows = Rows(local.database, table, call)
+        self._record_commit: Callable[[], None] = lambda: None
         self._stack = contextlib.AsyncExitStack()  # ends the transaction
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
-        self._is_committed = False
         self._is_strict = False
         self._has_written = False  # of a first call: known only if the operation is in `ongoing`
 
@@ -138,20 +148,24 @@ class GuardedBlock:
             local.database.watch_deadline()
             if self._call.op == "query":
                 await local.database.limit_lock_wait()
+            self._call = self._call if self.register is None else await self.register()
+            self._rows = Rows(local.database, self._table, self._call)
             verdict, earlier_writes = await self._rows.enter(), None
             reported = verdict
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
-            scope.refuses_routed, self._is_strict = verdict != "RUN", is_strict
+            self._is_strict = is_strict
+            if handler is not None:
+                handler.adopt_scope(scope)
             self._stack.enter_context(scope.delay_response())
             if verdict == "RUN":
                 self._scope = scope
                 if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
                     local.parent = self._call
                 is_try = self._call.op == "try"  # which its cancel undoes
-                if is_joined and not is_try and outer is not None and outer.tx is not None and outer.tx._mode != "TCC":
-                    outer.check_write("the connection of a guard or message")
+                if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
+                    self._record_commit = check_inner_block("the connection of a guard or message")
                 if handler is not None and local.source is not None and self._call.op in ongoing:
                     earlier_writes = await local.count_writes()
             elif verdict not in REFUSALS:
@@ -161,9 +175,11 @@ class GuardedBlock:
                 with scope:
                     yield reported
                     await local.flush()
-            except BaseException:
+            except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
                 scope.abandoned += local.list_handles()
+                if verdict == "RUN" and isinstance(error, Exception) and not self._may_have_escaped:
+                    await self._check_early_end(error)
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)
@@ -174,6 +190,17 @@ class GuardedBlock:
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
                 await self._await_response(handler)
+
+    async def _check_early_end(self, error: Exception) -> None:
+        """After a rollback that the library has not seen, such as one in SQL, later work may have been committed."""
+        database = self._local.database
+        if database.is_rollback_only or not self._local.is_active() or database.may_have_aborted(error):
+            return
+        if database.is_idle() and not database.can_replace_methods():  # most likely by the driver's rollback()
+            warn_once(ENDED_EARLY)
+            return
+        with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
+            database.has_kept_writes |= not await self._rows.is_unchanged()
 
     async def _finish(self, verdict: str) -> None:
         database = self._local.database
@@ -187,13 +214,17 @@ class GuardedBlock:
             raise Error("CONFLICT", ENDED)
 
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
-        self._is_committed = True
+        self.is_committed = True
+        self._record_commit()
         if on_commit is not None:
             await on_commit()
 
     async def _flag_escape(self) -> None:
-        if self._scope is None or self._is_committed:
+        if self._scope is None or self.is_committed:
             return
+        self._scope.has_failed = True
+        if self._local.database.has_kept_writes:
+            self._scope.tolerate_write(KEPT)
         if outside_write := self._flags_outside_writes and self._scope.outside_write:
             log.error("branch %r of %r has failed, but %s", self._call.branch, self._call.xid, outside_write)
         if self._may_have_escaped or (outside_write and (self._scope.has_routed_write or self._scope.is_strict)):
@@ -229,6 +260,12 @@ class GuardedBlock:
                     raise Error("CONFLICT", ENDED)
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
+
+    def report_refusal(self, handler: Handler) -> None:
+        """The final response refuses the call."""
+        if handler.result == "SUCCESS":
+            handler.result = "FAILURE"
+            self._report_contradiction(handler, False, False)
 
     def _report_contradiction(self, handler: Handler, has_continued: bool, has_returned: bool) -> None:
         """An error that arose after the block is correct if the block has done its work."""
@@ -320,6 +357,17 @@ class AsyncGuard(BaseGuard):
 
         `connection` may be a function that opens a driver's connection.  The block finds it in `call.connection`.
         """
+
+        async def note_commit() -> None:
+            if verdict not in REFUSALS:
+                uncommitted.pop(source, None)
+            if verdict == "RUN" and handler is not None:
+                request._response.committed.append(functools.partial(block.report_refusal, handler))
+
+        uncommitted, handler = request._response.uncommitted, current_handler.get()
+        uncommitted[None] = self._is_strict  # until the database is known
+        if handler is not None and handler.result == "SUCCESS":
+            warn_once(AFTER_RESPONSE)
         if self._keys:
             verify_signature(request, self._keys)
         call = parse_call(request)
@@ -329,8 +377,11 @@ class AsyncGuard(BaseGuard):
         request._open_blocks.append(call)
         try:
             local = await open_local(connection)
-            block = GuardedBlock(local, self._table, call)
-            async with block.run(None, self._is_strict, current_handler.get()) as verdict:
+            block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
+            uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
+            async with block.run(note_commit, self._is_strict, handler) as verdict:
+                if verdict == "DUPLICATE":  # an earlier call has committed
+                    uncommitted.pop(source, None)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import contextvars
 import dis
+import enum
 import functools
 import inspect
 import json
@@ -22,6 +23,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
 from ._errors import Refused
+from ._scope import Block, current, enter_scope, log
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
@@ -41,12 +43,38 @@ def classify_response(status: int, body: object) -> Result:
         except ValueError:
             body = text
     values = (body.get("dtm_result"), body.get("result")) if isinstance(body, dict) else (body,)
-    words = [word for word in values if isinstance(word, str)]
+    words = [
+        word.value if isinstance(word, enum.Enum) else word for word in values if isinstance(word, str | enum.Enum)
+    ]
     if status == 425 or "ONGOING" in words:
         return "ONGOING"
     if status == 409 or "FAILURE" in words:
         return "FAILURE"
     return "SUCCESS" if 200 <= status < 300 else "ERROR"
+
+
+class FinalResponse:
+    """Compares the response that leaves the framework, after exception handlers and middleware, with the work."""
+
+    KEY = "assent.response"  # in a WSGI environment or an ASGI scope
+    REFUSAL = "the response reports success, but its work has not committed: respond to an exception with an error"
+
+    def __init__(self) -> None:
+        self.uncommitted: dict[object, bool] = {}  # by database, whether the block is strict
+        self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
+
+    def __bool__(self) -> bool:
+        return bool(self.uncommitted or self.committed)
+
+    def must_fail(self, status: int, body: object) -> bool:
+        """Without `strict`, the application may have meant a failed block to count as done."""
+        result = classify_response(status, body)
+        for report in self.committed if result == "FAILURE" else ():
+            report()
+        if not self.uncommitted or result != "SUCCESS" or status == 202:  # another thread may be doing the work
+            return False
+        log.error("%s", self.REFUSAL)
+        return any(self.uncommitted.values())
 
 
 def classify_exception(error: BaseException) -> Result | None:
@@ -111,12 +139,18 @@ class Handler:
         self._describe = describe
         self._caller: object = None  # the thread or task in which the handler is running
         self._is_async = False
+        self._scope: Block | None = None  # of a dependency
         self._held: list[HeldBlock] = []
         self._reports: list[Callable[[], None]] = []
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
         return self._caller == identify_caller() and (self._is_async or is_blocking.get())
+
+    def adopt_scope(self, scope: Block) -> None:
+        """The handler does not inherit the context of a synchronous dependency."""
+        if self._caller is None:
+            self._scope = scope
 
     def hold(self, block: HeldBlock) -> None:
         self._held.append(block)
@@ -142,8 +176,11 @@ class Handler:
     def _run_here(self, is_async: bool) -> Iterator[None]:
         self._caller, self._is_async = identify_caller(), is_async
         previous = current_handler.set(self)
+        scope = self._scope
+        is_unseen = scope is not None and scope.is_open and scope._outer is current.get()
         try:
-            yield
+            with enter_scope(scope) if scope is not None and is_unseen else contextlib.nullcontext():
+                yield
         finally:
             self._caller = None
             current_handler.reset(previous)

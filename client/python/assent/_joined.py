@@ -17,10 +17,10 @@ from ._cluster import IDENTITY_HEADER
 from ._database import GUARD_TABLE
 from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
-from ._handler import UnsuccessfulResponse
+from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
 from ._propagation import OUTSIDE_HEADER, REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
-from ._scope import Scope, log
+from ._scope import Scope, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
 
@@ -31,6 +31,12 @@ REFUSAL_CHARACTERS_MAX = 500
 
 def format_header(message: str) -> str:
     return re.sub(r"[^ -~]", "?", message)[:REFUSAL_CHARACTERS_MAX].strip()
+
+
+def record_exception(error: BaseException | None) -> None:
+    """It has left the handler, and the framework is about to turn it into a response."""
+    if error is not None and (scope := current.get()) and scope.is_joined and classify_exception(error) != "SUCCESS":
+        scope.exception = type(error).__name__
 
 
 class JoinedRequest:
@@ -87,6 +93,12 @@ class JoinedRequest:
         if not 200 <= status < 300:
             await self.roll_back(UnsuccessfulResponse())
             return
+        if exception := self.tx._scope.exception:
+            message = f"the handler of a joined request has raised {exception}, which became a successful response"
+            if self._is_strict or isinstance(self.tx, DeferredTransaction):
+                self.tx._fail(message)
+            else:  # it may stand for work that was done before
+                warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
         try:
             await self._stack.aclose()
         except Exception as error:

@@ -69,6 +69,10 @@ class Local:
         watch_connection(self.database.connection)
         return [self.database.connection]
 
+    def is_active(self) -> bool:
+        """False if the framework has ended the transaction."""
+        return True
+
     def is_autocommitting(self) -> bool:
         """Whether the transaction has ended so that later statements have committed by themselves."""
         return not self.database.is_closed() and self.database.is_autocommitting()

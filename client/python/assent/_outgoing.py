@@ -18,13 +18,17 @@ from ._propagation import (
     format_invitation,
     read_keys,
 )
-from ._scope import Spawned, current
+from ._scope import Spawned, current, warn_once
 from ._transaction import BaseTransaction
 
 Headers = MutableMapping[str, str]
 
 # Of a request in a transaction without a timeout.  It ends with the request's vote.
 TIMEOUT_MS = 60_000
+UNLISTED = (
+    "an intercepted client sends a request to a URL that is not listed, and a rollback will not undo it: list that "
+    "service, or send the request in assent.outside()"
+)
 
 
 class ServiceCall:
@@ -89,11 +93,13 @@ class Services:
             headers.pop(IDENTITY_HEADER, None)
         if (scope := current.get()) is None or (scope.tx is None and not isinstance(scope, Spawned)):
             return None
-        url = httpx.URL(address)
+        url, may_write = httpx.URL(address), method not in ("GET", "HEAD", "OPTIONS")
         if not any(is_within(url, service) for service in self._urls):
+            if may_write and scope.tx is not None and scope.step is None:
+                warn_once(UNLISTED)
             return None
         if (tx := scope.tx) is None:
-            if isinstance(scope, Spawned) and method not in ("GET", "HEAD", "OPTIONS"):
+            if isinstance(scope, Spawned) and may_write:
                 scope.check_request(f"the service {url.netloc.decode()}")
             return None
         call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}")

@@ -1,5 +1,6 @@
 """The guard rows of one call.  docs/reference/branch-identity.md specifies the steps; client/guard/ has them in C."""
 
+import secrets
 from typing import NamedTuple
 
 from ._call import Call, make_scoped_key, parse_begin_token
@@ -26,6 +27,20 @@ VERDICTS = {
 }
 
 
+# The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
+IDENTITY_KEY = "assent-steps", "database"
+
+
+async def read_identity(database: Database, table: str) -> str | None:
+    sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
+    row = await database.execute(sql, *IDENTITY_KEY)
+    return None if row is None else str(row[0])
+
+
+async def create_identity(database: Database, table: str) -> None:
+    await database.execute(database.UPSERT.format(table=table), *IDENTITY_KEY, 0, 1 + secrets.randbits(62))
+
+
 class Row(NamedTuple):
     state: int
     token: int
@@ -46,12 +61,19 @@ class Rows:
     async def mark_unfinished(self) -> None:
         """Record that the branch's last work may be incomplete."""
         row = await self._lock_branch()
-        if row is not None and row.state in (TRIED, CONFIRMED, CANCELLED):
+        if row is not None and row.state in (TRIED, CONFIRMED, CANCELLED, TOMBSTONE):
             key, token = (self._call.xid, CLAIMED) if self._is_shared else (self._key, row.token)
-            await self._update(key, Row(-row.state, token))
+            await self._update(key, Row(-CANCELLED if row.state == TOMBSTONE else -row.state, token))
 
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
+        is_plain_confirm = self._first == UNBOUND and not self._has_scope
+        if (
+            is_plain_confirm
+            and self._database.HAS_RETURNING
+            and await self._replace_state(self._key, TRIED, -CONFIRMED)
+        ):
+            return "RUN"
         row = await self._lock_branch()
         if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
             raise Error(
@@ -96,15 +118,8 @@ class Rows:
     async def finish(self) -> bool:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
         key = self._call.xid if self._is_shared else self._key
-        if self._state < 0 and self._database.HAS_RETURNING:  # saves a round trip
-            sql = (
-                f"update {self._table} set state = -state, update_time = {self._database.NOW} "
-                "where xid = ? and branch = ? and state = ? returning state"
-            )
-            if await self._database.execute(sql, key, self._call.branch, self._state) is None:
-                return False
-            self._state = -self._state
-            return True
+        if self._state < 0 and self._database.HAS_RETURNING:
+            return await self._replace_state(key, self._state, -self._state)
         found = await self._select(key)
         if found is None or found[0] != self._state:
             return False
@@ -112,6 +127,21 @@ class Rows:
             self._state = -self._state
             await self._update(key, Row(self._state, found[1]))
         return True
+
+    async def is_unchanged(self) -> bool:
+        """Whether the rows of `enter()` have not been rolled back."""
+        found = await self._select(self._call.xid if self._is_shared else self._key)
+        return found is not None and found[0] == self._state
+
+    async def _replace_state(self, key: str, old: int, new: int) -> bool:
+        """In one round trip.  False: the row does not have the state `old`."""
+        sql = (
+            f"update {self._table} set state = ?, update_time = {self._database.NOW} "
+            "where xid = ? and branch = ? and state = ? returning state"
+        )
+        if is_replaced := await self._database.execute(sql, new, key, self._call.branch, old) is not None:
+            self._state = new
+        return is_replaced
 
     async def write_evidence(self) -> bool:
         """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""

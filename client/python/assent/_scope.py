@@ -7,7 +7,7 @@
     a thread that a block has started      is refused with strict=True; otherwise it commits, and is flagged
     outside(), an ordinary request         is not watched
 
-Tasks inherit the scope, and keep it after its block has ended.
+Tasks inherit the scope.  They and the threads stay watched after the block if its work is or may yet be undone.
 """
 
 import collections
@@ -54,9 +54,10 @@ class Scope:
 
     tx: "BaseTransaction | None" = None  # which requests to other services join
     is_joined = False  # it is part of the transaction of a calling service
-    is_strict = False
+    is_strict = False  # `check_write()` fails
     is_open = True
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
+    exception = ""  # that has left the handler of a joined request
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
 
     def __init__(self, outer: "Scope | None" = None) -> None:
@@ -67,10 +68,6 @@ class Scope:
         self.explanation = ""  # of an error that the application has got
 
     def is_watching(self) -> bool:
-        return False
-
-    def is_refusing(self, name: str) -> bool:
-        """Whether `check_write()` would fail."""
         return False
 
     def get_origin(self) -> "Block | None":
@@ -116,7 +113,6 @@ class Block(Scope):
         self.abandoned: list[object] = []
         self.has_failed = False
         self.has_routed_write = False
-        self.refuses_routed = False
         self.has_strict_setting = is_strict or (
             is_joined and self._outer is not None and self._outer.has_strict_setting
         )
@@ -149,37 +145,36 @@ class Block(Scope):
         finally:
             self.open_blocks.discard(self)
 
+    def is_revocable(self) -> bool:
+        """Whether its work has been rolled back, or still may be."""
+        return self.is_open or self.has_failed or self.is_joined or (self.step is not None and self.step.op == "try")
+
     def is_watching(self) -> bool:
         is_undecided = self.is_strict or not self.outside_write or (bool(self._routed) and not self.has_routed_write)
-        return self.is_joined or (self._watches and self.is_open and is_undecided)
-
-    def is_refusing(self, name: str) -> bool:
-        return self.is_strict or (self.refuses_routed and name in self._routed)
+        return self._watches and self.is_revocable() and is_undecided
 
     def get_origin(self) -> "Block | None":
-        return self if self.is_open else None
+        return self if self.is_revocable() else None
 
     def record_route(self, name: str) -> None:
         self._routed.add(name)
 
     def check_write(self, name: str) -> None:
-        if self.step is not None and self.is_strict:
-            raise self.fail(f"a write to {name} would commit outside the step: use its session or alias, {REMEDY}")
-        if self.is_joined and not self.is_open:
-            message = f"a task writes to {name} after its joined request has ended: await the task, {REMEDY}"
+        if self.is_strict and not self.is_open:
+            owner = "joined request" if self.is_joined else "block"
+            message = f"a write to {name} would commit after its {owner} has ended: join it, await its task, {REMEDY}"
             warn_once(message)  # nobody may read the task's exception
             raise self.fail(message)
+        if self.step is not None and self.is_strict:
+            raise self.fail(f"a write to {name} would commit outside the step: use its session or alias, {REMEDY}")
         if self.is_joined:
             raise self.fail(
                 f"a write to {name} would commit outside the caller's transaction, which includes only steps, the "
                 "aliases in ASSENT_DATABASES, and Sessions (not Connections) on the very objects in the middleware's "
                 f"`engines`: make it in a step or on one of those, {REMEDY}"
             )
-        if self.is_refusing(name):
-            raise self.fail(
-                f"a write to {name} would commit outside the block: join that database, write only if the call is "
-                f"the first, {REMEDY}"
-            )
+        if self.is_strict:
+            raise self.fail(f"a write to {name} would commit outside the block: join that database, {REMEDY}")
 
     def note_open_write(self, name: str) -> None:
         warn_once(f"a write to {name} is not part of its block, and does not share its outcome: join it, {REMEDY}")
@@ -221,16 +216,11 @@ class StepScope(Scope):
 class Spawned(Scope):
     """Of a thread, or of work in a thread pool, that a block has started without passing its context."""
 
-    def __init__(self, origin: Block, *, is_pool_work: bool) -> None:
+    def __init__(self, origin: Block) -> None:
         super().__init__()
         self._origin = origin
-        self._is_pool_work = is_pool_work
+        self.is_strict = origin.has_strict_setting
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
-
-    def is_attached(self) -> bool:
-        """A thread may go on to serve others, but a pool's work remains that of a block that has failed."""
-        origin = self._origin
-        return origin.is_open or (self._is_pool_work and origin.has_failed)
 
     def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
         self._callbacks[key] = threading.get_ident(), callback
@@ -242,16 +232,13 @@ class Spawned(Scope):
 
     def is_watching(self) -> bool:
         origin = self._origin
-        return self.is_attached() and origin._watches and (origin.has_strict_setting or not origin.outside_write)
-
-    def is_refusing(self, name: str) -> bool:
-        return self.is_attached() and self._origin.has_strict_setting
+        return origin.is_revocable() and origin._watches and (self.is_strict or not origin.outside_write)
 
     def get_origin(self) -> Block | None:
         return self._origin.get_origin()
 
     def check_write(self, name: str) -> None:
-        if self.is_refusing(name):
+        if self.is_strict and self._origin.is_revocable():
             message = f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}"
             if not self._origin.is_open:
                 warn_once(message)  # nobody may read the future's exception
@@ -259,14 +246,14 @@ class Spawned(Scope):
 
     def check_request(self, name: str) -> None:
         """The thread is about to send a request that may change data, and that would join in the block itself."""
-        if self.is_attached() and self._origin.tx is not None:
+        if self._origin.is_revocable() and self._origin.tx is not None:
             self.check_write(name)
             self.record_write(name)
 
     def record_write(self, name: str) -> None:
         warn_once(f"a thread's write to {name} has committed outside the block that started it: {THREAD_REMEDY}")
         self._origin.tolerate_write(f"a thread's write to {name} has committed outside the block")
-        if self.is_refusing(name):
+        if self.is_strict:
             self._origin.fail(self._origin.outside_write)
 
 
@@ -309,12 +296,20 @@ background = Background()
 def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:
     """For a connection of the alias or pool `source` that is not part of a block."""
     scope = current.get() or background
-    if isinstance(scope, Spawned) and not scope.is_attached():
+    if isinstance(scope, Spawned) and scope.get_origin() is None:
         scope = background
     if not (background.is_watching_source(source, name) if scope is background else scope.is_watching()):
         return None
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
     return scope if scope.is_joined or INCIDENTAL_MODULES.isdisjoint(modules) else None
+
+
+def check_inner_block(name: str) -> Callable[[], None]:
+    """A block that commits by itself is a write outside the enclosing one.  Call the result after its commit."""
+    if (scope := current.get()) is None or not scope.is_watching():
+        return lambda: None
+    scope.check_write(name)
+    return functools.partial(scope.record_write, name)
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

@@ -110,14 +110,14 @@ class ConnectionLocal(Local):
     def list_handles(self) -> list[object]:
         return [self._connection, *sessions.get(self._connection, ())]
 
-    def _is_active(self) -> bool:
+    def is_active(self) -> bool:
         return self._root is not None and self._root.is_active
 
     def is_autocommitting(self) -> bool:
-        return self._is_active() and super().is_autocommitting()
+        return self.is_active() and super().is_autocommitting()
 
     async def flush(self) -> None:
-        if self.database.is_fenced and not self._is_active():
+        if self.database.is_fenced and not self.is_active():
             raise Error("CONFLICT", ENDED)
         for session in sessions[self._connection]:
             await self._call(session.flush)
@@ -214,7 +214,7 @@ class SessionLocal(ConnectionLocal):
     async def flush(self) -> None:
         if self._refusal is not None:
             raise self._refusal
-        if self._transaction is None or not self._transaction.is_active or not self._is_active():
+        if self._transaction is None or not self._transaction.is_active or not self.is_active():
             raise Error("CONFLICT", ENDED)
         await super().flush()
         transaction = self._transaction

@@ -29,11 +29,14 @@ class Trial(BaseTransaction):
     async def _ensure_begun(self) -> None:
         raise Error("UNSUPPORTED", "check_steps() cannot include another service: replace the request in the test")
 
-    async def _register_step(self, execution: Execution) -> Call:
+    async def _start_step(self, execution: Execution) -> None:
         execution.call = Call(xid=self.xid, branch=self._draw_step_branch(), op="try")
         self._steps.append(execution)
         if self._meets(execution, "an early cancel"):
             await finish(execution, "cancel")
+
+    async def _register_step(self, execution: Execution) -> Call:
+        assert execution.call is not None
         return execution.call
 
     async def _finish_step(self, execution: Execution) -> None:

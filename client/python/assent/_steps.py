@@ -25,7 +25,8 @@ from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
-from ._scope import Block, Spawned, StepScope, current, enter_scope, get_transaction, log
+from ._rows import Rows, create_identity, read_identity
+from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log
 from ._step_databases import DjangoAlias, check_database, is_missing_table, name_database, open_handle
 from ._transaction import BaseTransaction
 
@@ -36,6 +37,7 @@ PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
 BODY_BYTES_MAX = 8 << 20
+UNREGISTERED = Call(xid="", branch="", op="try")
 
 
 class Decorator(Protocol):
@@ -61,10 +63,20 @@ def get_step_id() -> str:
     return scope.step.branch
 
 
+def make_plain(call: Call) -> Call:
+    """The name of a step's branch is random, so its guard row needs neither a scope nor a token."""
+    return dataclasses.replace(call, incarnation="", token=0)
+
+
+class MissingIdentity(Exception):
+    """No step has run in the database yet."""
+
+
 @dataclasses.dataclass
 class Work:
     """One run of a function in a local transaction."""
 
+    local: Local
     verdict: str
     handles: tuple[object, ...]  # the arguments that precede the step's own
     result: object = None
@@ -289,25 +301,40 @@ class Steps:
         handle: object,
         call: Call,
         deadline: float | None = None,
+        register: Callable[[Local], Awaitable[Call]] | None = None,
         before_commit: Callable[[], Awaitable[object]] | None = None,
     ) -> AsyncIterator[Work]:
-        """The table of guard rows is created when it is first missed."""
-        async with contextlib.AsyncExitStack() as stack:
-            for may_create in True, False:
-                try:
-                    async with contextlib.AsyncExitStack() as attempt:
-                        local, work = await open_work(declaration, handle, deadline)
-                        block = GuardedBlock(local, self._table, call, before_commit=before_commit)
-                        block.keeps_empty_work = declaration.always_compensates
-                        work.verdict = await attempt.enter_async_context(block.run(None, True, None))
-                        stack.push_async_exit(attempt.pop_all())
-                    break
-                except Exception as error:
-                    if not may_create or not is_missing_table(error):
-                        raise
-                async with run_transaction(local := await open_local(handle)):
+        """The table of guard rows and the database's identity are created when they are first missed."""
+        for may_create in True, False:
+            work = await open_work(declaration, handle, deadline)
+            block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
+            block.keeps_empty_work = declaration.always_compensates
+            block.register = register and functools.partial(register, work.local)
+            try:
+                async with block.run(None, True, None) as work.verdict:
+                    may_create = False
+                    yield work
+                return
+            except Exception as error:
+                if block.is_committed and register is None and declaration.runs_callback(work.verdict):
+                    await self._flag_failed_hook(handle, call)
+                has_table = not is_missing_table(error)
+                if not may_create or (has_table and not isinstance(error, MissingIdentity)):
+                    raise
+            async with run_transaction(local := await open_local(handle)):
+                local.runs_hooks = False
+                if not has_table:
                     await local.database.create_guard_table(self._table)
-            yield work
+                await create_identity(local.database, self._table)
+
+    async def _flag_failed_hook(self, handle: object, call: Call) -> None:
+        """A repetition would find the callback done, and would not run its hooks."""
+        log.error(
+            "a hook of branch %r of %r has failed after the commit, so the branch is unfinished", call.branch, call.xid
+        )
+        async with run_transaction(local := await open_local(handle)):
+            local.runs_hooks = False
+            await Rows(local.database, self._table, make_plain(call)).mark_unfinished()
 
     @contextlib.asynccontextmanager
     async def _run_step(
@@ -320,6 +347,13 @@ class Steps:
                 yield work
             return
 
+        async def register(local: Local) -> Call:
+            if (identity := await read_identity(local.database, self._table)) is None:
+                raise MissingIdentity
+            execution._payload["identity"] = identity
+            step_scope.step = await tx._register_step(execution)
+            return make_plain(step_scope.step)
+
         async def keep_result() -> None:
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result)}
@@ -329,12 +363,15 @@ class Steps:
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+            await tx._start_step(execution)
             async with open_handle(declaration.database) as handle:
                 execution._payload["database"] = name_database(declaration.database, handle)
-                call = await tx._register_step(execution)
-                with enter_scope(StepScope(scope, call)):
-                    async with self._guard(declaration, handle, call, tx._deadline, keep_result) as work:
+                with enter_scope(step_scope := StepScope(scope, UNREGISTERED)):
+                    async with self._guard(
+                        declaration, handle, UNREGISTERED, tx._deadline, register, keep_result
+                    ) as work:
                         if work.verdict == "RUN":
+                            work.local.parent = step_scope.step
                             yield work
                             declaration.check_outcome(declaration.function, work.result)
             if work.verdict != "RUN":
@@ -355,7 +392,7 @@ class Steps:
     ) -> AsyncIterator[Work]:
         scope = current.get()
         origin = scope.get_origin() if isinstance(scope, Spawned) else None
-        if origin is not None and origin.tx is not None:
+        if origin is not None and origin.is_open and origin.tx is not None:
             raise origin.tx._fail(
                 f"the step {declaration.name} runs in a thread that has lost its transaction: "
                 "start the thread with asyncio.to_thread() or contextvars.copy_context()"
@@ -368,10 +405,11 @@ class Steps:
             )
         execution = Execution(self, declaration, bind_arguments(declaration, args, options))
         call = Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try")
+        record_commit = check_inner_block(f"the database of the step {declaration.name}")
         with enter_scope(StepScope(scope, call)):
             async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
-                local, work = await open_work(declaration, handle)
-                await stack.enter_async_context(run_transaction(local))
+                work = await open_work(declaration, handle)
+                await stack.enter_async_context(run_transaction(local := work.local))
                 with (block := Block(None, is_strict=True, is_joined=False)):
                     yield work
                     declaration.check_outcome(declaration.function, work.result)
@@ -382,6 +420,7 @@ class Steps:
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
                 await local.verify_open()
+        record_commit()
 
     async def _run_callback(self, declaration: Declaration, call: Call) -> None:
         if call.op not in declaration.callbacks:
@@ -395,24 +434,27 @@ class Steps:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         with self._restore_context(context), enter_scope(StepScope(None, call)):
             async with open_handle(declaration.database) as handle, self._guard(declaration, handle, call) as work:
-                # Without its guard row, the step has either not committed, or has done so elsewhere.
-                theirs = payload.get("database")
-                if (
-                    work.verdict == "EMPTY"
-                    and theirs
-                    and theirs != (ours := name_database(declaration.database, handle))
-                ):
-                    raise Error(
-                        "FOREIGN",
-                        f"the step ran in the database {theirs}, but this callback uses {ours}: "
-                        "check the service's URL, and that the tenant is listed as context",
-                    )
+                if work.verdict == "EMPTY":
+                    await self._check_database(payload, name_database(declaration.database, handle), work.local)
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
-                if work.verdict == "RUN" or (work.verdict == "EMPTY" and declaration.always_compensates):
+                if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
+
+    async def _check_database(self, payload: Mapping[str, Any], name: str | None, local: Local) -> None:
+        """Without its guard row, a step has either not committed, or has done so elsewhere."""
+        theirs, identity = payload.get("database"), payload.get("identity")
+        if theirs and theirs != name:  # a copy of a database has the same identity
+            problem = f"the database {theirs}, but this callback uses {name}"
+        elif identity and identity != await read_identity(local.database, self._table):
+            problem = f"another database than this callback, with the identity {identity}"
+        else:
+            return
+        raise Error(
+            "FOREIGN", f"the step ran in {problem}: check the service's URL, and that the tenant is listed as context"
+        )
 
     def _is_async(self, name: str) -> bool:
         return name not in self._declarations or self._declarations[name].function.is_async
@@ -451,10 +493,10 @@ class Steps:
         return 200, DONE
 
 
-async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> tuple[Local, Work]:
+async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> Work:
     local = await open_local(handle, deadline)
     given = local.database.connection if is_connector(handle) else handle
-    return local, Work("RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
+    return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._local import Local, is_connector, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._scope import Block, current, log
+from ._scope import Block, check_inner_block, current, log, warn_once
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
@@ -41,6 +41,10 @@ REASON_CHARACTERS_MAX = 500
 ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
+)
+UNSEEN = (
+    "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
+    "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
 )
 
 
@@ -158,6 +162,8 @@ class BaseTransaction:
         self._unvoted[child] = absence  # before the check, since another thread may be ending the block
         if (failure := self._scope.failure) or not self._is_open:
             del self._unvoted[child]
+            if not failure:  # nobody may read the task's exception
+                warn_once("a task calls a step or a service after the end of its transaction: await the task")
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
 
     def _expect_child(self, child: object, absence: str) -> None:
@@ -184,6 +190,9 @@ class BaseTransaction:
         execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
         self._steps.append(execution)
         return execution.call
+
+    async def _start_step(self, execution: "Execution") -> None:
+        """Call it before the step's local transaction begins."""
 
     async def _register_step(self, execution: "Execution") -> Call:
         parent = {"xid": self.xid, "incarnation": self._incarnation or None}
@@ -420,6 +429,7 @@ async def run_global(
         outer._expect_child(child, "a transaction() within the request has failed or is still open")
         await outer._ensure_begun()
         fields["parent"] = outer.xid
+    record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
     role = Role(is_strict, is_joined or outer is not None, outer)
     tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
@@ -433,6 +443,8 @@ async def run_global(
                     try:
                         with tx._scope:
                             yield tx
+                            if current.get() is scope and not is_joined:
+                                tx._fail(UNSEEN) if is_strict else warn_once(UNSEEN)
                             await tx._flush(is_nested)
                         is_flushed = True
                     finally:
@@ -456,6 +468,8 @@ async def run_global(
         if outer is not None:
             outer._accept_vote(child)
     finally:
+        if record_commit is not None and tx.state.status in COMMITTED:
+            record_commit()
         if outer is not None and tx._escape:
             outer._record_escape(tx._escape)
         await tx._conclude()

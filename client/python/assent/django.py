@@ -19,8 +19,8 @@ from . import Client, Refused, Request, Transaction
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
 from ._django_hooks import replace_method
-from ._handler import Handler, wrap_view
-from ._joined import JoinedRequest, Stack
+from ._handler import FinalResponse, Handler, wrap_view
+from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
 from ._scope import Scope, background, current, enter_scope
 from ._step_databases import DjangoAlias
@@ -34,7 +34,9 @@ F = TypeVar("F", bound=Callable[..., Any])
 def _convert_request(request: HttpRequest, body: bytes) -> Request:
     scope = getattr(request, "scope", None)
     target = read_asgi_target(scope) if scope else read_wsgi_target(request.META, request.path)
-    return Request(request.method, target, request.headers, body, prefix=request.META.get("SCRIPT_NAME", ""))
+    prefix = request.META.get("SCRIPT_NAME", "")
+    final = request.META.setdefault(FinalResponse.KEY, FinalResponse())
+    return Request(request.method, target, request.headers, body, prefix=prefix, _response=final)
 
 
 def read_request(request: HttpRequest) -> Request:
@@ -62,7 +64,30 @@ def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any
     return markcoroutinefunction(call) if iscoroutinefunction(atomic_view) else call
 
 
+def _check_response(request: HttpRequest, response: Any) -> Any:
+    if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
+        response.status_code = 500
+        response[REFUSAL_HEADER] = final.REFUSAL
+    return response
+
+
+def _get_response(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
+    return _check_response(request, original(handler, request))
+
+
+async def _get_response_async(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
+    return _check_response(request, await original(handler, request))
+
+
+def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
+    record_exception(exception)
+    return original(handler, exception, request)
+
+
 replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
+replace_method(BaseHandler, "get_response", _get_response)
+replace_method(BaseHandler, "get_response_async", _get_response_async)
+replace_method(BaseHandler, "process_exception_by_middleware", _process_exception)
 
 
 def _refuse(message: str, status: int) -> HttpResponse:

@@ -1,20 +1,52 @@
 """FastAPI handlers as participants, and as part of a calling service's transaction."""
 
+import contextlib
 import functools
 import inspect
 from collections.abc import AsyncIterator
 from typing import Annotated, Any
 
 import fastapi
+import fastapi.encoders
+from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
 from ._asgi import JoinMiddleware
 from ._call import read_asgi_target
-from ._handler import Handler, current_handler, wrap_view
+from ._handler import FinalResponse, Handler, current_handler, wrap_view
+from ._propagation import REFUSAL_HEADER
 
 __all__ = ["Incoming", "JoinMiddleware"]
 
 _WRAPPED = "_assent_endpoint"
+_call_application = fastapi.FastAPI.__call__
+
+
+@functools.wraps(_call_application)
+async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, send: Send) -> None:
+    """The handler of `Exception` runs outside all middleware."""
+    delayed: list[Message] = []
+
+    async def send_checked(message: Message) -> None:
+        if not delayed and not (final and message["type"] == "http.response.start"):
+            await send(message)
+            return
+        delayed.append(message)
+        if message["type"] == "http.response.start" or message.get("more_body"):
+            return
+        start = delayed[0]
+        if final.must_fail(start["status"], b"".join(one.get("body", b"") for one in delayed)):
+            start["status"] = 500
+            start["headers"] = [*start.get("headers", ()), (REFUSAL_HEADER.lower().encode(), final.REFUSAL.encode())]
+        while delayed:
+            await send(delayed.pop(0))
+
+    is_outermost = FinalResponse.KEY not in scope
+    final = scope.setdefault(FinalResponse.KEY, FinalResponse())
+    await _call_application(app, scope, receive, send_checked if is_outermost else send)
+
+
+fastapi.FastAPI.__call__ = _check_response  # type: ignore[method-assign,assignment]
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:
@@ -36,6 +68,9 @@ def _wrap_endpoint(route: Any) -> None:
 def _describe_response(route: Any, template: fastapi.Response, result: Any) -> tuple[int, object]:
     if isinstance(result, fastapi.Response):
         return result.status_code, getattr(result, "body", None)
+    if not isinstance(result, dict | list | str | None):  # a model, whose field may have the word FAILURE
+        with contextlib.suppress(Exception):  # FastAPI reports it
+            result = fastapi.encoders.jsonable_encoder(result)
     return template.status_code or route.status_code or 200, result
 
 
@@ -46,7 +81,8 @@ async def _read_request(request: fastapi.Request, response: fastapi.Response) ->
     )  # the first: of an included router
     _wrap_endpoint(route)
     prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
-    incoming = Request(request.method, read_asgi_target(scope), request.headers, await request.body(), prefix=prefix)
+    target, final = read_asgi_target(scope), scope.setdefault(FinalResponse.KEY, FinalResponse())
+    incoming = Request(request.method, target, request.headers, await request.body(), prefix=prefix, _response=final)
     # This stack ends between the handler and the response.  Before FastAPI 0.118, all dependencies do.
     if (stack := scope.get("fastapi_function_astack")) is not None:
         stack.push(functools.partial(_check_committed, incoming))

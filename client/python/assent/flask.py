@@ -8,7 +8,8 @@ import flask
 
 from . import Refused, Request
 from ._call import read_wsgi_target
-from ._handler import Handler, wrap_view
+from ._handler import FinalResponse, Handler, wrap_view
+from ._propagation import REFUSAL_HEADER
 
 __all__ = ["participant", "read_request"]
 
@@ -17,7 +18,8 @@ def read_request() -> Request:
     """Return the current request for the guard."""
     request = flask.request
     target = read_wsgi_target(request.environ, request.root_path + request.path)
-    return Request(request.method, target, dict(request.headers), request.get_data(), prefix=request.root_path)
+    headers, final = dict(request.headers), request.environ.setdefault(FinalResponse.KEY, FinalResponse())
+    return Request(request.method, target, headers, request.get_data(), prefix=request.root_path, _response=final)
 
 
 def _describe_response(result: Any) -> tuple[int, object]:
@@ -31,7 +33,7 @@ def _describe_response(result: Any) -> tuple[int, object]:
     return status, body.encode() if isinstance(body, str) else body
 
 
-_dispatch_request = flask.Flask.dispatch_request
+_dispatch_request, _finalize_request = flask.Flask.dispatch_request, flask.Flask.finalize_request
 
 
 @functools.wraps(_dispatch_request)
@@ -42,7 +44,16 @@ def _dispatch_with_handler(app: flask.Flask, *args: Any) -> Any:
     return Handler(_describe_response, is_declared=False).call(dispatch) if is_call else dispatch()
 
 
+@functools.wraps(_finalize_request)
+def _check_response(app: flask.Flask, *args: Any, **options: Any) -> Any:
+    response = _finalize_request(app, *args, **options)
+    if (final := flask.request.environ.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
+        response.status_code, response.headers[REFUSAL_HEADER] = 500, final.REFUSAL
+    return response
+
+
 flask.Flask.dispatch_request = _dispatch_with_handler  # type: ignore[method-assign,assignment]
+flask.Flask.finalize_request = _check_response  # type: ignore[method-assign,assignment]
 
 
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
