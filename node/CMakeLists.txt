@@ -84,6 +84,7 @@ add_library(assent_executor STATIC
     executor/executor_database.c
     executor/executor_manager.c
     executor/executor_report.c
+    executor/executor_restored.c
     executor/host.c
     executor/participants.c
     executor/place.c

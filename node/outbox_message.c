@@ -130,11 +130,11 @@ static void set_step(struct fields *step, const struct assent_bytes *cells)
         set_true(step, SAGA_STEP_TOMBSTONE);
 }
 
-static void write_command(struct node *node, const char *ns, const struct assent_bytes *cells,
+static void write_command(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
                           struct assent_bytes after, struct codec_writer *out, char *why)
 {
     static const struct assent_bytes none = {NULL, 0};
-    const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(ns)};
+    const struct command_session session = {.kind = SESSION_NONE, .ns = bytes_of(outbox->ns)};
     struct arguments *arguments = &node->http_requests->arguments;
     struct fields message = {.schema = command_schema(COMMAND_MESSAGE_SUBMIT)->fields, .column = "options"};
     struct fields step = {.schema = message.schema[MESSAGE_STEPS].fields, .column = "step_options"};
@@ -152,7 +152,7 @@ static void write_command(struct node *node, const char *ns, const struct assent
     set_text(&message, TXN_BEGIN_XID, cells[OUTBOX_XID]);
     (void)open_value(&message, MESSAGE_ORDERING_KEY);
     set_text(&message, MESSAGE_ORDERING_KEY, cells[OUTBOX_KEY]);
-    set_true(&message, MESSAGE_OF_ROW);
+    set_text(&message, MESSAGE_OF_ROW, bytes_of(outbox->resource));
     set_text(&message, MESSAGE_AFTER, after.size > 0 ? after : none);
     command_begin(out, COMMAND_MESSAGE_SUBMIT, &session, message.n);
     write_values(&message, out);
@@ -160,13 +160,13 @@ static void write_command(struct node *node, const char *ns, const struct assent
     codec_writer_close(&message.values);
 }
 
-int outbox_message_encode(struct node *node, const char *ns, const struct assent_bytes *cells,
+int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
                           struct assent_bytes after, struct codec_writer *out, char why[OUTBOX_ERROR_BYTES])
 {
     struct command command;
     void *respelled = NULL, *sealed = NULL;
     why[0] = 0;
-    write_command(node, ns, cells, after, out, why);
+    write_command(node, outbox, cells, after, out, why);
     if (why[0] != 0)
         return ASSENT_INVALID;
     struct assent_bytes bytes = codec_written(out);

@@ -6,7 +6,7 @@
 #include "node/leader/outbox/relay.h"
 
 /* A relay_encode_fn. */
-int outbox_message_encode(struct node *node, const char *ns, const struct assent_bytes *cells,
+int outbox_message_encode(struct node *node, const struct sm_outbox *outbox, const struct assent_bytes *cells,
                           struct assent_bytes after, struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
 
 #endif /* NODE_OUTBOX_MESSAGE_H */

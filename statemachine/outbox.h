@@ -38,9 +38,13 @@ bool sm_outbox_find(struct sm *sm, struct assent_bytes ns, struct assent_bytes r
 /* Complete an outbox that is not registered and has only its names.  Its `owner` stays empty. */
 void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbox);
 
-enum sm_outbox_message { SM_MESSAGE_ABSENT, SM_MESSAGE_OPEN, SM_MESSAGE_ENDED };
+/* ENDED_LATER: after `time_us`, which is by sm_time_us(). */
+enum sm_outbox_message { SM_MESSAGE_ABSENT, SM_MESSAGE_OPEN, SM_MESSAGE_ENDED, SM_MESSAGE_ENDED_LATER };
 enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_outbox *outbox,
-                                               struct assent_bytes xid);
+                                               struct assent_bytes xid, int64_t time_us);
+/* Was the message with this stored xid made of a row with a key, before the latest restore?  Then the lost
+ * cluster may have delivered it and the later rows of its key. */
+bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out);
 
 /* The global transaction in whose `branch` a row was written.  LOST: it is unknown, or an operator has
  * stopped it.  One that cannot roll back counts as COMMITTED, and so does one whose branch waits for an
@@ -49,6 +53,8 @@ enum sm_outbox_parent { SM_PARENT_OPEN, SM_PARENT_COMMITTED, SM_PARENT_ROLLED_BA
 enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
                                              struct assent_bytes xid, struct assent_bytes branch);
 
+/* As sm_outbox_next(), among the outboxes that this COMMAND_RESOURCE_REMOVE would unregister. */
+bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes command, struct sm_outbox *outbox);
 /* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set. */
 bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes command, struct sm_outbox *out,
                               char key[ASSENT_NAME_BYTES_MAX + 1]);

@@ -104,9 +104,10 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         OLDEST("'waiting'") ")"},
     /* An insert is the only statement that waits for a row that PostgreSQL does not show yet. */
     [OUTBOX_LOOKUP] = {
-        "set local lock_timeout = 10; savepoint probe; insert into {table} (xid, url, pass) "
-        "values ({0}, '', null) on conflict do nothing; rollback to probe; " LOOKUP_ROW,
+        "set local lock_timeout = 10; savepoint probe; insert into {table} (xid, url) "
+        "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
+    [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
     [OUTBOX_FIND_KEY] = {
         "select state, position, xid from {table} where state in ('ready', 'held', 'parked', 'waiting') "
         "and ordering_key = {0} and position <= {#1} order by position desc limit 1"},
@@ -321,12 +322,21 @@ struct databases_request *outbox_table_run(struct databases *db, const struct ou
         create_request(db, table, for_client ? LOOKUP_TIMEOUT_MS : TIMEOUT_MS, cb, data, &w);
     if (r == NULL)
         return NULL;
-    r->patient = for_client; /* so that they leave connections to the relay and to decisions */
+    /* These leave connections to the relay and to decisions. */
+    r->patient = for_client || statement == OUTBOX_FIND_ROW;
     w.args = args;
     w.n = n;
     const char *const *texts = templates[statement];
     put_template(&w, w.kind != DIALECT_POSTGRESQL && texts[1] != NULL ? texts[1] : texts[0]);
     return start_request(r, &w);
+}
+
+struct databases_request *outbox_table_find_row(struct databases *db, const struct sm_outbox *stored,
+                                                struct assent_bytes xid, databases_cb cb, void *data)
+{
+    struct outbox_table table;
+    outbox_table_init(&table, stored);
+    return outbox_table_run(db, &table, OUTBOX_FIND_ROW, &xid, 1, cb, data);
 }
 
 /* PostgreSQL gets one statement for a run of equal changes. */

@@ -36,6 +36,7 @@ enum outbox_statement {
     OUTBOX_COUNT, /* -> the number of ready, held, parked and waiting rows, the age of the oldest in ms */
     /* xid -> state and error, empty without a row; no rows without ownership; ONGOING while it is locked */
     OUTBOX_LOOKUP,
+    OUTBOX_FIND_ROW, /* the same for a row that has committed, so it ignores locks */
     OUTBOX_FIND_KEY, /* key, position -> state, position, xid of its last row up to there, unless submitted */
     OUTBOX_LIST,     /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
     /* These return the number of parked rows that they have changed. */
@@ -76,6 +77,10 @@ enum outbox_list_column {
 struct databases_request *outbox_table_run(struct databases *db, const struct outbox_table *table,
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data);
+
+/* OUTBOX_FIND_ROW for the table of `stored`. */
+struct databases_request *outbox_table_find_row(struct databases *db, const struct sm_outbox *stored,
+                                                struct assent_bytes xid, databases_cb cb, void *data);
 
 /* The states of a row, and its removal. */
 enum outbox_state {

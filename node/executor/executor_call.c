@@ -510,6 +510,12 @@ void call_start(struct call *c, struct flow *f, const struct sm_work *work)
     const int64_t delay_us = c->ahead ? 0 : executor_now_us(ex) - work->due_us;
     count_duration(ex->metrics.delay, &ex->metrics.delay_sum_us, delay_us > 0 ? (uint64_t)delay_us : 0);
     flow_take_slot(ex, f, c, work);
+    if (!restored_check_row(c, work))
+        call_perform(c, work);
+}
+
+void call_perform(struct call *c, const struct sm_work *work)
+{
     char buffer[WHY_BYTES];
     const char *why = any_call(c, work, buffer);
     if (why == NULL)

@@ -5,6 +5,7 @@
  *   executor_database.c  the call itself, of a branch that is a database
  *   executor_manager.c   of one at a resource manager of Seata's clients
  *   executor_broker.c    of a message to Kafka or RabbitMQ
+ *   executor_restored.c  whether a lost cluster has delivered a message of the backup
  *   executor_form.h    its request, and what the response means
  *   executor_report.c  outcomes on their way into the log
  *   schedule.h         queues, fairness, limits and circuit breakers
@@ -188,6 +189,8 @@ void close_when_idle(struct executor *ex);
 
 /* Start the call of loaded work; takes a slot. */
 void call_start(struct call *c, struct flow *f, const struct sm_work *work);
+/* Make the call, which has its slot. */
+void call_perform(struct call *c, const struct sm_work *work);
 /* The time limit of the call of loaded work. */
 uint32_t call_timeout_ms(const struct executor *ex, const struct sm_work *work);
 struct call_form_options call_make_form_options(const struct executor *ex, const struct sm_work *work);
@@ -219,6 +222,11 @@ const char *manager_call(struct call *c, const struct sm_work *work, uint32_t ti
 /* Publish it.  NULL, or why the call cannot be made, perhaps in `why`. */
 const char *broker_call(struct call *c, const struct sm_work *work, uint32_t timeout_ms, char *why,
                         size_t why_size);
+
+/* ---- executor_restored.c ---- */
+
+/* False: the call needs no check.  Otherwise it is performed or ended later. */
+bool restored_check_row(struct call *c, const struct sm_work *work);
 
 /* ---- executor_report.c ---- */
 

@@ -5,6 +5,7 @@
 #include "statemachine/shared/audit.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/message/broker.h"
+#include "statemachine/transactions/message/outbox.h"
 
 int resource_remove(struct apply *a)
 {
@@ -22,6 +23,8 @@ int resource_remove(struct apply *a)
     if (a->level >= 4 && !force && !sm_resource_is_broker(&there) &&
         database_used(a->txn, name, who, sizeof(who)))
         return refuse(a, ASSENT_CONFLICT, "%s uses it; `force` removes it all the same", who);
+    if (!force) /* the leader has found them empty; else it reports them until an operator removes them */
+        outbox_unregister_tables(a->txn, name);
     resource_delete(a->txn, name);
     if (a->level >= LEVEL_BINDINGS && !database_has_branches(a->txn, name, who, sizeof(who)))
         binding_delete(a->txn, name);

@@ -67,6 +67,15 @@ int64_t restores_find_latest_wall_us(struct store_txn *store)
     return latest_us;
 }
 
+int64_t restores_find_latest_us(struct store_txn *store)
+{
+    struct assent_bytes row = load_row(store);
+    struct restore r = {.restored_us = 0};
+    while (take_restore(&row, &r))
+        ;
+    return r.restored_us;
+}
+
 int64_t restores_find_place(struct store_txn *store, int64_t elapsed_us)
 {
     struct assent_bytes row = load_row(store);

@@ -27,6 +27,8 @@ void restores_widen_lookup(struct store_txn *store, int64_t from_us, int64_t to_
 void restores_list_losses(struct store_txn *store, struct sm_lookup *lookup);
 /* When it was last restored, by the wall clock; 0: never. */
 int64_t restores_find_latest_wall_us(struct store_txn *store);
+/* The same in elapsed time. */
+int64_t restores_find_latest_us(struct store_txn *store);
 /* Was the cluster restored at LEVEL_RESTORES or later? */
 bool restores_has_any(struct store_txn *store);
 

@@ -186,7 +186,7 @@ static void shrink_callback(struct apply *a, struct assent_bytes xid, const stru
     load_callback(a->txn, xid, parts);
     if (t->mode == TXN_MODE_WORKFLOW)
         txn_callback_put(a->txn, xid, nothing, parts[1], nothing);
-    else if (t->callback)
+    else if (t->callback || parts[0].base != NULL) /* the message of an outbox's row has only an origin */
         txn_remove_row(a->txn, xid, TXN_ROW_CALLBACK);
 }
 

@@ -165,8 +165,14 @@ def check_stamps(w: World) -> None:
         waiter.start()
         until(lambda: w.database.execute("select count(*) from pg_locks where not granted") == "1", "a later trigger waits")
     waiter.join()
+    w.database.execute(f"""create table nested (id int);
+        create function send() returns trigger language plpgsql as $$ begin
+            {w.insert('/stamps', 'n1', 'k').rstrip(';')}, ('{w.receiver.url}/stamps', 'n2', 'k'); return null; end $$;
+        create trigger send after insert on nested for each row execute function send()""")
+    with w.hold(f"{immediate} insert into nested values (1); {w.insert('/stamps', 'n3', 'k')}"):
+        w.database.execute(w.insert("/stamps", "n0", "k"))
     w.cluster.start()
-    w.expect("/stamps", *expected, "holder", "waiter")
+    w.expect("/stamps", *expected, "holder", "waiter", "n0", "n1", "n2", "n3")
 
 
 def check_parking(w: World) -> None:
@@ -234,6 +240,80 @@ def check_parents(w: World) -> None:
     w.expect("/child", "kept", "behind")
 
 
+def check_prepared_parents(w: World) -> None:
+    """A prepared message waits for its global transaction, as a row does."""
+    names = w.cluster.call("POST", "/resource/shop/outbox", {})
+    database = {"resource": "shop", "databaseLocation": names["location"], "retryBaseMs": 50, "retryCapMs": 50,
+                "databaseIdentity": w.database.execute("select identity from assent_database")}
+    for parent in "rollback", "commit", "unknown":
+        if parent != "unknown":
+            w.cluster.call("POST", "/transaction/begin", {"xid": parent})
+        xid, steps = f"after-{parent}", [{"actionUrl": f"{w.receiver.url}/prepared", "payload": parent}]
+        key = w.cluster.call("POST", "/transaction/message/prepare",
+                             {"xid": xid, "steps": steps, "waitFor": parent, **database})["guardKey"]
+        w.database.execute(f"insert into assent_branch (xid, branch, state, token) values ('{key}', '00', 1, 0)")
+        w.cluster.call("POST", "/transaction/message", {"xid": xid})
+        if parent != "unknown":
+            until(lambda: "has not ended" in w.cluster.call("GET", f"/transaction/{xid}")["lastError"], "it waits")
+            w.cluster.call("POST", f"/transaction/{parent}", {"xid": parent})
+        status = {"rollback": "ROLLED_BACK", "commit": "COMMITTED", "unknown": "SUSPENDED"}[parent]
+        until(lambda: w.read_status(xid) == status, f"{xid} is {status}")
+    w.expect("/prepared", '"commit"')
+    w.cluster.ctl("txn", "skip", "after-unknown", "--branch", "00", "--by", "ann", "--reason", "its work stayed", check=True)
+    w.expect("/prepared", '"commit"', '"unknown"')
+    status, text = w.cluster.send("POST", "/api/v1/transaction/message/prepare", {"steps": steps, "waitFor": "commit"})
+    assert status == 400 and "waitFor needs resource" in text, text
+
+
+def check_long_sweep(w: World) -> None:
+    """More rows are to be deleted than one statement reads.  Their messages are forgotten."""
+    w.cluster.nodes[0].stop()
+    owner = w.database.execute("select owner from assent_outboxes where namespace = ''")
+    w.database.execute("insert into assent_outbox (url, state, owner) values " +
+                       ", ".join([f"('topic://none', 'submitted', '{owner}')"] * 1100))
+    w.cluster.start()
+    w.await_states()
+
+
+def check_restart(w: World) -> None:
+    """While the database is away, a library must not be sent to its fallback."""
+    if w.is_postgresql:
+        w.database.stop()
+        status, text = w.cluster.nodes[0].request("POST", "/api/v1/resource/shop/outbox/create", {})
+        assert status == 503, text
+        w.database.start()
+
+
+def check_removal(w: World) -> None:
+    """Removing the resource, or pointing it at another database, must not strand rows."""
+    def find_error() -> str:
+        return str(w.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"])
+
+    w.run(w.insert("topic://none", 1, xid="stranded"))
+    w.await_states(parked=1)
+    status, text = w.cluster.send("DELETE", "/api/v1/resource/shop")
+    assert status == 409 and "assent_outbox still has rows" in text, text
+    w.cluster.call("DELETE", "/resource/shop?force=true")
+    until(lambda: "removed by force" in find_error(), "the table is reported")
+    assert w.cluster.nodes[0].read_metric("outbox_failing_tables") == 1
+    w.database.execute("create database elsewhere")
+    w.cluster.call("PUT", "/resource/shop", w.database.resource | {"database": "elsewhere"})
+    until(lambda: "former database" in w.cluster.ctl("outbox", "create", "shop").stderr, "no new table replaces it")
+    until(lambda: "another database" in find_error(), "the table is still reported")
+    w.cluster.call("DELETE", "/resource/shop?force=true")
+    w.cluster.call("PUT", "/resource/shop", w.database.resource)
+    until(lambda: w.cluster.ctl("outbox", "correct", "shop", "stranded", f"url={w.receiver.url}/stranded").returncode == 0,
+          "the row is corrected")
+    w.expect("/stranded", 1)
+    w.await_states()
+    w.create("second")
+    w.cluster.call("DELETE", "/resource/shop")
+    until(lambda: not w.cluster.call("GET", "/outboxes")["outboxes"], "the empty tables are given up")
+    assert w.database.execute("select count(*) from assent_outboxes") == "0"
+    w.cluster.call("PUT", "/resource/shop", w.database.resource)
+    w.prefix = w.create()["xidPrefix"]
+
+
 def check_namespaces(w: World) -> None:
     tables = [w.create(namespace)["table"] for namespace in ("tenant", "Tenant's B")]
     assert tables[0].endswith("assent_outbox_tenant") and "assent_outbox__enant_s___" in tables[1], tables
@@ -265,11 +345,15 @@ def check_repeated_rows(w: World) -> None:
 def check_other_clusters(w: World) -> None:
     """A restored copy takes the table, and sends what the original had not delivered.  A stranger needs `claim`."""
     backup, sent = w.cluster.folder / "backup", w.draw_xid()
-    w.receiver.down.add("/restored")
-    w.run(w.insert("/restored", 0, "k", options='{"retryBaseMs": 50, "retryCapMs": 50}'))
-    w.await_states(submitted=1)
+    eager = '{"retryBaseMs": 50, "retryCapMs": 50}'
+    w.receiver.down |= {"/restored", "/overtaken"}
+    w.run(w.insert("/restored", 0, "k", options=eager), w.insert("/overtaken", "old", "j", options=eager, xid="old"))
+    w.await_states(submitted=2)
     w.cluster.ctl("snapshot", "save", str(backup), check=True)
-    w.run(w.insert("/delivered", 1, xid=sent), *(w.insert("/restored", i, "k") for i in (1, 2)))
+    w.receiver.down.remove("/overtaken")
+    w.run(w.insert("/delivered", 1, xid=sent), w.insert("/overtaken", "new", "j"),
+          *(w.insert("/restored", i, "k") for i in (1, 2)))
+    w.expect("/overtaken", "old", "new")
     w.await_states(submitted=3)
     w.cluster.nodes[0].stop()
     w.database.execute(w.insert("/restored", 3, "k"))
@@ -279,6 +363,8 @@ def check_other_clusters(w: World) -> None:
         w.receiver.down.clear()
         w.expect("/restored", 0, 1, 2, 3)
         assert w.read_status(sent) == "TXN_NOT_FOUND"  # and not ROLLED_BACK
+        until(lambda: w.read_status("old") == "COMMITTED", "the backup's message ends")
+        assert [body for path, _, body in w.receiver.calls if path == "/overtaken"] == [b"old", b"new"]
         w.await_states()
     w.cluster = original
     w.cluster.start()
@@ -294,8 +380,8 @@ def check_other_clusters(w: World) -> None:
     assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
 
 
-CHECKS = [check_content, check_open_senders, check_stamps, check_parking, check_parents, check_namespaces,
-          check_repeated_rows, check_other_clusters]
+CHECKS = [check_content, check_open_senders, check_stamps, check_parking, check_parents, check_prepared_parents,
+          check_long_sweep, check_removal, check_namespaces, check_repeated_rows, check_restart, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

@@ -12,7 +12,7 @@
 
 #include "assent/error.h"
 #include "common/codec/seata_url.h"
-#include "node/databases/databases.h"
+#include "node/databases/outbox_table.h"
 #include "world.h"
 
 struct caller {
@@ -342,6 +342,14 @@ struct databases_request *databases_inspect(struct databases *db, const struct s
                                             uint32_t timeout_ms, databases_cb cb, void *data)
 {
     (void)db, (void)work, (void)timeout_ms, (void)cb, (void)data;
+    abort();
+}
+
+/* No outbox table is simulated. */
+struct databases_request *outbox_table_find_row(struct databases *db, const struct sm_outbox *stored,
+                                                struct assent_bytes xid, databases_cb cb, void *data)
+{
+    (void)db, (void)stored, (void)xid, (void)cb, (void)data;
     abort();
 }
 

@@ -2,6 +2,7 @@
 #include "common/codec/commands/transactions.h"
 
 #include "common/codec/commands/fields.h"
+#include "common/codec/commands/message_wait.h"
 #include "common/codec/parameters.h"
 #include "common/codec/values.h"
 
@@ -189,12 +190,14 @@ static const struct field message_prepare_fields[] = {
     [MESSAGE_DATABASE_IDENTITY] = NAME("databaseIdentity", SINCE(13)),
     [MESSAGE_DATABASE_LOCATION] = NAME("databaseLocation", SINCE(13)),
     [MESSAGE_APPLICATION] = APPLICATION,
+    [MESSAGE_WAIT_FOR] = XID("waitFor", SINCE(16)),
+    [MESSAGE_WAIT_FOR_BRANCH] = NAME("waitForBranch", SINCE(16)),
     END,
 };
 /* Without steps it is one that was prepared. */
 static const struct field message_submit_fields[] = {
     MESSAGE_FIELDS(0),
-    [MESSAGE_OF_ROW] = BOOL("ofRow", FIELD_INTERNAL | SINCE(16)),
+    [MESSAGE_OF_ROW] = NAME("ofRow", FIELD_INTERNAL | SINCE(16)),
     [MESSAGE_AFTER] = XID("after", FIELD_INTERNAL | SINCE(16)),
     [MESSAGE_DATABASE_LOCATION] = BOOL("unused", FIELD_INTERNAL | SINCE(16)),
     [MESSAGE_APPLICATION] = APPLICATION,

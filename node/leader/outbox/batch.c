@@ -83,8 +83,8 @@ static bool propose_row(struct relay_table *t, struct entry *entry, const struct
     char text[OUTBOX_ERROR_BYTES] = "";
     const char *why = text;
     codec_writer_reset(command);
-    int status = t->relay->encode(node, t->table.stored.ns, cells,
-                                  bytes_of(before != NULL ? before->xid : ""), command, text);
+    int status = t->relay->encode(node, &t->table.stored, cells, bytes_of(before != NULL ? before->xid : ""),
+                                  command, text);
     if (status == ASSENT_OK)
         status = upgrade_check(&node->upgrade, codec_written(command));
     if (status == ASSENT_OK)
@@ -123,7 +123,7 @@ static bool set_aside(struct relay_table *t, const struct entry *entry, const st
             ? sm_outbox_check_parent(t->relay->node->sm, &t->table.stored, cells[OUTBOX_PARENT],
                                      cells[OUTBOX_PARENT_BRANCH])
             : SM_PARENT_COMMITTED;
-    if (parent == SM_PARENT_ROLLED_BACK || bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
+    if (parent == SM_PARENT_ROLLED_BACK)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
     else if (parent == SM_PARENT_OPEN)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
@@ -154,7 +154,9 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         entry->key_hash = XXH3_64bits(cells[OUTBOX_KEY].base, cells[OUTBOX_KEY].size);
         (void)snprintf(entry->xid, sizeof entry->xid, "%s", outbox_get_text(rows, batch->n, OUTBOX_XID));
         const struct entry *before = find_before(batch, rows, batch->n);
-        if (sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID]) != SM_MESSAGE_ABSENT)
+        if (bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
+            (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
+        else if (sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID], 0) != SM_MESSAGE_ABSENT)
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)
             t->more = true; /* it stays ready until the change of that row is written */

@@ -64,13 +64,27 @@ static void open_table_result(struct codec_writer *w, const struct call *c, uint
     codec_pair_cstr(w, "resource", c->table.stored.resource);
 }
 
-/* False: it has failed, and the call has ended. */
+static bool is_registered(const struct call *c)
+{
+    const struct sm_outbox *known = &c->table.stored;
+    struct sm_outbox stored;
+    if (!node_sm_enter(c->node))
+        return false;
+    const bool found = sm_outbox_load(c->node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
+    node_sm_leave(c->node);
+    return found;
+}
+
+/* False: it has failed, and the call has ended.  After CONFLICT a library would prepare its messages for a
+ * minute, although the table exists and its database has only been restarted. */
 static bool take_response(struct call *c, const struct databases_answer *answer)
 {
     c->job.request = NULL;
-    if (answer->outcome != SM_OUTCOME_SUCCESS)
-        finish_call(c, ASSENT_CONFLICT, NULL, answer->error);
-    return answer->outcome == SM_OUTCOME_SUCCESS;
+    if (answer->outcome == SM_OUTCOME_SUCCESS)
+        return true;
+    const bool has_table = c->kind == OUTBOX_CALL_CREATE && !c->created && is_registered(c);
+    finish_call(c, has_table ? ASSENT_BUSY : ASSENT_CONFLICT, NULL, answer->error);
+    return false;
 }
 
 static int run_statement(struct call *c, enum outbox_statement statement, const struct assent_bytes *args,
@@ -222,12 +236,20 @@ static void on_identified(void *data, const struct databases_answer *answer)
         finish_call(c, ASSENT_BUSY, NULL, NULL);
         return;
     }
-    if (sm_outbox_find(c->node->sm, bytes_of(known->ns), bytes_of(known->resource), &c->found, &stored))
+    const struct assent_bytes ns = bytes_of(known->ns), resource = bytes_of(known->resource);
+    const bool found = sm_outbox_find(c->node->sm, ns, resource, &c->found, &stored);
+    const bool has_moved = !found && sm_outbox_load(c->node->sm, ns, resource, &stored);
+    if (found)
         *known = stored;
     else
         sm_outbox_plan(c->node->sm, c->found.identity, known);
     node_sm_leave(c->node);
-    continue_with(c, OUTBOX_PROBE, NULL, 0, on_probed);
+    if (has_moved && c->kind != OUTBOX_CALL_CLAIM)
+        finish_call(c, ASSENT_CONFLICT, NULL,
+                    "the outbox table is in the resource's former database, and may still have rows; "
+                    "`assentctl outbox claim` gives it up");
+    else
+        continue_with(c, OUTBOX_PROBE, NULL, 0, on_probed);
 }
 
 /* A table or a database that is gone has nothing to release. */

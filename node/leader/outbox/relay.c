@@ -11,9 +11,8 @@
 #include "node/replica/context.h"
 
 /* A table is polled often for ACTIVE_MS after a row or a notification, so libraries need not send each.
- * Then the pause doubles. */
+ * Then the pause doubles.  Most messages end within ACTIVE_PAUSE_MS, which saves marking their rows. */
 #define ACTIVE_MS        250u
-#define BUSY_PAUSE_MS    10u
 #define ACTIVE_PAUSE_MS  20u
 #define IDLE_PAUSE_MS    1000u
 #define FAILURE_PAUSE_MS 100u
@@ -33,13 +32,14 @@ static void on_timer(uv_timer_t *timer)
 {
     struct relay *relay = timer->data;
     const uint64_t now_ms = get_now_ms(relay);
-    struct relay_table *t;
-    LIST_FOREACH (t, &relay->tables, link)
+    for (struct relay_table *t = LIST_FIRST(&relay->tables), *next; t != NULL; t = next) {
+        next = LIST_NEXT(t, link);
         if (!t->running && t->due_ms <= now_ms) {
             t->running = t->idle = true;
             t->more = t->woken = false;
             round_start(t);
         }
+    }
     for (struct relay_job *job = LIST_FIRST(&relay->jobs), *next; job != NULL; job = next) {
         next = LIST_NEXT(job, link);
         if (job->resume_ms != 0 && job->resume_ms <= now_ms) {
@@ -93,9 +93,7 @@ static uint32_t choose_pause_ms(const struct relay_table *t, uint64_t now_ms)
         return MIN(MAX(2 * t->pause_ms, FAILURE_PAUSE_MS), IDLE_PAUSE_MS);
     if (t->more)
         return is_executor_behind(t->relay->node) ? BACKLOG_PAUSE_MS : 0;
-    if (!t->idle)
-        return BUSY_PAUSE_MS;
-    if (t->woken)
+    if (t->idle && t->woken)
         return 0;
     return t->active_until_ms > now_ms ? ACTIVE_PAUSE_MS
                                        : MIN(2 * MAX(t->pause_ms, ACTIVE_PAUSE_MS), IDLE_PAUSE_MS);
@@ -139,7 +137,7 @@ bool relay_take_callback(struct relay_table *t)
     return false;
 }
 
-static void stop_table(struct relay_table *t)
+void relay_stop_table(struct relay_table *t)
 {
     LIST_REMOVE(t, link);
     if (t->request != NULL)
@@ -184,7 +182,7 @@ void relay_reload(struct relay *relay)
     for (struct relay_table *t = LIST_FIRST(&relay->tables), *next; t != NULL; t = next) {
         next = LIST_NEXT(t, link);
         if (!reads || !is_registered(node->sm, &t->table.stored))
-            stop_table(t);
+            relay_stop_table(t);
     }
     if (!reads)
         return;

@@ -7,14 +7,15 @@
  *
  * The relay keeps no cursor for ready rows, because a lower position can commit later.  A row's xid becomes
  * its message's, so a row that is read again after a failover is a repeated submission.  The row stays until
- * its message has ended: a restored cluster submits again what the lost one had not delivered.
+ * its message has ended: a restored cluster submits again what the lost one had not delivered.  No row is
+ * deleted before an earlier one of its key, which that cluster would repeat behind it.
  *
  *     relay.c    which tables are drained, and when
  *     round.c    one round on one table
  *     batch.c    from ready rows to commands
  *     call.c     the leader calls: create, notify, list, correct, skip
  *     lookup.c   the status of a row that is not a message
- *     order.c    keeps a prepared message behind the rows of its key
+ *     order.c    commands that wait for rows: prepared messages, and the removal of a resource
  *
  * All on the loop thread. */
 #ifndef NODE_LEADER_OUTBOX_RELAY_H
@@ -28,9 +29,9 @@ struct node;
 
 /* Write the COMMAND_MESSAGE_SUBMIT for a row, whose `cells` are those of enum outbox_column.  `after` is the
  * xid that must have been submitted first, or empty.  On an error `why` names the cause. */
-typedef int (*relay_encode_fn)(struct node *node, const char *ns, const struct assent_bytes *cells,
-                               struct assent_bytes after, struct codec_writer *out,
-                               char why[OUTBOX_ERROR_BYTES]);
+typedef int (*relay_encode_fn)(struct node *node, const struct sm_outbox *outbox,
+                               const struct assent_bytes *cells, struct assent_bytes after,
+                               struct codec_writer *out, char why[OUTBOX_ERROR_BYTES]);
 
 /* Of all tables, as the leader last counted them. */
 struct relay_metrics {

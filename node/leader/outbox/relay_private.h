@@ -31,10 +31,14 @@ struct relay_table {
     bool marked;  /* rows may be submitted, waiting or held */
     bool counted; /* the counts are 0, and no row was seen since */
     bool doubts;  /* a change rests on something that the state lacks */
+    bool outrun;  /* the sweep has met a message that ended after `ended_us`, so it starts again */
     /* Loop times. */
     uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
     uint32_t pause_ms, peek_rows;
     int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
+    /* By sm_time_us(): when the changes were last written, and up to when the sweep counts messages as ended.
+     * That stays while it goes on, so it deletes no row after it has kept an earlier one of the same key. */
+    int64_t written_us, ended_us;
     struct read_wait confirmation;
     struct outbox_change *changes; /* to be written */
     uint32_t n_changes, changes_capacity;
@@ -58,6 +62,8 @@ struct relay_job {
 void relay_reload(struct relay *relay);
 /* NULL: this node does not drain it. */
 struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored);
+/* The table is not registered any more.  It may be freed. */
+void relay_stop_table(struct relay_table *t);
 /* Rows have come: read them soon, and poll often for a while. */
 void relay_wake(struct relay_table *t);
 /* The round has ended.  `error` is NULL after a success. */

@@ -17,11 +17,12 @@
 #include "common/codec/text.h"
 #include "node/replica/context.h"
 
-#define COUNT_MS      5000u
-#define SWEEP_MS      50u
-#define IDLE_SWEEP_MS 1000u
-#define PEEK_ROWS_MIN 8u
-#define NUMBER_BYTES  24
+#define COUNT_MS       5000u
+#define SWEEP_MS       50u /* after a sweep that has kept more than a few rows */
+#define SWEEP_FEW_ROWS 100u
+#define IDLE_SWEEP_MS  1000u
+#define PEEK_ROWS_MIN  8u
+#define NUMBER_BYTES   24
 
 static const enum outbox_state swept_states[RELAY_SWEPT_STATES] = {OUTBOX_SUBMITTED, OUTBOX_WAITING,
                                                                    OUTBOX_HELD};
@@ -42,6 +43,8 @@ static void fail_round(struct relay_table *t, const char *error)
 {
     t->n_changes = 0;
     t->doubts = false;
+    t->marked = true;
+    memset(t->swept, 0, sizeof t->swept);
     relay_end_round(t, error);
 }
 
@@ -166,7 +169,7 @@ static void on_counted(void *data, const struct databases_answer *answer)
         total += t->rows[state] = strtoull(outbox_get_text(answer, 0, state), NULL, 10);
     t->oldest_ms = (uint64_t)MAX(0, strtoll(outbox_get_text(answer, 0, OUTBOX_SUBMITTED), NULL, 10));
     t->counted = total == 0;
-    t->marked |= t->rows[OUTBOX_HELD] + t->rows[OUTBOX_WAITING] > 0;
+    t->marked = true; /* a deposed leader may have written its last changes */
     peek_rows(t);
 }
 
@@ -222,21 +225,26 @@ static void write_changes(struct relay_table *t)
         read_gate_wait(node->reads, &t->confirmation, on_confirmed);
         return;
     }
-    if (!enter_state(t))
-        return;
-    for (struct outbox_change *c = t->changes; c < t->changes + t->n_changes; c++) {
-        if (c->to == OUTBOX_SUBMITTED &&
-            sm_outbox_check_message(node->sm, &t->table.stored, bytes_of(c->xid)) == SM_MESSAGE_ENDED)
-            c->to = OUTBOX_DELETED;
+    t->written_us = sm_time_us(node->sm);
+    for (const struct outbox_change *c = t->changes; c < t->changes + t->n_changes; c++)
         t->marked |= c->to != OUTBOX_DELETED;
-    }
-    node_sm_leave(node);
     t->request = outbox_table_change(node->databases, &t->table, t->changes, t->n_changes, on_changed, t);
     if (t->request == NULL)
         fail_round(t, "no memory");
 }
 
 /* ---- the sweep ---- */
+
+/* Delete the rows of the last batch whose messages have ended, instead of marking them.  No earlier row of
+ * such a message may stay. */
+static void delete_delivered(struct relay_table *t)
+{
+    struct sm *sm = t->relay->node->sm;
+    for (struct outbox_change *c = t->changes; c < t->changes + t->n_changes; c++)
+        if (c->to == OUTBOX_SUBMITTED &&
+            sm_outbox_check_message(sm, &t->table.stored, bytes_of(c->xid), INT64_MAX) == SM_MESSAGE_ENDED)
+            c->to = OUTBOX_DELETED;
+}
 
 /* Returns `state` if the row stays as it is. */
 static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_state state,
@@ -256,16 +264,30 @@ static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_st
         t->claimed = false; /* somebody else has worked on the table */
         return state;
     }
-    const enum sm_outbox_message message = sm_outbox_check_message(sm, stored, bytes_of(xid));
+    const enum sm_outbox_message message = sm_outbox_check_message(sm, stored, bytes_of(xid), t->ended_us);
     t->doubts |= message == SM_MESSAGE_ABSENT; /* its retention has ended */
-    return message == SM_MESSAGE_OPEN ? state : OUTBOX_DELETED;
+    t->outrun |= message == SM_MESSAGE_ENDED_LATER;
+    return message == SM_MESSAGE_OPEN || message == SM_MESSAGE_ENDED_LATER ? state : OUTBOX_DELETED;
 }
 
-/* Returns how many rows are in that state. */
-static uint32_t sweep_state(struct relay_table *t, const struct databases_answer *answer, uint32_t which)
+static uint32_t count_swept(const struct databases_answer *answer, enum outbox_state state)
+{
+    uint32_t n = 0;
+    for (uint32_t row = 0; row < answer->rows; row++)
+        n += strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) == 0;
+    return n;
+}
+
+/* Returns whether the sweep of this state goes on. */
+static bool sweep_state(struct relay_table *t, const struct databases_answer *answer, uint32_t which)
 {
     const enum outbox_state state = swept_states[which];
-    uint32_t n = 0;
+    const bool is_full = count_swept(answer, state) == RELAY_SWEEP_ROWS;
+    if (state == OUTBOX_SUBMITTED && t->swept[which] == 0) {
+        t->ended_us = is_full && t->n_changes > 0 ? t->written_us : sm_time_us(t->relay->node->sm);
+        if (!is_full)
+            delete_delivered(t);
+    }
     for (uint32_t row = 0; row < answer->rows; row++) {
         if (strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) != 0)
             continue;
@@ -274,11 +296,10 @@ static uint32_t sweep_state(struct relay_table *t, const struct databases_answer
             (void)round_add_change(t, outbox_get_text(answer, row, SWEEP_XID), state, next);
         t->swept[which] =
             MAX(t->swept[which], strtoll(outbox_get_text(answer, row, SWEEP_POSITION), NULL, 10));
-        n++;
     }
-    if (n < RELAY_SWEEP_ROWS)
+    if (!is_full || (state == OUTBOX_SUBMITTED && t->outrun))
         t->swept[which] = 0;
-    return n;
+    return is_full;
 }
 
 static void on_swept(void *data, const struct databases_answer *answer)
@@ -288,14 +309,17 @@ static void on_swept(void *data, const struct databases_answer *answer)
     bool from_start = true, is_full = false;
     if (!take_response(t, answer) || !enter_state(t))
         return;
+    t->outrun = false;
     for (uint32_t i = 0; i < RELAY_SWEPT_STATES; i++) {
         from_start &= t->swept[i] == 0;
-        is_full |= sweep_state(t, answer, i) == RELAY_SWEEP_ROWS;
+        is_full |= sweep_state(t, answer, i);
     }
     node_sm_leave(t->relay->node);
-    const uint32_t changed = t->n_changes - changes_before;
-    t->marked = !from_start || answer->rows > changed;
-    t->sweep_ms = get_now_ms(t) + (!is_full ? SWEEP_MS : changed > 0 ? 0 : IDLE_SWEEP_MS);
+    const uint32_t changed = t->n_changes - changes_before, kept = answer->rows - changed;
+    t->marked = !from_start || is_full || kept > 0;
+    t->sweep_ms = get_now_ms(t) + (is_full                 ? (changed > 0 || t->outrun ? 0 : IDLE_SWEEP_MS)
+                                   : kept > SWEEP_FEW_ROWS ? SWEEP_MS
+                                                           : 0);
     if (t->claimed || t->n_changes > 0)
         write_changes(t);
     else
@@ -306,6 +330,12 @@ static void sweep_rows(struct relay_table *t)
 {
     char numbers[RELAY_SWEPT_STATES + 1][NUMBER_BYTES];
     struct assent_bytes args[RELAY_SWEPT_STATES + 1];
+    if (!t->marked && t->n_changes > 0) {
+        if (!enter_state(t))
+            return;
+        delete_delivered(t);
+        node_sm_leave(t->relay->node);
+    }
     if (!t->marked || get_now_ms(t) < t->sweep_ms) {
         write_changes(t);
         return;
@@ -349,15 +379,18 @@ void round_start(struct relay_table *t)
     struct sm_binding bound;
     if (!enter_state(t))
         return;
-    const bool registered = sm_resource(node->sm, bytes_of(known->resource), &resource) &&
-                            sm_outbox_load(node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
+    const bool exists = sm_resource(node->sm, bytes_of(known->resource), &resource);
+    const bool registered = sm_outbox_load(node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
     sm_binding_load(node->sm, bytes_of(known->resource), &bound);
     node_sm_leave(node);
-    if (!registered) { /* it is drained again if the resource comes back */
-        memset(t->rows, 0, sizeof t->rows);
-        t->oldest_ms = t->n_changes = 0;
-        t->claimed = t->counted = false;
-        relay_end_round(t, NULL);
+    if (!registered) {
+        relay_stop_table(t);
+        return;
+    }
+    if (!exists) {
+        t->claimed = false;
+        fail_round(t, "its resource was removed by force, so rows are not delivered; register the resource "
+                      "again, or run `assentctl outbox remove`");
         return;
     }
     t->claimed &= strcmp(known->xid_prefix, stored.xid_prefix) == 0;

@@ -305,8 +305,7 @@ static void message_write(struct apply *a, struct assent_bytes xid, struct txn *
     if (t->callback)
         txn_callback_put(a->txn, xid, outbox_find_query_url(a, url), (struct assent_bytes){NULL, 0},
                          outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
-    if (t->outbox)
-        outbox_add(a, xid);
+    outbox_add(a, xid, t);
     if (t->ordering_key.size > 0)
         ordering_append(a, xid, t);
     if (prepared && t->callback && ask_us > 0)
@@ -446,6 +445,8 @@ int message_requeue(struct apply *a)
 
 void message_query_report(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
+    if (r->outcome == SM_OUTCOME_SUCCESS && t->outbox && outbox_await_parent(a, xid, t, r))
+        return;
     if (r->outcome == SM_OUTCOME_SUCCESS || (PLANTED(QUERY_ERROR_SENDS) && r->outcome == SM_OUTCOME_ERROR)) {
         MARK(QUERY_SENDS);
         txn_decide(a, xid, t, TXN_COMMITTING);

@@ -4,9 +4,13 @@
 #include <stdio.h>
 
 #include "common/codec/bytes.h"
+#include "common/codec/commands/message_wait.h"
 #include "statemachine/resources/resource.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
 
 #define TIMEOUT_MS_DEFAULT 10000u /* a query during the sender's transaction does no harm */
 
@@ -29,7 +33,7 @@ struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUT
 static int parse_row(struct apply *a, struct txn *t)
 {
     const struct assent_bytes after = arg_bytes(a->command, MESSAGE_AFTER);
-    if (arg_bool(a->command, MESSAGE_OF_ROW, false))
+    if (arg_present(a->command, MESSAGE_OF_ROW))
         t->incarnation = (struct incarnation){0, 0};
     if (after.size > 0 && txn_row_get(a->txn, after, TXN_ROW_HEAD).size == 0)
         return txn_not_found(a, after);
@@ -45,6 +49,8 @@ int outbox_parse(struct apply *a, struct txn *t)
     if (t->outbox != arg_present(c, MESSAGE_DATABASE_IDENTITY) ||
         (!t->outbox && arg_present(c, MESSAGE_DATABASE_LOCATION)))
         return refuse(a, ASSENT_INVALID, "resource, databaseIdentity: the sender's database needs both");
+    if (arg_present(c, MESSAGE_WAIT_FOR) ? !t->outbox : arg_present(c, MESSAGE_WAIT_FOR_BRANCH))
+        return refuse(a, ASSENT_INVALID, "waitFor needs resource, and waitForBranch needs waitFor");
     if (!t->outbox)
         return ASSENT_OK;
     if (arg_present(c, MESSAGE_QUERY_URL))
@@ -87,6 +93,80 @@ int outbox_check_database(struct apply *a)
     return ASSENT_OK;
 }
 
+static void put_origin(struct apply *a, struct assent_bytes xid, struct assent_bytes name,
+                       struct assent_bytes branch)
+{
+    uint8_t buffer[5 * 4 + OUTBOX_URL_BYTES + STORED_XID_BYTES_MAX + 2 * ASSENT_NAME_BYTES_MAX];
+    struct row_writer w = {buffer, 0, sizeof buffer};
+    char url[OUTBOX_URL_BYTES];
+    const bool prepares = a->command->type == COMMAND_MESSAGE_PREPARE;
+    row_put_bytes(&w, prepares ? outbox_find_query_url(a, url) : bytes_of(""));
+    row_put_bytes(&w, bytes_of(""));
+    row_put_bytes(&w, outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
+    row_put_bytes(&w, name);
+    row_put_bytes(&w, branch);
+    txn_row_put(a->txn, xid, TXN_ROW_CALLBACK, row_written(&w));
+}
+
+struct assent_bytes outbox_load_origin(struct store_txn *store, struct assent_bytes xid,
+                                       struct assent_bytes *branch)
+{
+    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK), parts[5];
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        parts[i] = row.size > 0 ? row_take_bytes(&row) : bytes_of("");
+    *branch = parts[4];
+    return parts[3];
+}
+
+static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
+{
+    struct branch_plan plan;
+    uint32_t ordinal;
+    return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
+           branch_find(store, xid, branch, &ordinal) && branch_plan_load(store, xid, ordinal, &plan) &&
+           plan.acknowledge_ms > 0;
+}
+
+enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent_bytes xid,
+                                          struct assent_bytes branch)
+{
+    struct txn t;
+    if (xid.size == 0 || !txn_load(store, xid, &t))
+        return SM_PARENT_LOST;
+    if (t.mode == TXN_MODE_MESSAGE || (t.status == TXN_COMMITTED && nest_final(store, &t)) ||
+        (t.mode == TXN_MODE_SAGA && txn_stands(&t) == TXN_RUNNING && is_asynchronous(store, xid, branch)))
+        return SM_PARENT_COMMITTED;
+    return t.status == TXN_STOPPED       ? SM_PARENT_LOST
+           : t.status == TXN_ROLLED_BACK ? SM_PARENT_ROLLED_BACK
+                                         : SM_PARENT_OPEN;
+}
+
+bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
+{
+    struct assent_bytes branch;
+    const struct assent_bytes parent = outbox_load_origin(a->txn, xid, &branch);
+    struct report waiting = *r;
+    switch (parent.size > 0 ? outbox_check_parent(a->txn, parent, branch) : SM_PARENT_COMMITTED) {
+    case SM_PARENT_COMMITTED:
+        return false;
+    case SM_PARENT_LOST:
+        txn_suspend(a, xid, t, bytes_of("waitFor: that transaction is unknown or was stopped"));
+        return true;
+    case SM_PARENT_ROLLED_BACK:
+        txn_because(a, t, bytes_of("waitFor: that transaction has rolled back"));
+        t->asked = true;
+        txn_decide(a, xid, t, TXN_ROLLING_BACK);
+        break;
+    case SM_PARENT_OPEN:
+        t->error = bytes_of("waitFor: that transaction has not ended");
+        waiting.outcome = SM_OUTCOME_ONGOING;
+        txn_whole_again(a, xid, t, &waiting, 0);
+        break;
+    }
+    txn_save(a, xid, t);
+    return true;
+}
+
 static struct assent_bytes make_key(struct store_key *k, struct assent_bytes resource,
                                     struct assent_bytes xid)
 {
@@ -97,11 +177,17 @@ static struct assent_bytes make_key(struct store_key *k, struct assent_bytes res
     return key_bytes(k);
 }
 
-void outbox_add(struct apply *a, struct assent_bytes xid)
+void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
+    const struct command *c = a->command;
     struct store_key k;
-    store_put(a->txn, STORE_TXN_INDEX, make_key(&k, arg_bytes(a->command, MESSAGE_RESOURCE), xid),
-              (struct assent_bytes){NULL, 0});
+    if (t->outbox)
+        store_put(a->txn, STORE_TXN_INDEX, make_key(&k, arg_bytes(c, MESSAGE_RESOURCE), xid),
+                  (struct assent_bytes){NULL, 0});
+    if (t->outbox && arg_present(c, MESSAGE_WAIT_FOR))
+        put_origin(a, xid, arg_bytes(c, MESSAGE_WAIT_FOR), arg_bytes(c, MESSAGE_WAIT_FOR_BRANCH));
+    if (c->type == COMMAND_MESSAGE_SUBMIT && arg_present(c, MESSAGE_OF_ROW) && t->ordering_key.size > 0)
+        put_origin(a, xid, arg_bytes(c, MESSAGE_OF_ROW), bytes_of(""));
 }
 
 void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t)

@@ -5,11 +5,16 @@
  * operator decide such a message: a submit merely makes the query due.  The query's payload is the identity
  * of the sender's database, so that no other database can respond.
  *
- *   TXN_INDEX  OUTBOX resource 0 xid   -> nothing; while the message is undecided */
+ *   TXN_INDEX  OUTBOX resource 0 xid   -> nothing; while the message is undecided
+ *
+ * The row TXN_ROW_CALLBACK may go on with the message's origin, a name and a branch.  That of a prepared
+ * message is the global transaction that it waits for.  That of an outbox table's row is the resource, if the
+ * row has a key. */
 #ifndef STATEMACHINE_OUTBOX_H
 #define STATEMACHINE_OUTBOX_H
 
-#include "statemachine/transactions/txn.h"
+#include "statemachine/outbox.h"
+#include "statemachine/transactions/branch.h"
 
 #define OUTBOX_URL_BYTES (sizeof("xa://") + RESOURCE_NAME_BYTES_MAX)
 
@@ -21,13 +26,24 @@ struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUT
 int outbox_parse(struct apply *a, struct txn *t);
 /* Is the sender's connection to the database of the command's resource? */
 int outbox_check_database(struct apply *a);
-/* Record that a new message uses the command's resource. */
-void outbox_add(struct apply *a, struct assent_bytes xid);
+/* Record the origin of a new message, and that it uses the command's resource. */
+void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* Empty: it has none.  Borrowed from the store. */
+struct assent_bytes outbox_load_origin(struct store_txn *store, struct assent_bytes xid,
+                                       struct assent_bytes *branch);
+/* As sm_outbox_check_parent(), for a stored xid. */
+enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent_bytes xid,
+                                          struct assent_bytes branch);
+/* The query has found that the sender committed.  False: the message is to be delivered.  Otherwise its
+ * global transaction has not committed, and it is saved as waiting, rolled back or suspended. */
+bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);
 /* For txn_save(), when the status of such a message has changed. */
 void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* The response to its prepare, with the key of the guard row.  ASSENT_OK. */
 int outbox_respond(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created);
 /* Does an undecided message use the resource?  Then `who` names it. */
 bool outbox_uses_resource(struct store_txn *store, struct assent_bytes resource, char *who, size_t size);
+/* Remove the registrations of the tables in a resource, for all namespaces (outbox_table.c). */
+void outbox_unregister_tables(struct store_txn *store, struct assent_bytes resource);
 
 #endif /* STATEMACHINE_OUTBOX_H */

@@ -10,9 +10,8 @@
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm_private.h"
-#include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
-#include "statemachine/transactions/txn.h"
+#include "statemachine/transactions/message/outbox.h"
 
 #define KEY_PREFIX  "outbox/"
 #define TIME_DIGITS 8
@@ -85,6 +84,21 @@ static bool load_next(struct store_txn *store, struct sm_outbox *outbox)
         decode_outbox(store, key, row, outbox);
     store_cursor_close(&cursor);
     return found;
+}
+
+static bool load_next_in(struct store_txn *store, struct assent_bytes resource, struct sm_outbox *outbox)
+{
+    while (load_next(store, outbox))
+        if (bytes_equal(bytes_of(outbox->resource), resource))
+            return true;
+    return false;
+}
+
+void outbox_unregister_tables(struct store_txn *store, struct assent_bytes resource)
+{
+    struct store_key k;
+    for (struct sm_outbox outbox = {.cluster = 0}; load_next_in(store, resource, &outbox);)
+        store_del(store, STORE_META, make_key(&k, bytes_of(outbox.ns), resource));
 }
 
 static uint32_t count_outboxes(struct store_txn *store)
@@ -189,41 +203,45 @@ static struct assent_bytes scope_xid(struct store_key *k, const struct sm_outbox
 }
 
 enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_outbox *outbox,
-                                               struct assent_bytes xid)
+                                               struct assent_bytes xid, int64_t time_us)
 {
     struct store_key k;
     struct txn t;
     if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
         return SM_MESSAGE_ABSENT;
-    return txn_ended(t.status) ? SM_MESSAGE_ENDED : SM_MESSAGE_OPEN;
-}
-
-static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
-{
-    struct branch_plan plan;
-    uint32_t ordinal;
-    return branch.size > 0 && branch.size <= ASSENT_NAME_BYTES_MAX && !text_has_control(branch) &&
-           branch_find(store, xid, branch, &ordinal) && branch_plan_load(store, xid, ordinal, &plan) &&
-           plan.acknowledge_ms > 0;
+    if (!txn_ended(t.status))
+        return SM_MESSAGE_OPEN;
+    return t.finished_us <= time_us ? SM_MESSAGE_ENDED : SM_MESSAGE_ENDED_LATER;
 }
 
 enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
                                              struct assent_bytes xid, struct assent_bytes branch)
 {
     struct store_key k;
+    return outbox_check_parent(sm_read(sm), scope_xid(&k, outbox, xid), branch);
+}
+
+bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out)
+{
+    struct store_txn *store = sm_read(sm);
+    const int64_t restored_us = restores_find_latest_us(store);
+    struct assent_bytes ns, branch;
     struct txn t;
-    const char *status;
-    if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
-        return SM_PARENT_LOST;
-    if (t.mode == TXN_MODE_MESSAGE || (t.mode == TXN_MODE_SAGA && txn_stands(&t) == TXN_RUNNING &&
-                                       is_asynchronous(sm_read(sm), key_bytes(&k), branch)))
-        return SM_PARENT_COMMITTED;
-    if (t.status == TXN_STOPPED)
-        return SM_PARENT_LOST;
-    const enum sm_fate fate = sm_fate(sm, key_bytes(&k), t.incarnation, bytes_of(""), &status);
-    return fate == SM_FATE_COMMIT     ? SM_PARENT_COMMITTED
-           : fate == SM_FATE_ROLLBACK ? SM_PARENT_ROLLED_BACK
-                                      : SM_PARENT_OPEN;
+    if (restored_us == 0 || !txn_load(store, xid, &t) || t.callback || t.created_us > restored_us)
+        return false;
+    const struct assent_bytes resource = outbox_load_origin(store, xid, &branch);
+    (void)scoped_name(xid, &ns);
+    return resource.size > 0 && load_outbox(store, ns, resource, out);
+}
+
+bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes bytes, struct sm_outbox *outbox)
+{
+    struct command command;
+    char why[128];
+    if (command_decode_committed(&sm->query_arena, bytes, &command, why, sizeof why) != ASSENT_OK ||
+        arg_bool(&command, RESOURCE_REMOVE_FORCE, false))
+        return false;
+    return load_next_in(sm_read(sm), arg_bytes(&command, RESOURCE_REMOVE_RESOURCE), outbox);
 }
 
 bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes bytes, struct sm_outbox *out,

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "executor_world.h"
-#include "node/databases/databases.h"
+#include "node/databases/outbox_table.h"
 #include "node/executor/simulate.h"
 #include "node/seal/seal.h"
 
@@ -54,6 +54,14 @@ struct databases_request *databases_inspect(struct databases *db, const struct s
     struct databases_request *r = databases_call(db, work, timeout_ms, cb, data);
     r->op = SM_OP_QUERY;
     return r;
+}
+
+/* These tests have no outbox table. */
+struct databases_request *outbox_table_find_row(struct databases *db, const struct sm_outbox *stored,
+                                                struct assent_bytes xid, databases_cb cb, void *data)
+{
+    (void)db, (void)stored, (void)xid, (void)cb, (void)data;
+    abort();
 }
 
 static void forget(struct databases_request *r)
