@@ -1,6 +1,7 @@
 """Messages from inside an open transaction, and the consumer's guard."""
 import asyncio
 import contextlib
+import gc
 import hashlib
 import json
 import os
@@ -13,6 +14,7 @@ import servers
 import sqlalchemy
 import stacks
 from conftest import register
+from databases import POSTGRESQL
 from django.db import connections, transaction
 from processes import until
 from sqlalchemy import orm
@@ -232,20 +234,42 @@ def open_session(server, **options):
     engine.dispose()
 
 
-def test_closing_a_session_with_messages_causes_a_warning(assent_client, resources, receiver, monkeypatch):
+def test_closing_a_session_with_messages_is_reported(assent_client, resources, receiver, monkeypatch):
+    """Closing is a way to discard other writes.  Without any, after a commit, it can only be a mistake."""
     monkeypatch.setattr("assent._outbox_sqlalchemy.warn_once", (warnings := []).append)
     for server in resources:
         outbox = assent.Outbox(assent_client, server.name)
-        for end in "commit", "rollback", "raise", "savepoint", "close":
+        assent_client.request("POST", f"resource/{server.name}/outbox/create")
+        for end in "commit", "rollback", "raise", "savepoint", "write", "first", "close":
             warnings.clear()
-            with contextlib.suppress(KeyError), open_session(server) as session:
-                session.commit()
+            fails = end in ("savepoint", "close")
+            expected = pytest.raises(assent.Error, match="without commit") if fails else contextlib.suppress(KeyError)
+            with expected, open_session(server) as session:
+                if end != "first":
+                    session.add(account := Account(id=secrets.token_hex(8), balance=0))
+                    session.commit()
+                    assert account.balance == 0  # this read begins the next transaction
+                if end == "write":
+                    account.balance = 1
                 xid = outbox.send(session, receiver.url, 1, key="k")
                 if end == "raise":
                     raise KeyError
-                session.begin_nested().rollback() if end == "savepoint" else getattr(session, end)()
-            assert len(warnings) == (end in ("savepoint", "close")), end
+                if end in ("commit", "rollback"):
+                    getattr(session, end)()
+                if end == "savepoint":
+                    session.begin_nested().rollback()
+            assert len(warnings) == (end in ("write", "first")), end
             assert assent_client.state(xid, wait=100).status == ("COMMITTED" if end == "commit" else "ROLLED_BACK")
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_a_session_that_is_dropped_with_messages_logs_an_error(assent_client, resources, receiver, caplog):
+    engine = sqlalchemy.create_engine(resources[0].url)
+    xid = assent.Outbox(assent_client, "postgresql").send(orm.Session(engine), receiver.url, 1)
+    gc.collect()
+    assert [record.levelname for record in caplog.records if "without commit" in record.message] == ["ERROR"]
+    assert assent_client.state(xid, wait=100).status == "ROLLED_BACK"
+    engine.dispose()
 
 
 def test_the_first_send_of_a_process_may_be_in_a_listener(assent_node, assent_client, resources, receiver):
@@ -337,6 +361,22 @@ def test_another_database_is_refused(assent_client, resources, receiver):
     assert assent_client.request("GET", "transactions")["transactions"] == []
 
 
+def test_a_copy_of_the_database_is_refused(assent_client, resources, receiver):
+    """It has the same identity and tables, and the outbox has already used the original."""
+    server, outbox, copy = resources[0], assent.Outbox(assent_client, "postgresql"), f"copy{secrets.token_hex(4)}"
+    with open_session(server) as session, session.begin():
+        outbox.send(session, receiver.url, 1)
+    server.run(f"create database {copy}")
+    schema = subprocess.run([f"{POSTGRESQL}/pg_dump", "-t", "assent_outbox*", "-t", "assent_database", "--section=pre-data",
+                             "--section=data", "--no-acl", server.url.replace("+psycopg", "")], check=True, capture_output=True)
+    subprocess.run([f"{POSTGRESQL}/psql", f"{server.url.replace('+psycopg', '').rpartition('/')[0]}/{copy}"], check=True,
+                   input=schema.stdout, capture_output=True)
+    with open_session(server, dbname=copy) as session:
+        assert session.scalar(sqlalchemy.text("select count(*) from assent_outboxes")) > 0
+        with pytest.raises(assent.Error, match="another database"):
+            outbox.send(session, receiver.url, 2)
+
+
 def test_a_table_of_the_same_name_in_the_search_path_is_not_used(assent_client, resources, receiver):
     with open_session(resources[0]) as session, session.begin():
         session.execute(sqlalchemy.text("create temporary table assent_outboxes (namespace text)"))
@@ -357,16 +397,29 @@ def test_a_message_follows_a_global_transaction(assent_client, bank, receiver):
     assert [assent_client.state(xid, wait=100).status for xid in xids] == ["ROLLED_BACK", "COMMITTED"]
 
 
-def test_a_message_follows_an_at_transaction(assent_client, bank, receiver):
+@pytest.fixture(params=["rows", "prepared"])
+def outbox_client(request, assent_client, proxy):
+    """The second belongs to a cluster at the newest level that cannot create tables."""
+    for name in ("postgresql", "mariadb") if request.param == "prepared" else ():
+        proxy.faults[f"resource/{name}/outbox/create"] = refuse(409, "CONFLICT")
+    with assent.Client(proxy.url, namespace=assent_client._transport.namespace, timeout=90) as client:
+        yield client
+
+
+def test_a_message_follows_an_at_transaction(assent_client, outbox_client, bank, receiver):
+    def is_waiting():
+        return (assent_client.request("GET", f"resource/{server.name}/outbox/rows")["rows"] or
+                "has not ended" in assent_client.request("GET", f"transaction/{xids[0]}")["lastError"])
+
     for server in bank.servers:
-        outbox, xids = assent.Outbox(assent_client, server.name), []
+        outbox, xids = assent.Outbox(outbox_client, server.name), []
         assent_client.request("POST", f"resource/{server.name}/outbox/create")
         with contextlib.suppress(KeyError), assent_client.transaction(mode="TCC") as outer:
             with open_session(server) as session, assent_client.transaction(mode="AT", parent=outer.xid) as tx:
                 tx.join(server.name, session)
                 session.execute(sqlalchemy.text(bank.sql(1)))
                 xids.append(outbox.send(session, receiver.url, "undone", key="k"))
-            until(lambda: assent_client.request("GET", f"resource/{server.name}/outbox/rows")["rows"], "the row waits")
+            until(is_waiting, "the message waits")
             raise KeyError
         with open_session(server) as session, assent_client.transaction(mode="AT") as tx:
             tx.join(server.name, session)
@@ -378,7 +431,7 @@ def test_a_message_follows_an_at_transaction(assent_client, bank, receiver):
     bank.check(101, 101)
 
 
-def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, resources, receiver):
+def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_client, resources, receiver):
     def respond(request):
         if request.target == "/refuse":
             return 409, b""
@@ -388,7 +441,7 @@ def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, resources, 
                 outbox.send(session, receiver.url, "independent", independent=True)
         return 200, b""
 
-    guard, outbox = assent.Guard(key=None), assent.Outbox(assent_client, "postgresql")
+    guard, outbox = assent.Guard(key=None), assent.Outbox(outbox_client, "postgresql")
     with servers.serve(respond) as url:
         for xid, last in ("a", f"{url}/refuse"), ("b", ""):
             assent_client.saga([assent.Step(url, url), assent.Step(last, "")], xid=xid, wait=100)

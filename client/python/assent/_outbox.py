@@ -9,6 +9,7 @@ Without a usable table, `_outbox_prepared` sends the message.
 
 import asyncio
 import contextlib
+import importlib
 import re
 import sys
 import threading
@@ -104,9 +105,11 @@ class BaseOutbox:
         self._preparer = Preparer(self._transport, resource)
         self._table: Table | None = None
         self._fallback_until = 0.0
-        self._has_tombstones = False  # the cluster is known to be at level 16
+        self._is_at_level_16 = False  # as far as it is known
         self._notify_at = 0.0
         self._tasks: set[asyncio.Task[None]] = set()
+        if "sqlalchemy.orm" in sys.modules:  # its listeners need to see the transaction before the first send
+            importlib.import_module("._outbox_sqlalchemy", __package__)
 
     async def _post(self, resource: str, verb: str, timeout: float | None) -> dict[str, Any]:
         try:
@@ -132,7 +135,7 @@ class BaseOutbox:
             if table is not None and table.resource == self._resource:
                 return table
             created = await self._post(self._resource, "create", None)
-        self._has_tombstones = True
+        self._is_at_level_16 = True
         table = await read_table(sender, namespace, created["table"])
         return table if table is not None and table.xid_prefix == created["xidPrefix"] else None
 
@@ -143,12 +146,13 @@ class BaseOutbox:
         try:
             self._table = await self._create_table(sender) or self._table
         except Denied as denied:
+            self._is_at_level_16 = True
             self._fall_back(f"grant its account {denied}")
         except Error as error:
             if error.code not in (*OLD_CLUSTER, "CONFLICT", "LIMIT"):
                 raise
-            self._table, self._has_tombstones = None, error.code not in OLD_CLUSTER
-            self._fall_back(str(error) if self._has_tombstones else "the cluster is not at feature level 16")
+            self._table, self._is_at_level_16 = None, error.code not in OLD_CLUSTER
+            self._fall_back(str(error) if self._is_at_level_16 else "the cluster is not at feature level 16")
         return self._table
 
     def _add_trace(self, message: Message) -> None:
@@ -266,11 +270,15 @@ class AsyncOutbox(BaseOutbox):
         parent = None if is_independent else self._find_parent(sender.database)
         if xid := await self._send_row(sender, pending, message, parent):
             return xid
-        if parent is not None:
-            warn_once(f"without an outbox table in {self._resource}, a global rollback does not stop a message")
-        if message.value is None and key is not None and not self._has_tombstones and url.startswith("kafka:"):
+        if "steps" in message.fields and parent is not None and not self._is_at_level_16:
+            await self._find_table(sender)  # which asks for the level
+        if parent is not None and self._is_at_level_16:
+            message.fields |= {"waitFor": parent.xid, "waitForBranch": parent.branch or None}
+        elif parent is not None:
+            warn_once("until the cluster is at feature level 16, a global rollback does not stop a message")
+        if message.value is None and key is not None and not self._is_at_level_16 and url.startswith("kafka:"):
             warn_once("this cluster cannot send a tombstone, so the payload None becomes an empty value")
-        return await self._preparer.send(sender, message.build_request(self._has_tombstones), pending.prepared)
+        return await self._preparer.send(sender, message.build_request(self._is_at_level_16), pending.prepared)
 
 
 class Outbox(BaseOutbox):

@@ -1,6 +1,6 @@
 """Sends messages in the transaction of a SQLAlchemy session.
 
-The first send imports this module, perhaps within a listener, and SQLAlchemy fails if a listener is added to the
+The first send may import this module, perhaps within a listener, and SQLAlchemy fails if a listener is added to the
 running event.  So `_sqlalchemy`, which listens to `before_commit` and `after_begin`, must not be imported here.
 """
 
@@ -17,22 +17,39 @@ from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run
 from ._database import list_classes, wrap_connection
+from ._errors import Error
 from ._local import enlisted
 from ._outbox import Pending
-from ._scope import warn_once
+from ._scope import log, warn_once
 from ._sqlalchemy_internals import autoflush
 
 T = TypeVar("T")
 
 # In Session.info, what its transaction has sent.  In Connection.info, a list of that for all sessions that use it.
 PENDING = "assent.outbox"
+# In Session.info: one of its transactions has ended.
+REUSED = "assent.outbox.reused"
+# In Connection.info: its transaction has written nothing but messages.  As an execution option: the statement is ours.
+ONLY_MESSAGES = "assent_outbox_only"
 NOT_COMMITTED = (
-    "a session was closed without commit() after send(), so its messages are not delivered: "
+    "a session has ended without commit() after send(), so its messages are not delivered: "
     "send before the commit, or call rollback() to discard them"
 )
 
-# The transactions that their session must commit or roll back, until it does.
-undecided: weakref.WeakSet[Pending] = weakref.WeakSet()
+# The transactions that their session must commit or roll back, until it does.  The values log an abandoned session.
+undecided: weakref.WeakKeyDictionary[Pending, Any] = weakref.WeakKeyDictionary()
+# Those among them that have rolled back, and had written nothing else.
+lost: weakref.WeakSet[Pending] = weakref.WeakSet()
+
+
+def decide(pending: Pending) -> bool:
+    """Return whether it was undecided."""
+    return pending in undecided and bool(undecided.pop(pending).detach())
+
+
+def report_loss(pending: Pending) -> None:
+    if pending.tables or pending.prepared:
+        log.error(NOT_COMMITTED)
 
 
 async def call(is_async: bool, function: Callable[[], T]) -> T:
@@ -43,14 +60,32 @@ def run_hook(pending: Pending, hook: Coroutine[Any, Any, None]) -> None:
     (util.await_only if pending.database.is_async else run)(hook)
 
 
+def get_info(connection: Connection) -> dict[Any, Any]:
+    return {} if connection.closed or connection.invalidated else connection.info
+
+
 def take_pending(connection: Connection) -> list[Pending]:
-    return [] if connection.closed or connection.invalidated else connection.info.pop(PENDING, [])
+    sent: list[Pending] = get_info(connection).pop(PENDING, [])
+    return sent
 
 
 @event.listens_for(Engine, "begin")
 def forget_messages(connection: Connection) -> None:
     """Those of a transaction that has rolled back."""
     take_pending(connection)
+    get_info(connection)[ONLY_MESSAGES] = True
+
+
+@event.listens_for(Engine, "after_cursor_execute")
+def record_write(connection: Connection, cursor: Any, sql: str, values: object, context: Any, many: bool) -> None:
+    if context and (context.is_crud or not cursor.description) and ONLY_MESSAGES not in context.execution_options:
+        get_info(connection).pop(ONLY_MESSAGES, None)
+
+
+@event.listens_for(Engine, "rollback")
+def record_loss(connection: Connection) -> None:
+    if get_info(connection).pop(ONLY_MESSAGES, False):
+        lost.update(connection.info.get(PENDING, ()))
 
 
 @event.listens_for(Engine, "commit")
@@ -58,7 +93,8 @@ def forget_messages(connection: Connection) -> None:
 def order_messages(connection: Connection, *xid: object) -> None:
     """The session's hooks and flushes have run, so the transaction holds all its locks."""
     sent = take_pending(connection)
-    undecided.difference_update(sent)
+    for pending in sent:
+        decide(pending)
     for pending in filter(Pending.has_last_step, sent):
         try:
             run_hook(pending, pending.before_commit())
@@ -74,15 +110,22 @@ def order_messages(connection: Connection, *xid: object) -> None:
 def record_rollback(session: Session) -> None:
     """`close()` rolls back without this event."""
     if PENDING in session.info and not session.in_nested_transaction():
-        undecided.discard(session.info[PENDING])
+        decide(session.info[PENDING])
 
 
 @event.listens_for(Session, "after_transaction_end")
 def release_messages(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and (pending := session.info.pop(PENDING, None)):
-        if pending in undecided and (pending.tables or pending.prepared) and sys.exc_info()[1] is None:
-            warn_once(NOT_COMMITTED)
-        run_hook(pending, pending.after_end())
+    """A transaction that follows another and has only messages is the mistake of sending after the commit."""
+    if transaction.parent is not None:
+        return
+    is_reused, session.info[REUSED] = REUSED in session.info, True
+    if not (pending := session.info.pop(PENDING, None)):
+        return
+    run_hook(pending, pending.after_end())
+    if decide(pending) and (pending.tables or pending.prepared) and sys.exc_info()[1] is None:
+        if is_reused and pending in lost:
+            raise Error("INVALID", NOT_COMMITTED)
+        warn_once(NOT_COMMITTED)
 
 
 @functools.lru_cache(maxsize=256)
@@ -98,7 +141,8 @@ class SessionSender:
         self._connection = connection
 
     def _execute(self, sql: str, values: tuple[object, ...]) -> CursorResult[Any]:
-        return self._connection.execute(compile_text(sql), {f"v{i}": value for i, value in enumerate(values)})
+        parameters = {f"v{i}": value for i, value in enumerate(values)}
+        return self._connection.execute(compile_text(sql), parameters, execution_options={ONLY_MESSAGES: True})
 
     async def query(self, sql: str, *values: object) -> Any:
         return await call(self.database.is_async, lambda: self._execute(sql, values).first())
@@ -112,10 +156,10 @@ class SessionSender:
 
     def get_pending(self) -> Pending:
         if PENDING not in self._session.info:
-            self._session.info[PENDING] = Pending(self.database)
-            self._connection.info.setdefault(PENDING, []).append(self._session.info[PENDING])
+            created = self._session.info[PENDING] = Pending(self.database)
+            self._connection.info.setdefault(PENDING, []).append(created)
             if isinstance(self._session.get_bind(), Engine) and id(self.database.connection) not in enlisted:
-                undecided.add(self._session.info[PENDING])
+                undecided[created] = weakref.finalize(self._session, report_loss, created)
         pending: Pending = self._session.info[PENDING]
         return pending
 

@@ -16,6 +16,11 @@ POSTGRESQL_LOCATION = (
     "where datname = current_database())"
 )
 MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)"
+# A database of a running server.  The location itself would cost each insert a read of the control file.
+POSTGRESQL_SERVER = (
+    "pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex') "
+    "|| pg_catalog.current_database()"
+)
 OWNERS = "assent_outboxes"
 COLUMNS = "xid, url, ordering_key, payload, payload_bytes, options, step_options, parent, parent_branch"
 POSTGRESQL_VALUES = ", ".join(
@@ -53,16 +58,10 @@ class Table(NamedTuple):
     name: str
     resource: str
     xid_prefix: str
-    location: str
-
-    def _match_owner(self, location: str) -> str:
-        """A copy of the database, and one whose table another cluster has taken, have no such row."""
-        return f"from {self.owners} where namespace = ? and xid_prefix = ?" + (
-            f" and location = {location}" if self.location else ""
-        )
+    location: str  # on PostgreSQL, the POSTGRESQL_SERVER at which the recorded location was verified
 
     async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
-        """Return the row's xid, or None if the connection does not lead to this table."""
+        """Return the row's xid, or None if the connection leads to a copy, or another cluster has taken the table."""
         options = dict(message.fields)
         xid = options.pop("xid", None) or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{draw_suffix()}"
         values = (
@@ -77,11 +76,14 @@ class Table(NamedTuple):
             parent and parent.branch,
         )
         insert, owner = f"insert into {self.name} ({COLUMNS})", (self.namespace, self.xid_prefix)
+        source = f"from {self.owners} where namespace = ? and xid_prefix = ?"
         if isinstance(sender.database, PostgreSql):
-            sql = f"{insert} select {POSTGRESQL_VALUES} {self._match_owner(POSTGRESQL_LOCATION)}"
-            return xid if await sender.change(sql, *values, *owner) else None
+            server = POSTGRESQL_SERVER if self.location else "''"
+            sql = f"{insert} select {POSTGRESQL_VALUES} {source} and cast(? as text) = {server}"
+            return xid if await sender.change(sql, *values, *owner, self.location) else None
+        source += f" and location = {MYSQL_LOCATION}" if self.location else ""
         # INSERT ... SELECT would lock the owner's row.
-        found = await query_unless(sender, f"select last_insert_id() {self._match_owner(MYSQL_LOCATION)}", *owner)
+        found = await query_unless(sender, f"select last_insert_id() {source}", *owner)
         if found is None:
             return None
         await sender.change(f"{insert} values ({', '.join('?' * len(values))})", *values)
@@ -132,7 +134,11 @@ async def read_table(sender: Sender, namespace: str, created: str | None) -> Tab
         row = await sender.query(f"{select}, {may_insert} from {owners} where namespace = ?", namespace)
         if row and row[4] is False:
             raise Denied(f"INSERT on {row[0]}")
-        return Table(owners, namespace, *row[:4]) if row and row[4] else None
+        if not row or not row[4]:
+            return None
+        verify = f"select {POSTGRESQL_SERVER} where {POSTGRESQL_LOCATION} = cast(? as text)"
+        server = await sender.query(verify, row[3]) if row[3] else [""]
+        return Table(owners, namespace, row[0], row[1], row[2], server[0]) if server else None
     try:
         row = await query_unless(sender, f"{select} from {OWNERS} where namespace = ?", namespace)
         if row:

@@ -85,8 +85,8 @@ class GuardedCallTest {
 
     private static void deliverTwice(DataSource source, Guard.Effect effect) throws SQLException {
         String id = UUID.randomUUID().toString();
-        assertTrue(Guard.unsigned(source).consume("call", id, effect));
-        assertFalse(Guard.unsigned(source).consume("call", id, effect));
+        assertTrue(Guard.unsigned(source).consumeMessage("call", Map.of("id", id)::get, effect));
+        assertFalse(Guard.unsigned(source).consumeMessage("call", Map.of("id", id)::get, effect));
     }
 
     private static boolean isKnown(String namespace, String xid) {

@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.GuardContext;
 import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Step;
@@ -291,6 +292,27 @@ class OutboxTest {
         assertDelivered(1);
     }
 
+    /** Another cluster drains the namespace's table. */
+    @Test
+    void aPreparedMessageOfAGuardedTryWaitsToo() throws Exception {
+        DataSource source = World.plain(MARIADB);
+        AssentClient client = AssentClient.builder(World.NODES).namespace("preparing").build();
+        Outbox outbox = new Outbox(client, "bank-b", source);
+        CLIENT.post("/resource/bank-b/outbox/create", Map.of());
+        World.sql(MARIADB).update("insert into assent_outboxes values ('preparing', 'other', '', '', '', 'other', 0, '')");
+        for (int payload : new int[] {-1, 1}) {
+            String xid = client.post("/transaction/begin", Map.of()).path("xid").asText();
+            Map<String, String> headers =
+                    Map.of("Assent-Xid", xid, "Assent-Namespace", "preparing", "Assent-Branch", "01", "Assent-Op", "try");
+            List<String> sent = new CopyOnWriteArrayList<>();
+            assertEquals(200, Guard.unsigned(source).handle("POST", "/", headers::get, new byte[0],
+                    (connection, call) -> sent.add(outbox.send(url, key, payload))));
+            World.await("it waits", () -> client.get("/transaction/" + sent.get(0)).toString().contains("has not ended"));
+            client.post(payload > 0 ? "/transaction/commit" : "/transaction/rollback", Map.of("xid", xid));
+        }
+        assertDelivered(1);
+    }
+
     private static void beforeCommit(Runnable work) {
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
             @Override
@@ -337,5 +359,28 @@ class OutboxTest {
         }
         assertEquals(List.of("billing", "shipping"), received);
         assertThrows(IllegalArgumentException.class, () -> guard.consume("billing", null, (connection, call) -> { }));
+    }
+
+    @Test
+    void eventsThatShareTheSendersIdAreNotDroppedSilently() throws Exception {
+        Guard guard = Guard.unsigned(World.plain(POSTGRESQL));
+        guard.createTable();
+        String placed = key.substring(0, 14) + "8" + key.substring(15);
+        String paid = key.substring(0, 14) + "8" + UUID.randomUUID().toString().substring(15);
+        Guard.Effect nothing = (connection, call) -> { };
+        try (GenericApplicationContext context = new GenericApplicationContext()) {
+            context.getEnvironment().getPropertySources().addFirst(new MapPropertySource("test", Map.of("assent.strict", true)));
+            new GuardContext().initialize(context);
+            context.refresh();
+            for (String id : List.of(placed, paid, placed)) {
+                guard.consumeMessage("labelled", Map.of("id", key, "Assent-Message-Id", id)::get,
+                        (connection, call) -> received.add(id));
+            }
+            assertEquals(List.of(placed, paid), received);
+            assertFalse(guard.consume("labelled", paid, nothing));
+            assertTrue(guard.consume("labelled", key, nothing));
+            assertThrows(IllegalArgumentException.class, () -> guard.consume("labelled", key, nothing));
+            assertFalse(guard.consumeMessage("labelled", Map.of("id", key)::get, nothing));
+        }
     }
 }

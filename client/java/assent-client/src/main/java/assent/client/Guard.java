@@ -8,8 +8,8 @@ import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 
 /**
@@ -21,8 +21,8 @@ import javax.sql.DataSource;
  */
 public final class Guard {
     private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final AtomicBoolean WARNED_OF_ID = new AtomicBoolean();
-    private static final int UUID_LENGTH = 36;
+    /** The cluster's ids are UUIDs of version 8. */
+    private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
     private static final int KEY_BYTES_MIN = 16;
     private static final int QUERY_WAIT_SECONDS = 2;
 
@@ -141,29 +141,62 @@ public final class Guard {
     }
 
     /**
-     * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with this
-     * id, which is the value of the header {@code Assent-Message-Id}. Acknowledge the message afterwards.
+     * Runs the effect in a local transaction unless {@code consumer} has already handled the broker's message with these
+     * headers. Its id is {@code Assent-Message-Id}, or {@code id} if another producer has sent it. Acknowledge it afterwards.
      *
+     * @param headers returns a header by its name, or null
      * @return whether the effect has run
      */
+    public boolean consumeMessage(String consumer, UnaryOperator<String> headers, Effect effect) throws SQLException {
+        Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
+        return isFirst(run(delivery, effect), delivery);
+    }
+
+    /** The same in the caller's open transaction: do the work only if this returns true. */
+    public static boolean consumeMessage(Connection connection, String consumer, UnaryOperator<String> headers)
+            throws SQLException {
+        Call delivery = Call.ofDelivery(consumer, findMessageId(headers));
+        return isFirst(enter(connection, delivery), delivery);
+    }
+
+    /**
+     * As {@link #consumeMessage(String, UnaryOperator, Effect)}, with the value of the header {@code Assent-Message-Id}.
+     *
+     * @throws IllegalArgumentException with {@code assent.strict=true}, if another kind of id is repeated
+     */
     public boolean consume(String consumer, String id, Effect effect) throws SQLException {
-        return isFirst(run(Call.ofDelivery(consumer, id), effect), id);
+        return consumeMessage(consumer, name -> id, effect) || reportRepetition(consumer, id);
     }
 
     /** The same in the caller's open transaction: do the work only if this returns true. */
     public static boolean consume(Connection connection, String consumer, String id) throws SQLException {
-        return isFirst(enter(connection, Call.ofDelivery(consumer, id)), id);
+        return consumeMessage(connection, consumer, name -> id) || reportRepetition(consumer, id);
     }
 
-    private static boolean isFirst(Verdict verdict, String id) throws SQLException {
+    private static String findMessageId(UnaryOperator<String> headers) {
+        String id = headers.apply("Assent-Message-Id");
+        return id != null ? id : headers.apply("id");
+    }
+
+    private static boolean isFirst(Verdict verdict, Call delivery) throws SQLException {
         if (!verdict.isSuccess()) {
-            throw new SQLException("the guard row of the message " + id + " is not that of a delivery");
-        }
-        if (verdict != Verdict.RUN && id.length() != UUID_LENGTH && !WARNED_OF_ID.getAndSet(true)) {
-            LOG.log(Level.WARNING, "A message is ignored because its id has been handled before, but that id is no UUID. "
-                    + "If distinct events can share it, pass the header Assent-Message-Id to consume().");
+            throw new SQLException("the guard row of the message " + delivery.xid() + " is not that of a delivery");
         }
         return verdict == Verdict.RUN;
+    }
+
+    /** Distinct events may share an id that their sender has chosen. Returns false. */
+    private static boolean reportRepetition(String consumer, String id) {
+        if (MESSAGE_ID.matcher(id).matches()) {
+            return false;
+        }
+        String problem = consumer + " has handled the id " + id + " before, but that is no Assent-Message-Id, so this may be "
+                + "another event: pass the message's headers to Guard.consumeMessage()";
+        if (LocalTransaction.isStrict()) {
+            throw new IllegalArgumentException(problem);
+        }
+        LOG.log(Level.ERROR, "A message is ignored; assent.strict=true would refuse it. {0}", problem);
+        return false;
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {

@@ -7,6 +7,7 @@ import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.env.Environment;
 
 /**
  * Lets each {@link Guard} find the transaction managers of a Spring application. Spring Boot installs it by itself; without
@@ -16,6 +17,11 @@ public final class GuardContext
         implements ApplicationContextInitializer<ConfigurableApplicationContext>, BeanFactoryPostProcessor {
     /** Those of the applications that are running. */
     static final Set<ConfigurableListableBeanFactory> FACTORIES = new CopyOnWriteArraySet<>();
+
+    static boolean isStrict() {
+        return FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(Environment.class).stream())
+                .anyMatch(environment -> environment.getProperty("assent.strict", Boolean.class, false));
+    }
 
     @Override
     public void initialize(ConfigurableApplicationContext context) {

@@ -25,6 +25,11 @@ final class LocalTransaction {
         return HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
     }
 
+    /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */
+    static boolean isStrict() {
+        return Boolean.getBoolean("assent.strict") || HAS_SPRING && GuardContext.isStrict();
+    }
+
     static <T> T runOnConnection(DataSource source, Work<T> work) throws SQLException {
         try (Connection connection = source.getConnection()) {
             boolean autoCommit = connection.getAutoCommit();

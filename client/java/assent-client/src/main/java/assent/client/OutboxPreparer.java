@@ -26,8 +26,8 @@ final class OutboxPreparer {
     }
 
     /** Adds the message to {@code pending} as soon as the cluster has it, and returns its xid. */
-    String send(Connection connection, String key, Map<String, Object> step, List<Prepared> pending) throws SQLException {
-        Map<String, Object> fields = Json.object("steps", List.of(step), "orderingKey", key, "resource", resource);
+    String send(Connection connection, Map<String, Object> fields, List<Prepared> pending) throws SQLException {
+        fields.put("resource", resource);
         JsonNode known = tables;
         JsonNode prepared;
         try {
@@ -41,7 +41,7 @@ final class OutboxPreparer {
             prepared = prepare(connection, known, fields);
         }
         String xid = prepared.required("xid").asText();
-        pending.add(new Prepared(xid, key != null));
+        pending.add(new Prepared(xid, fields.get("orderingKey") != null));
         OutboxTable.change(connection, "insert into " + known.required("guardTable").asText()
                 + " (xid, branch, state, token) values (?, '00', 1, 0)", List.of(prepared.required("guardKey").asText()));
         return xid;

@@ -16,13 +16,19 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
-/** An outbox table, as the database's row in {@code assent_outboxes} describes it; see docs/reference/outbox.md. */
+/**
+ * An outbox table, as the database's row in {@code assent_outboxes} describes it; see docs/reference/outbox.md. On PostgreSQL,
+ * {@code location} is the {@link #POSTGRESQL_SERVER} at which the recorded location was verified.
+ */
 record OutboxTable(String owners, String namespace, String name, String resource, String xidPrefix, String location) {
     /** As in node/databases/identify.c. */
     static final String POSTGRESQL_LOCATION = "(select system_identifier || ':' || oid "
             + "from pg_catalog.pg_control_system(), pg_catalog.pg_database where datname = current_database())";
     static final String MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)";
 
+    /** A database of a running server. The location itself would cost each insert a read of the control file. */
+    private static final String POSTGRESQL_SERVER = "pg_catalog.encode(pg_catalog.timestamptz_send("
+            + "pg_catalog.pg_postmaster_start_time()), 'hex') || pg_catalog.current_database()";
     private static final String OWNERS = "assent_outboxes";
     private static final String SELECT = "select table_name, resource, xid_prefix, location";
     private static final String COLUMNS =
@@ -88,7 +94,10 @@ record OutboxTable(String owners, String namespace, String name, String resource
         if (!row.get(4).equals("true")) {
             throw new Denied("INSERT on " + row.get(0));
         }
-        return new OutboxTable(owners.get(0), namespace, row.get(0), row.get(1), row.get(2), row.get(3));
+        List<String> server = row.get(3).isEmpty() ? List.of("")
+                : query(connection, "select " + POSTGRESQL_SERVER + " where " + POSTGRESQL_LOCATION + " = ?", row.get(3));
+        return server == null ? null
+                : new OutboxTable(owners.get(0), namespace, row.get(0), row.get(1), row.get(2), server.get(0));
     }
 
     /**
@@ -98,19 +107,20 @@ record OutboxTable(String owners, String namespace, String name, String resource
     String insert(Connection connection, OutboxMessage message, Map<String, String> options, String parent, String branch)
             throws SQLException {
         boolean postgresql = GuardRows.isPostgresql(connection);
-        String owner = " from " + owners + " where namespace = ? and xid_prefix = ?"
-                + (location.isEmpty() ? "" : " and location = " + (postgresql ? POSTGRESQL_LOCATION : MYSQL_LOCATION));
+        String owner = " from " + owners + " where namespace = ? and xid_prefix = ?";
         String xid = drawXid();
         List<Object> values = new ArrayList<>(Arrays.asList(xid, message.url, message.orderingKey, message.json,
                 writeObject(message.headers), writeObject(options), writeObject(message.fields), parent, branch,
                 new Bytes(message.bytes)));
         if (postgresql) {
-            values.addAll(List.of(namespace, xidPrefix));
-            return change(connection, "insert into " + name + COLUMNS + "select " + VALUES + owner, values) > 0 ? xid : null;
+            values.addAll(List.of(namespace, xidPrefix, location));
+            return change(connection, "insert into " + name + COLUMNS + "select " + VALUES + owner + " and ? = "
+                    + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
         List<String> lastId;
         try { // INSERT ... SELECT would lock the owner's row
-            lastId = query(connection, "select last_insert_id()" + owner, namespace, xidPrefix);
+            lastId = query(connection, "select last_insert_id()" + owner
+                    + (location.isEmpty() ? "" : " and location = " + MYSQL_LOCATION), namespace, xidPrefix);
         } catch (SQLException e) {
             if (ER_UNUSABLE.contains(e.getErrorCode())) {
                 return null;

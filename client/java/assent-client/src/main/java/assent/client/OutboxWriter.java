@@ -43,8 +43,8 @@ public final class OutboxWriter {
     private final AtomicLong notifyTime = new AtomicLong(System.nanoTime());
     private volatile long fallbackEnd = System.nanoTime();
     private volatile OutboxTable table;
-    /** The cluster is known to be at feature level 16. */
-    private volatile boolean hasTombstones;
+    /** The cluster is known to be at that feature level. */
+    private volatile boolean isAtLevel16;
 
     public OutboxWriter(AssentClient client, String resource) {
         this(client, resource, Payload::writeJson);
@@ -97,17 +97,22 @@ public final class OutboxWriter {
             String parent = call != null ? call.xid() : message.isIndependent ? null : message.parent;
             lastConnection = connection;
             ordered |= key != null;
-            String xid = sendRow(connection, message, parent, call != null ? call.branch() : null);
+            String branch = call != null ? call.branch() : null;
+            String xid = sendRow(connection, message, parent, branch);
             if (xid != null) {
                 return xid;
             }
-            if (parent != null) {
-                warnOnce("Without an outbox table in " + resource + ", a global rollback does not stop a message");
+            Map<String, Object> fields = Json.object("orderingKey", message.orderingKey, "steps",
+                    List.of(message.buildStep(isAtLevel16)));
+            if (isAtLevel16) {
+                fields.putAll(Json.object("waitFor", parent, "waitForBranch", branch));
+            } else if (parent != null) {
+                warnOnce("Until the cluster is at feature level 16, a global rollback does not stop a message");
             }
-            if (message.isTombstone() && !hasTombstones && message.url.startsWith("kafka:")) {
+            if (message.isTombstone() && !isAtLevel16 && message.url.startsWith("kafka:")) {
                 warnOnce("This cluster cannot send a tombstone, so the payload null becomes an empty value");
             }
-            return preparer.send(connection, message.orderingKey, message.buildStep(hasTombstones), prepared);
+            return preparer.send(connection, fields, prepared);
         }
 
         /** Null: the message has to be prepared. That must not happen after a row of its key, which it would pass. */
@@ -225,13 +230,14 @@ public final class OutboxWriter {
             }
             return found;
         } catch (OutboxTable.Denied denied) {
+            isAtLevel16 = true;
             fallBack("grant its account " + denied.getMessage());
         } catch (AssentException e) {
             if (!OLD_CLUSTER.contains(e.code()) && !e.code().equals("CONFLICT") && !e.code().equals("LIMIT")) {
                 throw e;
             }
-            hasTombstones = !OLD_CLUSTER.contains(e.code());
-            fallBack(hasTombstones ? e.getMessage() : "the cluster is not at feature level 16");
+            isAtLevel16 = !OLD_CLUSTER.contains(e.code());
+            fallBack(isAtLevel16 ? e.getMessage() : "the cluster is not at feature level 16");
         }
         return null;
     }
@@ -251,7 +257,7 @@ public final class OutboxWriter {
             }
             created = post(client, resource, "create");
         }
-        hasTombstones = true;
+        isAtLevel16 = true;
         OutboxTable found = OutboxTable.read(connection, client.namespace(), created.required("table").asText());
         return found != null && found.xidPrefix().equals(created.required("xidPrefix").asText()) ? found : null;
     }
