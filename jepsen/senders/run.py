@@ -3,7 +3,8 @@
 
 A trigger records each change while the order's row is locked, which gives the commit order.  At the end every recorded change
 must have arrived, and no other.  Each must have one id, the first arrivals of an order must follow its history, and its last
-record must match its row.  The exit status is 0 if all that holds."""
+record must match its row; in Kafka, also if the senders had stopped at any earlier time.  The exit status is 0
+if all that holds."""
 import argparse
 import collections
 import contextlib
@@ -113,6 +114,7 @@ class Sender:
 class Run:
     def __init__(self, database: Any, broker: Any, cluster: Cluster) -> None:
         self.database, self.broker, self.cluster = database, broker, cluster
+        self.target = create_target(broker, cluster)
         self.senders: list[Sender] = []
 
     def await_commits(self) -> None:
@@ -168,21 +170,32 @@ class Run:
         self.cluster.start()
 
     def inject_restore(self) -> None:
-        """The lost cluster has delivered some of what followed the backup, and not the rest."""
+        """The lost cluster has delivered the backup's open messages and some later ones, and not the rest."""
         backup = self.cluster.folder / "backup"
         backup.unlink(missing_ok=True)
+        self.hold_messages(True)
         self.cluster.ctl("snapshot", "save", str(backup), check=True)
+        self.hold_messages(False)
         self.await_commits()
-        self.broker.kill()
-        self.await_commits()
-        until(lambda: self.database.execute("select count(*) from assent_outbox where state = 'submitted'") != "0", "some wait")
+        last = self.database.execute("select coalesce(max(position), 0) from assent_outbox")
+        until(lambda: self.count_rows(f"position <= {last}") == 0, "the backup's messages end", 600)
+        self.hold_messages(True)
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:
             shutil.rmtree(node.data)
             node.restore(backup)
-        self.broker.start()
         self.cluster.start()
+        self.hold_messages(False)
+
+    def hold_messages(self, holds: bool) -> None:
+        self.cluster.ctl("pause" if holds else "resume", "prefix", self.target, check=True)
+        if holds:
+            self.await_commits()
+            until(lambda: self.count_rows("state = 'submitted'") > 0, "some messages wait")
+
+    def count_rows(self, condition: str) -> int:
+        return int(self.database.execute(f"select count(*) from assent_outbox where {condition}"))
 
     def read_records(self) -> list[tuple[str, bytes]]:
         if isinstance(self.broker, Service):
@@ -204,6 +217,11 @@ class Run:
             violations += [f"{token} arrived, but has not committed" for token in set(first) - set(committed)]
             if set(first) == set(committed) and first != committed:
                 violations.append(f"order {number}: {sum(a != b for a, b in zip(first, committed))} events are out of order")
+            if isinstance(self.broker, Kafka):  # elsewhere a paused leader's copy may come late
+                rank = {token: i for i, token in enumerate(committed)}
+                violations += [f"order {number}: {a} was repeated behind newer records, which did not follow it again"
+                               for a, b in zip(arrivals[number], arrivals[number][1:])
+                               if rank.get(b, 0) > rank.get(a, 0) + 1]
             if arrivals[number][-1:] != [self.database.execute(f"select token from orders where id = {number}")]:
                 violations.append(f"order {number}: its last record does not match its row")
         print(f"{sum(map(len, history.values()))} commits, {len(records)} records, {len(violations)} violations")
@@ -274,10 +292,10 @@ def main() -> int:
     with broker, create_database(options.database) as database, Cluster(options.build, 3) as cluster:
         database.execute(SCHEMA + (POSTGRESQL_HISTORY if options.database == "postgresql" else MYSQL_HISTORY))
         cluster.call("PUT", "/resource/shop", database.resource)
-        arguments = [options.database, str(database.port), create_target(broker, cluster), str(ORDERS), options.pause_ms]
+        run = Run(database, broker, cluster)
+        arguments = [options.database, str(database.port), run.target, str(ORDERS), options.pause_ms]
         environment = os.environ | {"ASSENT_ENDPOINTS": ",".join(cluster.list_addresses()),
                                     "PYTHONPATH": str(SOURCES / "client/python")}
-        run = Run(database, broker, cluster)
         try:
             for name, command in commands.items():
                 run.senders.append(Sender([*command, *arguments], environment, cluster.folder / f"{name}.log"))

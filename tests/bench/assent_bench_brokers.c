@@ -1,4 +1,4 @@
-/* Messages with ordering keys: to Kafka beside HTTP, and a backlog that drains into Kafka.
+/* Messages with ordering keys: to Kafka, fenced or not, beside HTTP; and a backlog that drains.
  *
  * Clients submit without waiting for delivery.  A rate counts the time from the first request until the last
  * message is COMMITTED, so deliveries that fall behind lower it. */
@@ -9,6 +9,7 @@
 
 #define KEYS        1000
 #define TARGET      "kafka://events/bench"
+#define UNFENCED    "kafka://unfenced/bench"
 #define SHARE_MIN   70 /* percent of the rate of HTTP */
 #define SAMPLE_MS   20
 #define PATIENCE_NS (120 * 1000000000ull) /* without any delivery */
@@ -23,11 +24,15 @@ static int find_leader(struct bench_cluster *c)
     return leader;
 }
 
-static void register_kafka(struct bench_cluster *c, const char *address)
+static void register_kafka(struct bench_cluster *c, const char *name, const char *address,
+                           const char *fencing)
 {
-    char body[160];
-    snprintf(body, sizeof body, "{\"kind\":\"kafka\",\"address\":\"%s\",\"tls\":\"disable\"}", address);
-    cluster_request(c, "POST", "/api/v1/resource/events", body);
+    char path[64], body[192];
+    snprintf(path, sizeof path, "/api/v1/resource/%s", name);
+    snprintf(body, sizeof body,
+             "{\"kind\":\"kafka\",\"address\":\"%s\",\"tls\":\"disable\",\"fencing\":\"%s\"}", address,
+             fencing);
+    cluster_request(c, "POST", path, body);
 }
 
 /* The leader's resident memory that is not mapped from files. */
@@ -86,25 +91,28 @@ static double measure_rate(const struct bench_options *o, struct bench_cluster *
     *errors += sent.r.errors;
     const double rate = (double)sent.finished * 1e9 / (double)(bench_now() - start);
     if (o->verbose)
-        fprintf(stderr, "%s: %.0f/s; the leader used %.0f us each\n", target != NULL ? "Kafka" : "HTTP", rate,
+        fprintf(stderr, "%s: %.0f/s; the leader used %.0f us each\n", target != NULL ? target : "HTTP", rate,
                 sent.leader_us);
     return rate;
 }
 
 static bool compare_rates(const struct bench_options *o, struct bench_cluster *c, struct participant *p)
 {
-    double http[BENCH_RUNS_MAX], kafka[BENCH_RUNS_MAX], share[BENCH_RUNS_MAX];
+    double http[BENCH_RUNS_MAX], kafka[BENCH_RUNS_MAX], unfenced[BENCH_RUNS_MAX], share[BENCH_RUNS_MAX];
     uint64_t errors = 0;
     struct bench_options warmup = *o;
     warmup.seconds = o->warmup_seconds;
-    register_kafka(c, o->kafka);
+    register_kafka(c, "events", o->kafka, "require");
+    register_kafka(c, "unfenced", o->kafka, "disable");
     measure_rate(&warmup, c, p, TARGET, &errors);
     for (uint32_t i = 0; i < o->runs; i++) {
         http[i] = measure_rate(o, c, p, NULL, &errors);
         kafka[i] = measure_rate(o, c, p, TARGET, &errors);
+        unfenced[i] = measure_rate(o, c, p, UNFENCED, &errors);
         share[i] = http[i] > 0 ? 100 * kafka[i] / http[i] : 0;
     }
     bench_plain_row(o, "messages over HTTP", bench_median(http, o->runs), "/s", errors, "");
+    bench_plain_row(o, "messages to Kafka, unfenced", bench_median(unfenced, o->runs), "/s", errors, "");
     bench_plain_row(o, "messages to Kafka", bench_median(kafka, o->runs), "/s", errors, "");
     return bench_row(o, "  of the rate of HTTP", bench_median(share, o->runs), SHARE_MIN, false, "%", errors);
 }
@@ -115,7 +123,7 @@ static bool drain_backlog(const struct bench_options *o, struct bench_cluster *c
     static struct txn_result first, rest;
     struct bench_address closed;
     bench_free_addresses(&closed, 1);
-    register_kafka(c, closed.text);
+    register_kafka(c, "events", closed.text, "require");
     submit_messages(o, c, p, TARGET, o->transactions / 4 + 1, &first);
     bench_plain_row(o, "leader, a quarter of the backlog", measure_memory_mb(c, find_leader(c)), "MB", 0, "");
     submit_messages(o, c, p, TARGET, o->transactions - o->transactions / 4, &rest);
@@ -123,7 +131,7 @@ static bool drain_backlog(const struct bench_options *o, struct bench_cluster *c
     const double count = (double)(first.finished + rest.finished);
     bench_plain_row(o, "backlog", count, "", errors, "");
     bench_plain_row(o, "leader, the whole backlog", measure_memory_mb(c, find_leader(c)), "MB", 0, "");
-    register_kafka(c, o->kafka);
+    register_kafka(c, "events", o->kafka, "require");
     bench_plain_row(o, "leader, at most while it drains", await_drained(c), "MB", 0, "");
     bench_plain_row(o, "it drains at", count * 1e9 / (double)(bench_now() - start), "/s", 0, "");
     return errors == 0;

@@ -5,6 +5,7 @@ Each transaction updates one of 10,000 orders and sends an event with that order
 import argparse
 import os
 import re
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -47,22 +48,22 @@ class Benchmark:
 
     def settle(self) -> None:
         self.await_deliveries()
-        until(lambda: self.database.execute("select count(*) from assent_outbox", "shop") == "0", "the table is empty", 600)
+        until(lambda: self.database.execute("select count(*) from assent_outbox", "shop") == "0", "the table is empty")
         self.database.execute("vacuum; checkpoint", "shop")
 
     def measure_delivered(self, way: str) -> float:
         """The time includes the delivery of what is left when the senders stop."""
-        self.send(way, self.seconds / 2)
-        self.settle()
-        commits = self.send(way, self.seconds)
+        commits = self.send(way, self.seconds / 2)
         stopped = time.monotonic()
         self.await_deliveries()
-        rate = commits / (self.seconds + time.monotonic() - stopped)
+        rate = commits / (self.seconds / 2 + time.monotonic() - stopped)
         self.settle()
         return rate
 
     def measure_rates(self) -> None:
-        prepared, table = self.measure_delivered("prepared"), self.measure_delivered("table")
+        """The two ways alternate.  The first two turns warm the JVM up."""
+        turns = [(self.measure_delivered("prepared"), self.measure_delivered("table")) for _ in range(4)]
+        prepared, table = map(statistics.mean, zip(*turns[2:]))
         print(f"sent and delivered: {table:,.0f}/s as rows, {prepared:,.0f}/s as prepared messages: "
               f"{table / prepared:.1f} times (goal: 2)", flush=True)
 
@@ -92,7 +93,8 @@ class Benchmark:
     def measure_backlog(self, rows: int) -> None:
         before = int(self.ask("delivered"))
         for start in range(self.sent - before, rows, 100_000):
-            self.database.execute(f"insert into assent_outbox (url, ordering_key, payload) select '{self.target}', i % 10000, i "
+            self.database.execute("set session_replication_role = replica; "  # one writer needs no trigger for the order
+                                  f"insert into assent_outbox (url, ordering_key, payload) select '{self.target}', i % 10000, i "
                                   f"from generate_series({start + 1}, {min(rows, start + 100_000)}) i", "shop")
         rows = max(rows, self.sent - before)
         self.sent, peaks = before + rows, [0] * 5
@@ -106,6 +108,8 @@ class Benchmark:
             return done >= rows
 
         until(is_drained, "the backlog is delivered", 3600)
+        left = self.database.execute("select count(*) from assent_outbox", "shop")
+        assert int(left) < 20_000, f"the deletion of delivered rows has fallen behind by {left}"
         print(f"a backlog of {rows:,} rows: {rows / (time.monotonic() - begun):,.0f}/s; "
               f"peak memory of a node in each fifth: {', '.join(map(str, peaks))} MiB", flush=True)
 

@@ -69,7 +69,8 @@ public class OrderSender {
         boolean postgresql = arguments[0].equals("postgresql");
         target = arguments[2];
         ApplicationContext context = SpringApplication.run(OrderSender.class, "--spring.main.web-application-type=none",
-                "--spring.artemis.mode=native", "--spring.jmx.enabled=false", "--logging.level.root=warn",
+                "--spring.artemis.mode=native", "--spring.jmx.enabled=false", "--spring.flyway.enabled=false",
+                "--logging.level.root=warn",
                 "--assent.nodes=" + System.getenv("ASSENT_ENDPOINTS"), "--assent.request-timeout=5s",
                 "--assent.outbox-resource=shop", "--spring.datasource.hikari.maximum-pool-size=" + THREADS,
                 "--spring.datasource.url=" + (postgresql ? "jdbc:postgresql://127.0.0.1:%s/postgres?user=assent"

@@ -16,6 +16,7 @@ import java.sql.DriverManager;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -34,7 +35,7 @@ import java.util.concurrent.locks.LockSupport;
  * <pre>
  * table|prepared|plain SECONDS RATE   sends, as fast as possible if RATE is 0, and prints the commits
  * delivered                           prints the deliveries so far
- * latency                             prints p50 and p99 from commit to delivery in the runs with a RATE, in ms
+ * latency                             prints p50 and p99 from commit to delivery of the runs with a RATE since, in ms
  * </pre>
  */
 public final class OutboxBenchmark {
@@ -43,12 +44,13 @@ public final class OutboxBenchmark {
     private static final byte[] RESPONSE = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n".getBytes(StandardCharsets.US_ASCII);
 
     private final ExecutorService threads = Executors.newCachedThreadPool();
+    private final Map<String, List<Connection>> pools = new HashMap<>();
     private final AtomicLong numbers = new AtomicLong();
     private final AtomicLong delivered = new AtomicLong();
     private final Map<String, Long> commitTimes = new ConcurrentHashMap<>();
     private final Queue<Long> latencies = new ConcurrentLinkedQueue<>();
     private final ServerSocket listener = new ServerSocket(0, 4096, InetAddress.getLoopbackAddress());
-    private final String target = "http://127.0.0.1:" + listener.getLocalPort();
+    private final String target = "http://127.0.0.1:" + listener.getLocalPort() + "/events";
     private final String database;
     private final Map<String, OutboxWriter> writers;
 
@@ -118,14 +120,11 @@ public final class OutboxBenchmark {
 
     private long send(Connection connection, String way, long end, long interval) throws SQLException {
         long commits = 0;
-        try (connection) {
-            connection.setAutoCommit(false);
-            long due = System.nanoTime() + ThreadLocalRandom.current().nextLong(interval + 1);
-            for (; System.nanoTime() < end; commits++) {
-                LockSupport.parkNanos(due - System.nanoTime());
-                changeOrder(connection, way, interval > 0);
-                due += interval;
-            }
+        long due = System.nanoTime() + ThreadLocalRandom.current().nextLong(interval + 1);
+        for (; System.nanoTime() < end; commits++) {
+            LockSupport.parkNanos(due - System.nanoTime());
+            changeOrder(connection, way, interval > 0);
+            due += interval;
         }
         return commits;
     }
@@ -133,9 +132,11 @@ public final class OutboxBenchmark {
     /** Prepared messages have a database of their own, which has no outbox table. */
     private long runSenders(String way, double seconds, int rate) throws Exception {
         String url = database + (way.equals("prepared") ? "before" : "shop") + "?user=sender";
-        List<Connection> connections = new ArrayList<>();
-        for (int i = 0; i < SENDERS; i++) {
-            connections.add(DriverManager.getConnection(url));
+        List<Connection> connections = pools.computeIfAbsent(url, key -> new ArrayList<>());
+        while (connections.size() < SENDERS) {
+            Connection connection = DriverManager.getConnection(url);
+            connection.setAutoCommit(false);
+            connections.add(connection);
         }
         long end = System.nanoTime() + (long) (seconds * 1e9);
         long interval = rate == 0 ? 0 : SENDERS * 1_000_000_000L / rate;
@@ -148,6 +149,7 @@ public final class OutboxBenchmark {
 
     private String describeLatency() {
         List<Long> sorted = latencies.stream().sorted().toList();
+        latencies.clear();
         return sorted.get(sorted.size() / 2) / 1e6 + " " + sorted.get(sorted.size() * 99 / 100) / 1e6;
     }
 
