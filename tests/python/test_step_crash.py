@@ -77,5 +77,5 @@ def test_money_and_stock_are_conserved(cluster, chain, postgresql, mariadb, fram
         assert (state.status, state.outcome, found) == expected, account
         if not is_killed:
             break
-    assert 5 < point < POINTS_MAX
+    assert 4 < point < POINTS_MAX  # a confirm has the fewest: two statements of the guard, the work and the release
     until(lambda: not postgresql.list_prepared(), "no branch is prepared")
