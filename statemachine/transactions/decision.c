@@ -19,8 +19,8 @@ static bool awaits_sender(const struct txn *t)
     return t->outbox && !is_decided(t);
 }
 
-/* Skipping the query of a message commits it.  A message that continues is decided by its sender, and a workflow
- * repeats its lost steps. */
+/* Skipping the query of a message commits it.  A message that continues is decided by its sender, and a
+ * workflow repeats its lost steps. */
 static enum decision_kind find_kind(const struct txn *t, const struct decision *d)
 {
     if (d->kind == DECIDES_SKIP && awaits_sender(t) && bytes_equal(d->branch, bytes_of(SM_WHOLE)))

@@ -6,7 +6,8 @@
  *     a database that might contradict it is unreadable  performed, and UNVERIFIED
  *
  * Stopping a nested transaction needs no database: the transaction around it would end without it, so it is
- * always flagged.  A service cannot be asked, so skipping its branch or settling its transaction is flagged too. */
+ * always flagged.  A service cannot be asked, so skipping its branch or settling its transaction is
+ * flagged too. */
 #ifndef STATEMACHINE_DECISION_H
 #define STATEMACHINE_DECISION_H
 
@@ -15,7 +16,7 @@
 
 /* From this level on, skipping a branch at a service leaves an outcome, on the branch too. */
 #define LEVEL_SKIP_FLAGGED 16
-/* From this level on, `continue` is checked too, and a settlement that nothing can confirm leaves an outcome. */
+/* From this level on, `continue` is checked, and a settlement that nothing can confirm leaves an outcome. */
 #define LEVEL_SETTLE_CHECKED 16
 
 enum decision_kind {

@@ -8,8 +8,8 @@
 #include "statemachine/transactions/operator/action.h"
 #include "statemachine/transactions/txn_index.h"
 
-/* From this level on, a page also ends when the filter has passed, or the actions have covered, so many bytes of
- * branches. */
+/* From this level on, a page also ends when the filter has passed, or the actions have covered, so many
+ * bytes of branches. */
 #define LEVEL_ACT_BYTES 12
 #define ACT_BYTES_MAX   (UINT64_C(64) << 20)
 /* One command writes about so many rows at most; a page of larger transactions ends earlier. */
