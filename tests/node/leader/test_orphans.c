@@ -302,10 +302,10 @@ void outbox_table_init(struct outbox_table *table, const struct sm_outbox *store
     abort();
 }
 
-struct databases_request *outbox_table_find_row(struct databases *db, const struct sm_outbox *stored,
+struct databases_request *outbox_table_find_row(struct databases *d, const struct sm_outbox *stored,
                                                 struct assent_bytes xid, databases_cb cb, void *data)
 {
-    (void)db, (void)stored, (void)xid, (void)cb, (void)data;
+    (void)d, (void)stored, (void)xid, (void)cb, (void)data;
     abort();
 }
 
