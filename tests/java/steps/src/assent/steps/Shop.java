@@ -275,6 +275,16 @@ class Shop {
             listEvents(account).add(order.toString());
         }
 
+        @SagaStep(compensate = "undoAmended")
+        public void amend(int account, List<Note> notes) {
+            add(account, -1, Way.JDBC);
+            notes.get(0).text += " and a fee";
+        }
+
+        void undoAmended(int account, List<Note> notes) {
+            add(account, 1, Way.JDBC);
+        }
+
         @SagaStep(compensate = "undoChange")
         public void change(Account account) {
             account.balance -= 1;

@@ -32,6 +32,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
+import java.sql.Savepoint;
 import java.time.OffsetDateTime;
 import java.util.ArrayList;
 import java.util.List;
@@ -41,6 +42,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
@@ -166,6 +169,32 @@ class StepsTest {
                         s.stock.take(a, 1, Way.JDBC);
                         s.stock.pass(a, null, 5L);
                     }),
+            fails("a changed argument", "changed its argument notes.element..text,|has failed", "",
+                    (s, a, b) -> s.stock.amend(a, List.of(Shop.Note.of("a price")))),
+            fails("a step in a savepoint", "cannot undo the step", "give 1", (s, a, b) -> takeInSavepoint(s, a)),
+            fails("a savepoint in a step", "cannot undo the step|has failed", "give 1",
+                    (s, a, b) -> s.stock.runScripted(b, store(() -> takeInSavepoint(s, a)), 0)),
+            fails("a savepoint in SQL", "cannot undo the step", "give 2, give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                s.jdbc().execute("savepoint mark");
+                s.stock.take(a, 2, Way.JDBC);
+                s.jdbc().execute("ROLLBACK TO mark");
+            }),
+            works("a savepoint without a step", -3, "", "give 1, give 2", (s, a, b) -> {
+                s.stock.take(a, 2, Way.JDBC);
+                try (Connection connection = s.context.getBean(DataSource.class).getConnection()) {
+                    Savepoint released = connection.setSavepoint("Mark");
+                    s.stock.take(a, 1, Way.JDBC);
+                    connection.releaseSavepoint(released);
+                    connection.rollback(connection.setSavepoint("Mark"));
+                    connection.rollback(connection.setSavepoint());
+                }
+            }),
+            works("Propagation.NESTED", 0, "", "", (s, a, b) -> {
+                TransactionTemplate nested = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
+                nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
+                assertRefused("NestedTransactionNotSupported", () -> nested.execute(status -> s.stock.take(a, 1, Way.JDBC)));
+            }),
             fails("a cancel before the try", "TXN_DECIDED|has failed", "give 1", (s, a, b) -> {
                 s.stock.take(a, 1, Way.JDBC);
                 CLIENT.post("/transaction/rollback", Map.of("xid", ROOT.get()));
@@ -224,6 +253,15 @@ class StepsTest {
     private static void addDirectly(Service service, int account, long count) throws Exception {
         try (Connection connection = service.context.getBean(DataSource.class).getConnection()) {
             connection.createStatement().execute("update account set balance = balance + " + count + " where id = " + account);
+        }
+    }
+
+    /** It hides the refusal. */
+    private static void takeInSavepoint(Service service, int account) throws Exception {
+        try (Connection connection = service.context.getBean(DataSource.class).getConnection()) {
+            Savepoint savepoint = connection.setSavepoint();
+            service.stock.take(account, 1, Way.JDBC);
+            assertRefused("Call the step outside the savepoint", () -> connection.rollback(savepoint));
         }
     }
 
@@ -375,6 +413,29 @@ class StepsTest {
                 () -> CompletableFuture.runAsync(() -> service.stock.take(account, 1, Way.JDBC)).join()));
         service.stock.undoInherited(account);
         assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void eachLocationAtWhichAWorkerWritesCausesOneWarning() {
+        int account = openAccount(POSTGRESQL);
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.jta");
+        Level level = log.getLevel();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entry -> !(entry.getMessage().startsWith("This may be") && warnings.add("" + entry.getParameters()[0])));
+        try {
+            for (int i = 0; i < 2; i++) {
+                CompletableFuture.runAsync(() -> mixed.stock.add(account, 1, Way.JDBC)).join();
+                CompletableFuture.runAsync(() -> mixed.stock.add(account, 2, Way.JDBC)).join();
+                CompletableFuture.runAsync(() -> mixed.stock.add(account, 3, Way.JPA)).join();
+            }
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        assertEquals(3, warnings.size(), warnings.toString());
+        assertTrue(warnings.get(0).matches(".* at \\S*Stock.add\\(Shop.java:.* for \\S*StepsTest.java:.*"), warnings.get(0));
+        assertTrue(warnings.get(2).contains("in the transaction of assent.steps.Shop$Stock.add"), warnings.get(2));
     }
 
     @Test

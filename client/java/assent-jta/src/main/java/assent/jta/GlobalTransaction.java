@@ -14,6 +14,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -30,6 +31,8 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
+    /** The steps that were called while it was the thread's transaction. */
+    final AtomicInteger stepCount = new AtomicInteger();
     private final AssentJta jta;
     private final long beginTime = System.nanoTime();
     private Future<?> timer;

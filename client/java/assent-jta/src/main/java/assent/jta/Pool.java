@@ -118,6 +118,7 @@ final class Pool {
     /** A connection for the duration of one branch. */
     final class Lease {
         private final GlobalTransaction transaction;
+        private final Savepoints savepoints = new Savepoints();
         private final ConnectionHandler handler;
         private final Connection connection;
         private final Session session;
@@ -222,6 +223,16 @@ final class Pool {
         SQLException refuseRollback() {
             return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
                     + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
+        }
+
+        /** Call it before a statement of the application. {@code sql} is null if it is unknown. */
+        void checkSavepoints(String sql) throws SQLException {
+            if (savepoints.crossesStep(sql, transaction.stepCount.get())) {
+                String reason = "a rollback to a savepoint cannot undo the step that was called after that savepoint, so the "
+                        + "transaction can only roll back. Call the step outside the savepoint";
+                transaction.markForRollback(new AssentException("CONFLICT", reason, null));
+                throw new SQLException(reason, "3B000");
+            }
         }
 
         /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */

@@ -331,6 +331,11 @@ final class Session implements InvocationHandler {
         boolean executes = name.startsWith("execute");
         String given = (executes || name.equals("addBatch")) && args != null && args[0] instanceof String sql ? sql : null;
         inspect(given);
+        String text = given != null ? given : prepared;
+        Pool.Lease branch = lease;
+        if (branch != null && (executes || given != null)) {
+            branch.checkSavepoints(text);
+        }
         if (name.equals("unwrap")) {
             expose();
         }
@@ -344,9 +349,7 @@ final class Session implements InvocationHandler {
         }
         used = true;
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
-        String text = given != null ? given : prepared;
         jta.framework().workerWrites().check(method, text);
-        Pool.Lease branch = lease;
         boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
         if (refuses && Jdbc.isWrite(method, text)) {

@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.CallThreads;
 import assent.client.internal.Hmac;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.nio.charset.StandardCharsets;
@@ -33,9 +34,10 @@ public final class StepTransactions {
         this.keys = AssentPropagation.parseKeys(keys);
     }
 
-    /** The application has a step, so joined requests may do without a nested transaction. */
+    /** The application has a step, so joined requests may do without a nested transaction, and workers are watched. */
     public void noteStep() {
         jta.noteSteps();
+        CallThreads.noteCall();
     }
 
     public static String makeBranch() {
@@ -89,6 +91,7 @@ public final class StepTransactions {
             this.transaction = transaction;
             this.completion = transaction.completion;
             this.step = step;
+            enclosing.stepCount.incrementAndGet();
             this.branch = completion.nesting() != null && completion.nesting().needsClaim() ? completion.xid() : makeBranch();
             if (completion.simulation() == null) {
                 completion.children().addStep(branch);

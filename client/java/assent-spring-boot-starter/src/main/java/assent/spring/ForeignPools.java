@@ -46,7 +46,8 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
         this.beans = beans;
         this.properties = properties;
-        this.workerWrites = new WorkerWrites(properties.writingThreads());
+        this.workerWrites = new WorkerWrites(properties.writingThreads(),
+                TransactionSynchronizationManager::getCurrentTransactionName);
     }
 
     @Override

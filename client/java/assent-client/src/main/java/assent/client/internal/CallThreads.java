@@ -13,7 +13,7 @@ public final class CallThreads {
     private CallThreads() {
     }
 
-    /** A guarded call, a joined request or a step begins. */
+    /** A guarded call or a joined request begins, or the application declares a step. */
     public static void noteCall() {
         if (!hasCalls) {
             hasCalls = true;

@@ -21,6 +21,7 @@ import java.lang.reflect.Type;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
+import org.springframework.util.ClassUtils;
 
 /** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
 final class StepJson {
@@ -84,6 +85,24 @@ final class StepJson {
             encoded.set(key, encode(step, "argument " + key, step.parameterTypes.get(i), arguments[i], visitor));
         }
         return encoded;
+    }
+
+    /** Call it after the step's method. {@code stored} is what {@link #encodeArguments} returned before it. */
+    void requireUnchanged(StepMethod step, Object[] arguments, JsonNode stored) {
+        for (int i = 0; i < arguments.length; i++) {
+            Object value = arguments[i];
+            if (value == null || value instanceof String || ClassUtils.isPrimitiveWrapper(value.getClass())) {
+                continue;
+            }
+            String key = step.parameterKeys.get(i);
+            String difference = new Comparison(ignored -> { })
+                    .findDifference(value, decode(step, "argument " + key, step.parameterTypes.get(i), stored.get(key)));
+            if (difference != null) {
+                throw new IllegalStateException("the step " + step.name + " has changed its argument " + key
+                        + difference.substring(0, difference.indexOf(' ')) + ", but its callbacks would get the original value. "
+                        + "Change it before the call, or work on a copy and return what the callbacks need as the step's result");
+            }
+        }
     }
 
     /** The cluster cannot tell a bare null from no result. */

@@ -68,15 +68,23 @@ final class StepRunner {
             if (attempt == null) {
                 return runAlone(step, call);
             }
-            String owner = register(step, attempt, call.getArguments());
+            ObjectNode arguments = json.encodeArguments(method, call.getArguments(), argument -> {
+                if (StepScope.HAS_JPA) {
+                    StepEntities.refuseManaged(method, argument);
+                }
+            });
+            String owner = register(step, attempt, arguments);
             Object result = scope.run(attempt, method.isolation, () -> {
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
                 }
                 Object value = runMethod(method, attempt.branch(), call);
-                if (method.keepsResult() && !jta.getRollbackOnly()) {
-                    attempt.keepResult(json.encodeResult(method, value));
+                if (!jta.getRollbackOnly()) {
+                    json.requireUnchanged(method, call.getArguments(), arguments);
+                    if (method.keepsResult()) {
+                        attempt.keepResult(json.encodeResult(method, value));
+                    }
                 }
                 return value;
             });
@@ -138,14 +146,10 @@ final class StepRunner {
     }
 
     /** Returns the xid of the outermost transaction. */
-    private String register(BoundStep step, StepTransactions.Attempt attempt, Object[] arguments) {
+    private String register(BoundStep step, StepTransactions.Attempt attempt, ObjectNode arguments) {
         StepMethod method = step.method;
         ObjectNode payload = json.createObject();
-        payload.set("arguments", json.encodeArguments(method, arguments, argument -> {
-            if (StepScope.HAS_JPA) {
-                StepEntities.refuseManaged(method, argument);
-            }
-        }));
+        payload.set("arguments", arguments);
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
         StepScope.Database database = scope.prepareDatabase(step);
         if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
