@@ -499,6 +499,81 @@ def test_an_atomic_that_rolls_back_silently_fails_its_step(shop, client):
     shop.check(tx, "ROLLED_BACK", 100)
 
 
+@for_kinds(MAIN)
+def test_a_savepoint_cannot_roll_back_around_a_step(shop, client):
+    @contextlib.asynccontextmanager
+    async def open_savepoint():
+        if shop.is_django:
+            with transaction.atomic("steps"), transaction.atomic("steps"):
+                yield
+            return
+        opened = shop.engine.connect() if kind == "connection" else (AsyncSession if shop.is_async else orm.Session)(shop.engine)
+        async with enter(opened) as handle, enter(handle.begin() if kind == "begin" else handle.begin_nested()):
+            yield handle
+
+    async def skip_item():
+        with contextlib.suppress(KeyError, sqlalchemy.exc.IntegrityError):
+            async with open_savepoint() as handle:
+                await shop.call(shop.saga, 10)
+                if kind != "flush":
+                    raise KeyError
+                handle.add(Account(id=shop.account, balance=0))  # it fails when the block ends
+
+    async def keep_item():
+        async with open_savepoint():
+            await shop.call(shop.saga, 10)
+        with contextlib.suppress(KeyError):
+            async with open_savepoint():
+                raise KeyError
+
+    for kind in ["atomic"] if shop.is_django else ["session", "flush", "begin", "connection"]:
+        shop.reset()
+        with pytest.raises(assent.Error, match="rolled back, but the step saga has run inside"), client.transaction() as tx:
+            shop.send(skip_item)
+        shop.check(tx, "ROLLED_BACK", 100)
+        with client.transaction() as tx:
+            shop.send(keep_item)
+        shop.check(tx, "COMMITTED", 110)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, resources, caplog):
+    for call in lambda: shop.send((shop.saga, 10)), lambda: shop.saga(10, account=shop.account):
+        with pytest.raises(assent.Error, match="savepoint .* has run inside"), client.transaction() as tx:
+            tx.join("postgresql", "steps")
+            savepoint = transaction.savepoint("steps")
+            call()
+            transaction.savepoint_rollback(savepoint, "steps")
+        shop.check(tx, "ROLLED_BACK", 100)
+    with transaction.atomic("steps"):
+        with client.transaction() as tx:
+            shop.send((shop.saga, 10))
+            with contextlib.suppress(KeyError), transaction.atomic("steps"):
+                shop.send()  # without a step
+                raise KeyError
+        assert "stays committed" not in caplog.text
+        transaction.set_rollback(True, "steps")
+    shop.check(tx, "COMMITTED", 110)
+    assert "stays committed" in caplog.text
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_step_cannot_change_an_argument_of_its_compensation(shop):
+    def refund(session, amounts: list[int]):
+        finish(shop.add(session, -sum(amounts)))
+
+    @assent.Steps(shop.engine).saga_step(compensate=refund)
+    def charge(session, amounts: list[int], fees: list[int]):
+        if fee := fees.pop():
+            amounts.append(fee)
+        finish(shop.add(session, sum(amounts)))
+
+    with pytest.raises(assent.Error, match="has changed its argument amounts"):
+        assent.testing.check_steps(lambda: charge([10], [1]), shop.read)
+    assert shop.read() == 100
+    assert assent.testing.check_steps(lambda: charge([10], [0]), shop.read) == 110  # no callback takes the fees
+
+
 @for_kinds(KINDS)
 def test_the_helper_needs_no_cluster(shop):
     def check():

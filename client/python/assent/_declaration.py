@@ -1,6 +1,7 @@
 """The functions of a declared step, and the rules that their signatures must follow."""
 
 import concurrent.futures
+import contextlib
 import functools
 import http
 import inspect
@@ -135,6 +136,20 @@ class Declaration:
             name: self.store_value(f"the argument {name}", value, self._list_types(name))
             for name, value in arguments.items()
         }
+
+    def check_unchanged(self, arguments: Mapping[str, object], stored: Mapping[str, Any]) -> None:
+        """The callbacks get the values that were stored before the step ran."""
+        for name, value in arguments.items():
+            if isinstance(value, _values.PLAIN) or not (kinds := self._list_types(name)):
+                continue
+            with contextlib.suppress(_values.Mismatch):
+                if _values.store(value, kinds) == stored[name]:
+                    continue
+            raise Error(
+                "INVALID",
+                f"the step {self.name} has changed its argument {name}, but its callbacks would get the original: "
+                "change a copy, and return what they need as the result",
+            )
 
     def store_result(self, result: object) -> Any:
         return self.store_value("its result", result, self._list_types(RESULT))

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import django
+from django.conf import settings
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
@@ -18,9 +19,10 @@ from django.db.utils import ConnectionRouter
 from ._blocking import run
 from ._foreign import SERVERS, Server, Watch, query
 from ._handler import current_handler
-from ._scope import current, find_watching_scope, members, warn_once
+from ._scope import current, find_watching_scope, members, warn_once, watch_savepoint
 
 WATCH = "_assent_watch"
+ROLLBACK_CHECKS = "_assent_rollback_checks"
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 
 
@@ -182,19 +184,51 @@ def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: 
     return alias
 
 
+def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
+    """What to call after a rollback, by the depth of an atomic() or the id of a savepoint."""
+    checks: dict[object, Callable[[], None]] = vars(wrapper).setdefault(ROLLBACK_CHECKS, {})
+    return checks
+
+
+def watch_enclosing_atomics() -> None:
+    """A transaction() has committed."""
+    for wrapper in connections.all(initialized_only=True) if settings.configured else ():
+        for depth, atomic in enumerate(wrapper.atomic_blocks, 1):
+            if not atomic._from_testcase:
+                message = (
+                    f"an atomic() of {wrapper.alias!r} has rolled back, but a transaction() inside it stays committed: "
+                    "leave atomic() or ATOMIC_REQUESTS first, and join that database in the transaction()"
+                )
+                get_rollback_checks(wrapper).setdefault(depth, functools.partial(warn_once, message))
+
+
+def create_savepoint(original: Callable[[Any], object], wrapper: Any) -> object:
+    sid = original(wrapper)
+    if sid is not None and (check := watch_savepoint(f"a savepoint or atomic() of {wrapper.alias!r}")):
+        get_rollback_checks(wrapper)[sid] = check
+    return sid
+
+
+def roll_back_savepoint(original: Callable[..., None], wrapper: Any, sid: object) -> None:
+    if check := get_rollback_checks(wrapper).get(sid):
+        check()
+    original(wrapper, sid)
+
+
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
-    if current_handler.get():
-        wrapper = transaction.get_connection(atomic.using)
-        if (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
-            usage.recover(wrapper)
-            atomic.savepoint = True
+    wrapper = transaction.get_connection(atomic.using)
+    if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
+        usage.recover(wrapper)
+        atomic.savepoint = True
     original(atomic)
+    if check := watch_savepoint(f"an atomic() of {wrapper.alias!r}"):
+        get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = check
 
 
 def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
     """Without an exception, Django rolls back silently.  A step or a joined request would still report success."""
+    wrapper = transaction.get_connection(atomic.using)
     if kind is None and (scope := current.get()) is not None and (scope.is_joined or scope.step is not None):
-        wrapper = transaction.get_connection(atomic.using)
         usage = blocks.get(wrapper)
         if wrapper.needs_rollback and usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic]:
             message = (
@@ -205,7 +239,19 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
                 scope.fail(message)
             else:
                 warn_once(f"{message}, and the joined request may still commit: ASSENT_STRICT makes this an error")
-    original(atomic, kind, *details)
+    checks = get_rollback_checks(wrapper)
+    check = checks.pop(len(wrapper.atomic_blocks), lambda: None)
+    if len(wrapper.atomic_blocks) <= 1:
+        checks.clear()
+    rolls_back = kind is not None or wrapper.needs_rollback or wrapper.closed_in_transaction
+    try:
+        original(atomic, kind, *details)
+    except DatabaseError:  # of the commit
+        rolls_back = True
+        raise
+    finally:
+        if rolls_back:
+            check()
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -258,6 +304,8 @@ replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
+replace_method(BaseDatabaseWrapper, "savepoint", create_savepoint)
+replace_method(BaseDatabaseWrapper, "savepoint_rollback", roll_back_savepoint)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "_close", close)

@@ -19,7 +19,7 @@ from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
-from ._propagation import OUTSIDE_HEADER, REFUSAL_HEADER, VOTE_HEADER, Invitation, verify_invitation
+from ._propagation import OUTSIDE_HEADER, REFUSAL_HEADER, STEP_HEADER, VOTE_HEADER, Invitation, verify_invitation
 from ._scope import Scope, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
@@ -105,6 +105,8 @@ class JoinedRequest:
             self._check_repetition()
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
+        if self.tx._scope.called_steps[-1]:
+            self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:
             self.headers[OUTSIDE_HEADER] = format_header(write)
 

@@ -11,6 +11,7 @@ from ._errors import OutcomeUnknown
 from ._propagation import (
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
+    STEP_HEADER,
     TRANSACTION_HEADER,
     VOTE_HEADER,
     Invitation,
@@ -37,6 +38,7 @@ class ServiceCall:
     def __init__(self, tx: BaseTransaction, name: str) -> None:
         self._tx = tx
         self._name = name
+        self._scope = current.get() or tx._scope
         self.xid = f"xa-{int(time.time()) & 0xFFFFFFFF:08x}{secrets.token_hex(12)}"
         tx._expect_child(self, f"{name} is still in progress")
 
@@ -53,6 +55,8 @@ class ServiceCall:
         if is_success and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
+            if STEP_HEADER in headers:
+                self._scope.record_step(f"a step of {self._name}")
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")

@@ -15,6 +15,7 @@ TRANSACTION_HEADER = "Assent-Transaction"
 VOTE_HEADER = "Assent-Vote"
 REFUSAL_HEADER = "Assent-Refusal"
 OUTSIDE_HEADER = "Assent-Outside-Write"
+STEP_HEADER = "Assent-Ran-Step"
 KEY_BYTES_MIN = 32
 TIMEOUT_MS_MAX = 999_999_999
 FORMAT = re.compile(

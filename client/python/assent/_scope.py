@@ -64,6 +64,8 @@ class Scope:
         self.open_blocks: set[Scope] = outer.open_blocks if outer else set()  # of the same request
         self.step: Call | None = outer.step if outer else None  # the declared step or callback that is running
         self.occupies_worker: bool = outer is not None and outer.occupies_worker  # which callbacks may need
+        # For each enclosing block of the transaction, the steps that it has called, also in other services.
+        self.called_steps: tuple[list[str], ...] = outer.called_steps if outer else ()
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
 
@@ -73,6 +75,10 @@ class Scope:
     def get_origin(self) -> "Block | None":
         """The block for which a new thread may be working."""
         return None
+
+    def record_step(self, description: str) -> None:
+        for called in self.called_steps:
+            called.append(description)
 
     def record_route(self, name: str) -> None:
         """Django has chosen the alias `name` for a write, so the application's code does not name it."""
@@ -108,6 +114,7 @@ class Block(Scope):
         self._outer = current.get()
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
+        self.called_steps = (*self.called_steps, [])
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
@@ -318,6 +325,23 @@ def check_abandoned(find_handle: Callable[[], object]) -> None:
         handle = find_handle()
         if any(handle is abandoned for abandoned in scope.abandoned):
             raise Error("CONFLICT", f"the block in which this task began has failed: await the task in it, {REMEDY}")
+
+
+def watch_savepoint(name: str) -> Callable[[], None] | None:
+    """A savepoint or a local transaction begins.  Call the result if it rolls back, which undoes no step inside it."""
+    if (scope := current.get()) is None or (tx := scope.tx) is None:
+        return None
+    called = scope.called_steps[-1]
+    earlier = len(called)
+
+    def check_rollback() -> None:
+        if len(called) > earlier and not tx._lost_savepoint:
+            tx._lost_savepoint = (
+                f"{name} has rolled back, but {called[earlier]} has run inside it, and only a rollback of the entire "
+                "transaction undoes that: call it after the inner block has succeeded"
+            )
+
+    return check_rollback
 
 
 def get_transaction() -> "BaseTransaction | None":

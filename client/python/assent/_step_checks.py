@@ -49,8 +49,7 @@ class Trial(BaseTransaction):
     async def run(self, action: Callable[[], object]) -> None:
         with self._scope:
             await call(action)
-        if failure := self._scope.failure or next(iter(self._unvoted.values()), ""):
-            raise Error("CONFLICT", failure)
+        self._check_failures()
 
     async def finish(self, op: str) -> None:
         for execution in reversed(self._steps):

@@ -93,7 +93,13 @@ class Execution:
             "arguments": declaration.store_arguments(arguments),
             "context": steps._store_context(declaration),
         }
+        self._arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
+
+    def check_outcome(self, result: object) -> None:
+        """Call it when the step's function has returned."""
+        self.declaration.check_outcome(self.declaration.function, result)
+        self.declaration.check_unchanged(self._arguments, self._payload["arguments"])
 
     def describe(self, branch: str) -> dict[str, Any]:
         """The fields of its registration."""
@@ -361,6 +367,7 @@ class Steps:
 
         token = object()
         tx._expect_vote(token, f"the step {declaration.name} is still running")
+        scope.record_step(f"the step {declaration.name}")
         try:
             execution = Execution(self, declaration, bind_arguments(declaration, args, options))
             await tx._start_step(execution)
@@ -373,7 +380,7 @@ class Steps:
                         if work.verdict == "RUN":
                             work.local.parent = step_scope.step
                             yield work
-                            declaration.check_outcome(declaration.function, work.result)
+                            execution.check_outcome(work.result)
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
         except BaseException as error:
@@ -412,7 +419,7 @@ class Steps:
                 await stack.enter_async_context(run_transaction(local := work.local))
                 with (block := Block(None, is_strict=True, is_joined=False)):
                     yield work
-                    declaration.check_outcome(declaration.function, work.result)
+                    execution.check_outcome(work.result)
                     if "confirm" in declaration.callbacks:  # nothing else would call it
                         result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
                         await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)

@@ -11,6 +11,7 @@ A branch is registered before its work begins, so the cluster knows every branch
 
 import contextlib
 import secrets
+import sys
 import time
 from collections.abc import AsyncIterator, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeVar
@@ -147,6 +148,8 @@ class BaseTransaction:
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
+        # Unlike the scope's failure, it does not hide an exception that has also ended the block.
+        self._lost_savepoint = ""
         self._has_nested = True  # until the cluster says otherwise
 
     @classmethod
@@ -290,9 +293,12 @@ class BaseTransaction:
         for member in self._members:  # a hook of one session may have changed another
             member.local.check_flushed()
 
-    async def _vote(self) -> None:
-        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
+    def _check_failures(self) -> None:
+        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), self._lost_savepoint):
             raise Error("CONFLICT", failure)
+
+    async def _vote(self) -> None:
+        self._check_failures()
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
         for _, resource, local in self._members:
@@ -435,6 +441,8 @@ async def run_global(
     is_nested = bool(fields.get("parent"))
     if is_nested:  # it ends only with its parent
         wait = 0
+    else:  # the savepoints of an enclosing transaction do not cover its steps
+        tx._scope.called_steps = ([],)
     try:
         with tx._scope.delay_response():
             try:
@@ -470,6 +478,10 @@ async def run_global(
     finally:
         if record_commit is not None and tx.state.status in COMMITTED:
             record_commit()
+            if is_blocking.get() and f"{__package__}._django_hooks" in sys.modules:
+                from ._django_hooks import watch_enclosing_atomics
+
+                watch_enclosing_atomics()
         if outer is not None and tx._escape:
             outer._record_escape(tx._escape)
         await tx._conclude()
