@@ -172,6 +172,8 @@ class StepsTest {
             fails("a changed argument", "changed its argument notes.element..text,|has failed", "",
                     (s, a, b) -> s.stock.amend(a, List.of(Shop.Note.of("a price")))),
             fails("a step in a savepoint", "cannot undo the step", "give 1", (s, a, b) -> takeInSavepoint(s, a)),
+            fails("a request in a savepoint", "cannot undo the step", "give 1",
+                    (s, a, b) -> runInSavepoint(s, () -> s.call(s, () -> s.call(s, () -> s.stock.take(a, 1, Way.JDBC))))),
             fails("a savepoint in a step", "cannot undo the step|has failed", "give 1",
                     (s, a, b) -> s.stock.runScripted(b, store(() -> takeInSavepoint(s, a)), 0)),
             fails("a savepoint in SQL", "cannot undo the step", "give 2, give 1", (s, a, b) -> {
@@ -256,11 +258,15 @@ class StepsTest {
         }
     }
 
-    /** It hides the refusal. */
     private static void takeInSavepoint(Service service, int account) throws Exception {
+        runInSavepoint(service, () -> service.stock.take(account, 1, Way.JDBC));
+    }
+
+    /** It hides the refusal. */
+    private static void runInSavepoint(Service service, Code work) throws Exception {
         try (Connection connection = service.context.getBean(DataSource.class).getConnection()) {
             Savepoint savepoint = connection.setSavepoint();
-            service.stock.take(account, 1, Way.JDBC);
+            Shop.run(work);
             assertRefused("Call the step outside the savepoint", () -> connection.rollback(savepoint));
         }
     }

@@ -36,6 +36,7 @@ public final class AssentPropagation {
     public static final String VOTE_HEADER = "Assent-Vote";
     public static final String REFUSAL_HEADER = "Assent-Refusal";
     public static final String OUTSIDE_WRITE_HEADER = "Assent-Outside-Write";
+    public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
     private static final int KEY_BYTES_MIN = 32;
 
     private final AssentJta jta;
@@ -160,6 +161,8 @@ public final class AssentPropagation {
     /** One request to another service. Unless its response has a vote for the commit, the transaction can only roll back. */
     public final class Call {
         private final GlobalTransaction transaction;
+        /** The thread's transaction: {@link #transaction}, or the local one of an enclosing step. */
+        private final GlobalTransaction enclosing = jta.currentTransaction();
         private final String xid = Completion.makeXid();
         private final String name;
         private final String header;
@@ -200,6 +203,10 @@ public final class AssentPropagation {
             String vote = responseHeaders.apply(VOTE_HEADER);
             if (successful && (xid + "=commit").equals(vote)) {
                 transaction.completion.children().recordVote(header);
+                if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
+                    transaction.completion.children().recordRemoteStep();
+                    enclosing.stepCount.incrementAndGet();
+                }
                 String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
                 if (outside != null) {
                     transaction.completion.children().recordOutsideWrite(name + ": " + outside);
@@ -277,6 +284,11 @@ public final class AssentPropagation {
         /** The value of {@link #VOTE_HEADER}, or null if the response has none. */
         public String voteHeader() {
             return vote == null ? null : transaction + "=" + vote;
+        }
+
+        /** Whether the response needs {@link #RAN_STEP_HEADER}, by which the caller knows that no savepoint undoes it. */
+        public boolean hasRunStep() {
+            return "commit".equals(vote) && transaction.completion.children().hasAnyStep();
         }
 
         /** The text for {@link #OUTSIDE_WRITE_HEADER}, by which the caller flags its rollback; or null. */

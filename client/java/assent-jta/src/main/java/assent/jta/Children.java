@@ -28,6 +28,7 @@ final class Children {
     private final Set<String> unvoted = ConcurrentHashMap.newKeySet();
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
+    private volatile boolean hasRemoteSteps;
     private volatile String escape;
     private volatile String outsideWrite;
 
@@ -47,6 +48,15 @@ final class Children {
     void addStep(String branch) {
         hasSteps = true;
         unvoted.add(branch);
+    }
+
+    void recordRemoteStep() {
+        hasRemoteSteps = true;
+    }
+
+    /** Whether a step has run here or in a called service. */
+    boolean hasAnyStep() {
+        return hasSteps || hasRemoteSteps;
     }
 
     void add(String header) {

@@ -31,7 +31,7 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
-    /** The steps that were called while it was the thread's transaction. */
+    /** The steps, and the requests with steps, that were called while it was the thread's transaction. */
     final AtomicInteger stepCount = new AtomicInteger();
     private final AssentJta jta;
     private final long beginTime = System.nanoTime();

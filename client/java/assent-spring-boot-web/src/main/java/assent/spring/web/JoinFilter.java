@@ -107,6 +107,9 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         if (joined != null && joined.voteHeader() != null) {
             response.setHeader(AssentPropagation.VOTE_HEADER, joined.voteHeader());
         }
+        if (joined != null && joined.hasRunStep()) {
+            response.setHeader(AssentPropagation.RAN_STEP_HEADER, "true");
+        }
         if (joined != null && joined.outsideWrite() != null) {
             response.setHeader(AssentPropagation.OUTSIDE_WRITE_HEADER, formatHeader(joined.outsideWrite()));
         }
