@@ -281,7 +281,7 @@ static void show_totals(const struct ctl *ctl, const struct totals *totals, cons
                    get_text(json_array_get(totals->refusals, i), "error"));
     (void)printf("%lld acted on, %lld refused", totals->acted, totals->refused);
     if (changed > 0)
-        (void)printf(", %lld skipped because they changed after the preview", changed);
+        (void)printf(", %lld changed since the preview and skipped", changed);
     (void)putchar('\n');
 }
 
