@@ -172,7 +172,7 @@ struct snapshots {
     uint64_t pinned_index, pinned_until_ms;
     struct snapshot_health health;
     uint64_t unrepaired_index; /* of a damaged snapshot that could not be written again; 0: none */
-    bool verifying;
+    bool inspected, verifying;
     bool cleaning, clean_again; /* files are being removed; and must be looked at again after that */
     bool hurry;                 /* the log closes: the threads that read it end soon; atomic */
     uint64_t taken, installed, chunks_sent, bytes_written;

@@ -306,7 +306,7 @@ static bool may_take(const struct raftlog *log)
 {
     const struct snapshots *s = &log->snapshots;
     return s->dump == NULL && !s->recording.present && !s->installing.present && !s->restoring &&
-           !log->stopped;
+           !s->verifying && !log->stopped;
 }
 
 static bool needs_image(const struct raftlog *log)
@@ -542,9 +542,20 @@ static void restore_begin(struct raftlog *log)
 
 /* ---- from time to time ---- */
 
+static void inspect_files(struct raftlog *log)
+{
+    log->snapshots.inspected = true;
+    snapshots_measure_state(log);
+    snapshots_check_presence(log);
+}
+
 void snapshots_turn(struct raftlog *log)
 {
     struct snapshots *s = &log->snapshots;
+    /* A snapshot may be due at once, and the application knows only after the open whether it can take
+     * checkpoints. */
+    if (!s->inspected)
+        inspect_files(log);
     if (!effects_empty(log))
         return;
     if (s->installing.present && s->install_recorded && !s->restoring && s->dump == NULL)
@@ -578,8 +589,7 @@ void snapshots_housekeeping(struct raftlog *log, uint64_t now_ms)
         s->pinned_index = 0;
         clean_begin(log);
     }
-    snapshots_measure_state(log);
-    snapshots_check_presence(log);
+    inspect_files(log);
     snapshots_retry_pull(log, now_ms);
 }
 

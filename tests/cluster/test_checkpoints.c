@@ -155,17 +155,33 @@ static void a_damaged_checkpoint_is_refused_and_a_peer_replaces_it(void **state)
     passed = true;
 }
 
+/* After a start, the first snapshot of node 1 or 2 is due after at most two thirds of the interval. */
+static struct cluster_node *stop_with_snapshot_due(void)
+{
+    const struct cluster_node *leader = cluster_leader(&c);
+    assert_non_null(leader);
+    struct cluster_node *node = &c.nodes[leader->id == 1];
+    long long entries;
+    step_until(cluster_tick(&c), (entries = cluster_metric(leader, "assent_raft_last_index") -
+                                            cluster_metric(node, "assent_raft_snapshot_index")) >= 70 &&
+                                     entries < 80);
+    assert_true(cluster_agrees(&c));
+    assert_int_equal(cluster_stop(node), 0);
+    return node;
+}
+
 /* Until then the state would be the only copy. */
 static void a_deleted_checkpoint_is_replaced_at_once(void **state)
 {
     char path[PATH_BYTES];
     (void)state;
-    struct cluster_node *node = stop_follower();
+    struct cluster_node *node = stop_with_snapshot_due();
     while (find_files(node, "snapshots/*", path) > 0)
         assert_int_equal(directory_remove(path), 0);
     cluster_start(&c, node);
     assert_true(cluster_log_gets(node, "snapshot_damaged"));
     wait_until(cluster_metric(node, "assent_raft_snapshots_taken_total") > 0);
+    assert_true(find_files(node, "snapshots/*.checkpoint", path) > 0); /* not an image of the whole state */
     assert_int_equal(cluster_stop(node), 0);
     remove_files(node, "state");
     cluster_start(&c, node);
