@@ -3,11 +3,15 @@
 Tests are coroutines.  On a synchronous stack they never suspend, and run without an event loop.
 """
 import asyncio
+import concurrent.futures
 import contextlib
 import importlib
 import inspect
+import multiprocessing.pool
 import os
+import queue
 import sys
+import threading
 from typing import NamedTuple
 
 import aiomysql
@@ -18,10 +22,14 @@ import MySQLdb
 import psycopg
 import psycopg2
 import pymysql
+import pytest
 import sqlalchemy
 from django.db import connections, models, transaction
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+
+import assent
+from assent._scope import warn_once
 
 django.conf.settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {}},
                                MIDDLEWARE=["django.middleware.csrf.CsrfViewMiddleware"])
@@ -68,6 +76,16 @@ async def enter(manager):
     async with contextlib.AsyncExitStack() as stack:
         is_async = hasattr(manager, "__aenter__")
         yield await stack.enter_async_context(manager) if is_async else stack.enter_context(manager)
+
+
+@contextlib.contextmanager
+def expect_report(report, message, caplog):
+    """`report` is "refused", "logged" or empty."""
+    warn_once.cache_clear()
+    caplog.clear()
+    with pytest.raises(assent.Error, match=message) if report == "refused" else contextlib.nullcontext():
+        yield
+    assert report == "refused" or (message in caplog.text) == (report == "logged")
 
 
 def connect_sqlite(server, driver):
@@ -202,6 +220,38 @@ class Django(Driver):
 
     def on_commit(self, hook):
         transaction.on_commit(hook, "bank")
+
+
+class Workers(contextlib.ExitStack):
+    """Threads that, except for the first kind, are running before any block."""
+    WAYS = ("thread", "pool", "pool in a thread", "multiprocessing", "queue")
+
+    def __enter__(self):
+        self.pool, self.queue = self.enter_context(concurrent.futures.ThreadPoolExecutor(1)), queue.Queue()
+        self.other_pool = self.enter_context(multiprocessing.pool.ThreadPool(1))
+        threading.Thread(target=self.serve).start()
+        self.callback(self.queue.put, None)
+        return self
+
+    def serve(self):
+        for work in iter(self.queue.get, None):
+            try:
+                work()
+            finally:
+                self.queue.task_done()
+
+    def run(self, way, work):
+        if way == "pool":
+            self.pool.submit(work).result()
+        elif way == "multiprocessing":
+            self.other_pool.map(lambda _: work(), [0])
+        elif way == "queue":
+            self.queue.put(work)
+            self.queue.join()
+        else:
+            thread = threading.Thread(target=work if way == "thread" else lambda: self.run("pool", work))
+            thread.start()
+            thread.join()
 
 
 def is_async(driver):

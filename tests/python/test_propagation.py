@@ -27,6 +27,7 @@ from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, resolve
 from test_frameworks import serve_asgi, serve_wsgi
 from test_guard import UNSIGNED, make_request
+from test_scope import READ, ROUTINES, UPDATE
 
 import assent
 import assent.fastapi
@@ -345,12 +346,17 @@ def test_a_service_that_does_not_join_is_reported_through_the_chain(caller, serv
 
 @for_services("fastapi-psycopg")
 def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(caller):
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        with pytest.raises(assent.Error, match="a thread's write to the service"), caller.debit(strict=True):
-            pool.submit(caller.credit).exception()
-        caller.check_rollback()
+    def credit():
+        with contextlib.suppress(assent.Error):
+            caller.credit()
+
+    with stacks.Workers() as workers:
+        for way in workers.WAYS:
+            with pytest.raises(assent.Error, match="a thread's write to the service"), caller.debit(strict=True):
+                workers.run(way, credit)
+            caller.check_rollback()
         with pytest.raises(KeyError), caller.debit():
-            pool.submit(caller.credit).result()
+            workers.run("queue", credit)
             raise KeyError
     until(lambda: caller.read_balances() == (100, 125), "the request has committed by itself")
     caller.check_rollback(125, "HEURISTIC")
@@ -505,6 +511,36 @@ def test_a_required_path_refuses_a_request_without_a_transaction(caller, service
     with caller.debit():
         caller.credit(path="/required/credit")
     assert caller.read_balances() == (75, 125)
+
+
+@pytest.fixture
+def no_required_paths(monkeypatch):
+    monkeypatch.setitem(globals(), "REQUIRED", None)
+
+
+@for_services("fastapi-asyncpg", "django-wsgi")
+def test_without_required_paths_a_route_that_loses_its_transaction_is_logged(no_required_paths, caller, caplog):
+    with stacks.expect_report("", "is called both", caplog), caller.debit():
+        caller.credit()
+    with stacks.expect_report("logged", "is called both", caplog):
+        caller.credit()
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service, monkeypatch, caplog):
+    def use_session(first):
+        first.commit()
+        with orm.Session(service.engine) as session:
+            session.execute(sqlalchemy.text(sql.format(caller.account)))
+
+    service.then, create = use_session, _joined.JoinedRequest.__init__
+    service.server.run(ROUTINES[service.server.name][0])
+    for sql, is_strict, report in [(UPDATE, True, "refused"), ("select credit('{}')", True, "refused"), (READ, True, ""),
+                                   (UPDATE, False, "logged")]:
+        with monkeypatch.context() as patch, stacks.expect_report(report, "a session was closed", caplog), caller.debit():
+            patch.setattr(_joined.JoinedRequest, "__init__", lambda *arguments: create(*arguments[:-1], is_strict))
+            caller.credit()
+    assert caller.read_balances() == (50, 150)
 
 
 @pytest.mark.parametrize("pattern, matching, others", [

@@ -485,7 +485,7 @@ def test_fastapi_judges_models_and_watches_synchronous_dependencies(sqlite, tmp_
         with orm.Session(engine) as session, assent.Guard(key=None, strict=True).enter(session, request):
             yield
 
-    app = fastapi.FastAPI()
+    app, late = fastapi.FastAPI(), []
     engine, other = (sqlalchemy.create_engine(f"sqlite:///{path}") for path in (sqlite.path, tmp_path / "b"))
     app.post("/model")(lambda _=fastapi.Depends(admit, scope="function"): Result(dtm_result="FAILURE"))
 
@@ -495,15 +495,23 @@ def test_fastapi_judges_models_and_watches_synchronous_dependencies(sqlite, tmp_
             connection.exec_driver_sql("create table if not exists log (n int)")
             connection.exec_driver_sql("insert into log values (1)")
 
+    def try_later(request):
+        try:
+            late.append(next(admit(request)))
+        except assent.Error as error:
+            late.append(error.code)
+
     @app.post("/later")
+    @app.post("/accepted", status_code=202)
     def enter_later(request: assent.fastapi.Incoming, tasks: fastapi.BackgroundTasks):
-        tasks.add_task(lambda: next(admit(request)))
+        tasks.add_task(try_later, request)
 
     with serve_asgi(app) as url:
-        for path, status in ("model", 200), ("other", 500), ("later", 200):
+        for path, status in ("model", 200), ("other", 500), ("later", 200), ("accepted", 202):
             headers = make_request("action", path).headers
             assert httpx.post(f"{url}/{path}", headers=headers, trust_env=False, verify=False, timeout=90).status_code == status
-        until(lambda: "begins after its handler has returned" in caplog.text, "the late block is reported")
+        until(lambda: len(late) == 2, "the late blocks have begun")
+    assert set(late) == {"CONFLICT", None} and "begins after its handler has returned" in caplog.text
     assert sqlite.run("select * from assent_branch") == []
 
 

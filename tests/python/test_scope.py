@@ -7,6 +7,7 @@ import contextlib
 import contextvars
 import io
 import logging
+import queue
 import secrets
 import sqlite3
 import threading
@@ -271,7 +272,7 @@ def test_copy_is_a_write(run_test, stack, is_debug):
     run_test(test)
 
 
-@pytest.mark.parametrize("way", ["thread", "pool", "pool in a thread"])
+@pytest.mark.parametrize("way", stacks.Workers.WAYS)
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.driver in ("psycopg", "pymysql")
                                    and stack.layer in (stacks.Django, stacks.Session)], ids=str)
 def test_a_thread_of_the_block_is_watched(run_test, stack, way):
@@ -282,14 +283,9 @@ def test_a_thread_of_the_block_is_watched(run_test, stack, way):
             connections.close_all()
 
         async def start(*arguments):
-            if way == "pool":
-                return pool.submit(write, *arguments).result()
-            thread = threading.Thread(target=lambda: write(*arguments) if way == "thread" else
-                                      pool.submit(write, *arguments).result())
-            thread.start()
-            thread.join()
+            workers.run(way, lambda: write(*arguments))
 
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with stacks.Workers() as workers:
             assert (await blocks.transaction(start), await blocks.guard(start), read_balance()) == ("flagged", "logged", 2)
             assert await blocks.strict_transaction(lambda: start(assent.outside)) == "own"
             with pytest.raises(assent.Error, match="a thread's write"), blocks.client.transaction(strict=True):
@@ -391,7 +387,8 @@ def test_a_guard_notices_a_table_without_transactions(run_test, stack):
 
 
 @pytest.mark.parametrize("stack", [Stack(stacks.Driver, "psycopg", "postgresql"), Stack(stacks.Connection, "pymysql", "mariadb"),
-                                   Stack(stacks.Driver, "sqlite3", "sqlite")], ids=str)
+                                   Stack(stacks.Driver, "sqlite3", "sqlite"), Stack(stacks.Driver, "psycopg2", "postgresql"),
+                                   Stack(stacks.Connection, "psycopg2", "postgresql")], ids=str)
 def test_a_guard_notices_a_commit_after_a_rollback(run_test, stack, caplog):
     async def test(layer, blocks, account, read_balance):
         async def work():
@@ -409,9 +406,43 @@ def test_a_guard_notices_a_commit_after_a_rollback(run_test, stack, caplog):
         else:
             assert [await blocks.guard(work), await blocks.strict_guard(work)] == ["logged", "flagged"]
             assert await blocks.strict_guard(lambda: layer.end("rollback")) == "own"
-            assert [await blocks.guard(use_sql), await blocks.strict_guard(use_sql)] == ["logged", "flagged"]
+            plain = "flagged" if stack.driver == "psycopg2" else "logged"  # which then begins no further transaction
+            assert [await blocks.guard(use_sql), await blocks.strict_guard(use_sql)] == [plain, "flagged"]
 
     run_test(test)
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is Atomic], ids=str)
+def test_an_atomic_that_has_written_around_a_transaction(run_test, stack, caplog):
+    async def test(layer, blocks, account, read_balance):
+        for sql, context, is_strict, report in [
+                (UPDATE, contextlib.nullcontext, True, "refused"), (READ, contextlib.nullcontext, True, ""),
+                (UPDATE, assent.outside, True, ""), (UPDATE, contextlib.nullcontext, False, "logged")]:
+            with blocks.client.transaction():  # the first block installs the hooks
+                pass
+            with stacks.expect_report(report, "begins inside an atomic", caplog), transaction.atomic("bank"):
+                await layer.execute(sql.format(account))
+                with context(), blocks.client.transaction(strict=is_strict):
+                    pass
+        assert read_balance() == 2
+
+    run_test(test)
+
+
+def test_a_queue_that_lends_its_items_carries_no_block(assent_client, sqlite):
+    def write():
+        lent.get()
+        with engine.begin() as connection:
+            connection.exec_driver_sql("insert into account values ('a', 0)")
+
+    engine, lent = sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool), queue.Queue()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        other = pool.submit(write)
+        with assent_client.transaction(strict=True):
+            with contextlib.suppress(queue.Empty):
+                lent.get_nowait()
+            lent.put("a new connection")
+            other.result()
 
 
 def test_a_transaction_that_its_handler_cannot_see_is_reported(assent_client, caplog):

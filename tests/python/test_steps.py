@@ -210,6 +210,10 @@ def fail(_):
     raise KeyError("business data")
 
 
+def expect_loss(end, message):
+    return contextlib.nullcontext() if end == "release" else pytest.raises(assent.Error, match=message)
+
+
 def send_plainly(request):
     with httpx.Client(trust_env=False, verify=False, timeout=90) as plain:
         return plain.send(request)
@@ -555,6 +559,50 @@ def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, reso
         transaction.set_rollback(True, "steps")
     shop.check(tx, "COMMITTED", 110)
     assert "stays committed" in caplog.text
+
+
+@for_kinds(["fastapi-sqlite3-sqlite", "fastapi-asyncpg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_savepoint_in_a_steps_own_transaction(shop, client):
+    async def use_savepoint(handle):
+        for sql in "savepoint item", None, f"{end} savepoint item":
+            if sql is None:
+                await resolve(http.post("/"))
+            elif shop.is_django:
+                connections["steps"].cursor().execute(sql)
+            else:
+                await resolve(handle.execute(sqlalchemy.text(sql)))
+
+    def respond(request):
+        vote = request.headers["Assent-Transaction"][4:39] + "=commit"
+        return httpx.Response(200, headers={"Assent-Vote": vote, "Assent-Ran-Step": "true"})
+
+    kind = httpx.AsyncClient if shop.is_async else httpx.Client
+    http = create_http("http://other", kind=kind, transport=httpx.MockTransport(respond))
+    shop.inside["saga"] = use_savepoint
+    for end in "rollback to", "release":
+        with expect_loss(end, "a step has run inside"), client.transaction() as tx:
+            shop.send((shop.saga, 10))
+        shop.check(tx, *(("COMMITTED", 110) if end == "release" else ("ROLLED_BACK", 100)))
+
+
+@for_kinds(MAIN)
+def test_a_workers_write_fails_its_step(shop, client):
+    def write():
+        with contextlib.suppress(assent.Error):
+            if shop.is_django:
+                with contextlib.closing(connections["steps"]):
+                    return DjangoAccount.objects.using("steps").create(id=shop.account + "+", balance=1)
+            with engine.begin() as connection:
+                connection.execute(sqlalchemy.insert(Account).values(id=shop.account + "+", balance=1))
+
+    engine = sqlalchemy.create_engine(shop.server.url, poolclass=sqlalchemy.NullPool)
+    with stacks.Workers() as workers:
+        for way in workers.WAYS:
+            shop.inside["saga"] = lambda _: workers.run(way, write)
+            with pytest.raises(assent.Error, match="a thread's write"), client.transaction() as tx:
+                shop.send((shop.saga, 10))
+            shop.check(tx, "ROLLED_BACK", 100)
+    assert not shop.server.run("select 1 from account where id = %s", [shop.account + "+"])
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])

@@ -71,7 +71,7 @@ class JoinMiddleware:
         steps: Steps | None = None,
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
-        required: Sequence[str] = (),
+        required: Sequence[str] | None = None,
         strict: bool = False,
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
@@ -114,18 +114,25 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, headers = current.get(), Headers(scope=scope)
+
+        async def send_and_record(message: Message) -> None:
+            if 200 <= message.get("status", 0) < 300:
+                route = getattr(scope.get("route"), "path", None)
+                self._required.record_success(scope["method"], route, TRANSACTION_HEADER in headers)
+            await send(message)
+
         current.set(request_scope := RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
                 await self._serve_callback(scope, receive, send, self._steps, found[1])
             elif TRANSACTION_HEADER in headers:
                 with contextlib.ExitStack() as stack:
-                    await self._serve_joined(scope, receive, send, stack)
+                    await self._serve_joined(scope, receive, send_and_record, stack)
             elif self._required.match(scope["path"], scope.get("root_path", "")):
                 refusal = RequiredPaths.REFUSAL
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
-                await self._serve_alone(scope, receive, send, request_scope)
+                await self._serve_alone(scope, receive, send_and_record, request_scope)
         finally:
             current.set(previous)
 

@@ -94,6 +94,7 @@ class Database:
         "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
     )
     HAS_RETURNING: ClassVar[bool] = True
+    HAS_SETTINGS: ClassVar[bool] = False  # which a rollback to a savepoint restores
     FOR_UPDATE: ClassVar[str] = " for update"
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
     NOW: ClassVar[str]
@@ -113,7 +114,8 @@ class Database:
         self.is_rollback_only = False
         self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
-        self._replaced: list[tuple[str, object]] = []  # with what an instrumentation had put in the method's place
+        self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
+        self._is_ending = False
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         """Run a statement with `?` for each value, and return its first row."""
@@ -139,19 +141,37 @@ class Database:
         """Whether the server may have ended the transaction with this error, or with one that has led to it."""
         return False
 
-    def _replace_method(self, name: str, replacement: Callable[..., Any]) -> None:
+    def _replace_method(self, name: str, replacement: Callable[..., Any], owner: object = None) -> None:
         """Until `_restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
-        if hasattr(self.connection, name) and self.can_replace_methods():
-            attributes = vars(self.connection)
-            self._replaced.append((name, attributes.get(name)))
-            attributes[name] = functools.partial(replacement, getattr(self.connection, name))
+        owner = self.connection if owner is None else owner
+        if hasattr(owner, name) and hasattr(owner, "__dict__"):
+            self._replaced.append((owner, name, vars(owner).get(name)))
+            vars(owner)[name] = functools.partial(replacement, getattr(owner, name))
 
     def _restore_methods(self) -> None:
         while self._replaced:
-            name, method = self._replaced.pop()
-            del vars(self.connection)[name]  # mysqlclient refuses to delete an attribute
+            owner, name, method = self._replaced.pop()
+            del vars(owner)[name]  # mysqlclient refuses to delete an attribute
             if method is not None:
-                vars(self.connection)[name] = method
+                vars(owner)[name] = method
+
+    def is_working(self) -> bool:
+        return not self._is_ending and not self.is_closed()
+
+    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
+        """Until `release()`, call `precede` before each statement.  False if the driver does not permit that."""
+        return False
+
+    def can_share(self) -> bool:
+        """Whether the caller may run a statement in the open transaction, which another thread or task may be using."""
+        return False
+
+    async def count_in_setting(self, name: str) -> None:
+        raise NotImplementedError
+
+    def has_continued(self) -> bool:
+        """Without `can_replace_methods()`: whether a statement is known to have followed the transaction's end."""
+        return False
 
     async def has_transaction(self) -> bool:
         """By the server's account."""
@@ -187,11 +207,11 @@ class Database:
         with shield(), contextlib.suppress(Exception):
             await self._close()
 
-    def _record_rollback(self, roll_back: Callable[[], object]) -> object:
+    def note_rollback(self, roll_back: Callable[[], object] = int) -> object:
         self.is_rollback_only = True
         return roll_back()
 
-    def _record_commit(self, commit: Callable[[], object]) -> object:
+    def note_commit(self, commit: Callable[[], object] = int) -> object:
         """After a rollback, no guard row shows that work has been committed."""
         self.has_kept_writes |= self.is_rollback_only
         return commit()
@@ -205,9 +225,9 @@ class Database:
             # If the transaction ends early, the application's next statements must not commit by themselves.
             self._had_autocommit = await self._set_autocommit(False)
             await self._start()
-        self._replace_method("rollback", self._record_rollback)
+        self._replace_method("rollback", self.note_rollback)
         if not is_fenced:
-            self._replace_method("commit", self._record_commit)
+            self._replace_method("commit", self.note_commit)
 
     async def mark(self) -> None:
         """Call it before the application's work in a branch."""
@@ -272,6 +292,7 @@ class Database:
 
     async def rollback(self) -> None:
         """A failure is not raised: `release()` then closes the connection, and the server or the leader rolls back."""
+        self._is_ending = True
         if self._is_busy or self.is_prepared:
             self._is_busy = True
             with shield(), contextlib.suppress(Exception):
@@ -282,6 +303,7 @@ class Database:
 
     async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
         """Call `reset` and restore the connection, or close it and return False.  Never raises an Exception."""
+        self._is_ending = True
         self._restore_methods()
         try:
             with shield(), contextlib.suppress(Exception):
@@ -317,6 +339,11 @@ class PostgreSql(Database):
     )
     NOW = "now()"
     KINDS = ("postgresql",)
+    HAS_SETTINGS = True
+    COUNT = (
+        "select pg_catalog.set_config('{0}', "
+        "(coalesce(nullif(pg_catalog.current_setting('{0}', true), ''), '0')::bigint + 1)::text, true)"
+    )
     # A commit runs the query of a held cursor, and fails with it.
     MARK = f"declare assent_fence cursor with hold for select pg_catalog.current_setting('{NO_COMMIT}')"
     UNMARK = "close assent_fence"
@@ -330,6 +357,9 @@ class PostgreSql(Database):
         wait_ms = self._get_remaining_ms()
         await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
         self.watch_deadline()
+
+    async def count_in_setting(self, name: str) -> None:
+        await self.execute(self.COUNT.format(name))
 
     def watch_deadline(self) -> None:
         if self.deadline is not None:  # the server's limit starts anew with each wait
@@ -378,6 +408,11 @@ class Psycopg(PostgreSql):
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
 
+    def can_share(self) -> bool:
+        """The driver has a lock, which the caller may hold while it streams a result."""
+        has_loop = not self.is_async or not is_blocking.get()
+        return has_loop and self.connection.info.transaction_status in (2, 3)  # PQTRANS_INTRANS, PQTRANS_INERROR
+
     async def has_transaction(self) -> bool:
         return not self.is_idle() and not self.is_closed()
 
@@ -421,11 +456,38 @@ class Psycopg(PostgreSql):
             await resolve(getattr(self.connection, verb)())
 
 
+# The ids of psycopg2's connections on which a guarded block has begun another transaction.
+continued: set[int] = set()
+
+
+@functools.lru_cache(maxsize=100)
+def derive_cursor(factory: Any) -> type:
+    """The connection takes no attributes, so only its cursors can notice that it has committed or rolled back."""
+    import psycopg2.extensions
+
+    base = factory or psycopg2.extensions.cursor
+    if not isinstance(base, type):
+        raise TypeError("it cannot be derived from")
+
+    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
+        def send(cursor: Any, /, *args: Any, **options: Any) -> Any:
+            connection = cursor.connection
+            if connection.cursor_factory is type(cursor) and connection.info.transaction_status == 0:
+                continued.add(id(connection))
+            return original(cursor, *args, **options)
+
+        return send
+
+    names = "execute", "executemany", "callproc", "copy_from", "copy_expert"
+    return type(base.__name__, (base,), {name: wrap(getattr(base, name)) for name in names})
+
+
 class Psycopg2(Psycopg):
     """It sends BEGIN by its own record of the transaction, which a COMMIT or ROLLBACK in SQL does not change."""
 
     REOPEN = "; begin"
     _read_only: bool | None = None  # the application's setting
+    _cursor_factories: tuple[Any, ...] = ()  # the same
 
     async def _execute(self, sql: str, *values: str | int) -> Row | None:
         import psycopg2.extensions
@@ -448,6 +510,20 @@ class Psycopg2(Psycopg):
             self._read_only, self.connection.readonly = self.connection.readonly, True
             if not self._read_only:
                 await self.execute("set transaction read write")
+        else:  # a guarded block may commit and go on
+            self._cursor_factories = (self.connection.cursor_factory,)
+            with contextlib.suppress(TypeError):  # it is a function
+                self.connection.cursor_factory = derive_cursor(self.connection.cursor_factory)
+            continued.discard(id(self.connection))
+
+    def has_continued(self) -> bool:
+        return id(self.connection) in continued
+
+    async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
+        for factory in self._cursor_factories:
+            self.connection.cursor_factory = factory
+            continued.discard(id(self.connection))
+        return await super().release(reset)
 
     async def _forget_branch(self) -> None:
         self.connection.rollback()
@@ -479,6 +555,25 @@ class Asyncpg(PostgreSql):
 
     async def _close(self) -> None:
         self.connection.terminate()
+
+    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
+        """The connection takes no attributes, and its prepared statements use only its protocol."""
+
+        async def send(find_sql: Callable[..., str], method: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+            await precede(find_sql(*args, **options))
+            return await method(*args, **options)
+
+        finders: dict[str, Callable[..., str]] = {
+            "query": lambda query, *_, **__: query,
+            "prepare": lambda stmt_name, query, *_, **__: query,  # a marker would replace an unnamed statement
+            "bind_execute": lambda state, *_, **__: state.query,
+        }
+        for name, find_sql in finders.items():
+            self._replace_method(name, functools.partial(send, find_sql), self.connection._protocol)
+        return True
+
+    async def count_in_setting(self, name: str) -> None:
+        await self.connection._protocol.query(self.COUNT.format(name), None)  # the application's statement has begun
 
     def _cancel_statement(self) -> None:
         """asyncpg cancels a statement only together with the task that waits for it, and has no public method."""
@@ -631,6 +726,18 @@ class MySql(Database):
             self._record_refusal(error)
             raise
 
+    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
+        def send(query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+            run(resolve(precede(sql)))
+            return query(sql, *args, **options)
+
+        async def send_async(query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+            await precede(sql)
+            return await query(sql, *args, **options)
+
+        self._replace_method("query", send_async if self.is_async else send)
+        return True
+
     def _record_statement(self, sql: str | bytes) -> None:
         if self._statements is not None:
             text = sql if isinstance(sql, str) else sql.decode(errors="replace")
@@ -702,6 +809,9 @@ class Sqlite(Database):
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.row_factory = None
             return next(iter(cursor.execute(sql, values).fetchall()), None)
+
+    def can_share(self) -> bool:
+        return self.connection.in_transaction is True  # `is_closed()` is true in a thread that may not use it
 
     def _get_mode(self) -> bool | None:
         """The attribute `autocommit` of Python 3.12; None if `isolation_level` applies."""

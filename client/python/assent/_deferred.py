@@ -34,6 +34,7 @@ class DeferredTransaction(BaseTransaction):
         tx = cls(transport, assumed, await transport.fetch_identity(), guard_table, role)
         tx._fields, tx._lock = dict(fields), threading.Lock()
         tx._parent = {"xid": fields["parent"], "incarnation": tx._fields.pop("incarnation") or None}
+        tx._scope.refuses_suspicions = True
         return tx
 
     @contextlib.asynccontextmanager

@@ -17,12 +17,15 @@ from django.db.backends.utils import CursorWrapper
 from django.db.utils import ConnectionRouter
 
 from ._blocking import run
-from ._foreign import SERVERS, Server, Watch, query
+from ._errors import Error
+from ._foreign import SERVERS, Server, Watch, has_written, query
 from ._handler import current_handler
-from ._scope import current, find_watching_scope, members, warn_once, watch_savepoint
+from ._savepoints import Effect, find_scope, open_span, record_effect
+from ._scope import Block, current, find_watching_scope, members, warn_once
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
+HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
 
 
@@ -108,6 +111,15 @@ def stop_watching(wrapper: Any) -> None:
 
 
 def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+    result, wrapper = send_statement(execute, cursor, *args, **options), cursor.db
+    if wrapper.in_atomic_block and has_written(cursor.cursor, next(iter(args), "")):
+        if wrapper in blocks and (scope := find_scope()) is not None:
+            record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
+        vars(wrapper)[HAS_WRITTEN] = True
+    return result
+
+
+def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
         usage.has_statements = True
@@ -190,6 +202,26 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
+def check_enclosing_atomics(is_strict: bool) -> None:
+    """A transaction() is about to begin.  What an atomic() around it has written commits later, or never."""
+    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
+        return
+    for wrapper in connections.all(initialized_only=True) if settings.configured else ():
+        if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
+            continue
+        # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
+        is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
+        is_written = vars(wrapper).get(HAS_WRITTEN)
+        if is_written or ((is_exact or is_written is None) and create_server(wrapper).count().writes):
+            message = (
+                f"a transaction() begins inside an atomic() of {wrapper.alias!r}, whose writes do not share its "
+                "outcome: leave atomic() or ATOMIC_REQUESTS and join that database, or begin it in assent.outside()"
+            )
+            if is_strict and (is_written or is_exact):
+                raise Error("CONFLICT", message)
+            warn_once(message)
+
+
 def watch_enclosing_atomics() -> None:
     """A transaction() has committed."""
     for wrapper in connections.all(initialized_only=True) if settings.configured else ():
@@ -204,8 +236,8 @@ def watch_enclosing_atomics() -> None:
 
 def create_savepoint(original: Callable[[Any], object], wrapper: Any) -> object:
     sid = original(wrapper)
-    if sid is not None and (check := watch_savepoint(f"a savepoint or atomic() of {wrapper.alias!r}")):
-        get_rollback_checks(wrapper)[sid] = check
+    if sid is not None and (span := open_span(f"a savepoint or atomic() of {wrapper.alias!r}")):
+        get_rollback_checks(wrapper)[sid] = functools.partial(span.roll_back, wrapper)
     return sid
 
 
@@ -220,9 +252,11 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
         usage.recover(wrapper)
         atomic.savepoint = True
+    if all(outer._from_testcase for outer in wrapper.atomic_blocks):
+        vars(wrapper)[HAS_WRITTEN] = False
     original(atomic)
-    if check := watch_savepoint(f"an atomic() of {wrapper.alias!r}"):
-        get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = check
+    if span := open_span(f"an atomic() of {wrapper.alias!r}"):
+        get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = functools.partial(span.roll_back, wrapper)
 
 
 def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:

@@ -320,5 +320,11 @@ def is_insert(sql: object) -> bool:
     return isinstance(sql, str) and sql.lstrip()[:11].lower() == "insert into"
 
 
+def has_written(cursor: Any, sql: object) -> bool:
+    """Without asking the server, so a write by a function is missed."""
+    is_tagged = (getattr(cursor, "statusmessage", None) or "").startswith(("INSERT", "UPDATE", "DELETE", "MERGE"))
+    return has_changed_rows(cursor) or ((is_tagged or is_insert(sql)) and cursor.rowcount != 0)
+
+
 def has_changed_rows(cursor: Any) -> bool:
     return cursor.description is None and (cursor.rowcount or 0) > 0

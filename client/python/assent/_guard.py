@@ -14,6 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
+from ._savepoints import Markers, check_losses
 from ._scope import Block, check_inner_block, current, get_transaction, log, warn_once
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -44,7 +45,7 @@ ENDED_EARLY = (
 )
 AFTER_RESPONSE = (
     "a guarded block begins after its handler has returned, so the response does not report its failure: enter it in "
-    "the handler, unless the call is acknowledged later"
+    "the handler, or respond with 202 if the call is acknowledged later"
 )
 
 # The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
@@ -163,6 +164,9 @@ class GuardedBlock:
                 self._scope = scope
                 if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
                     local.parent = self._call
+                if scope.tx is not None:
+                    local.markers = Markers(local.database, "its database", self._table, scope.tx)
+                    scope.markers[-1].append(local.markers)
                 is_try = self._call.op == "try"  # which its cancel undoes
                 if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
                     self._record_commit = check_inner_block("the connection of a guard or message")
@@ -183,9 +187,13 @@ class GuardedBlock:
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)
+            if local.markers is not None:
+                await local.markers.check()
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             await self._finish(verdict)
+            if verdict == "RUN":
+                check_losses(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -197,7 +205,10 @@ class GuardedBlock:
         if database.is_rollback_only or not self._local.is_active() or database.may_have_aborted(error):
             return
         if database.is_idle() and not database.can_replace_methods():  # most likely by the driver's rollback()
-            warn_once(ENDED_EARLY)
+            if database.has_continued():
+                database.has_kept_writes = True
+            else:
+                warn_once(ENDED_EARLY)
             return
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
             database.has_kept_writes |= not await self._rows.is_unchanged()
@@ -368,6 +379,8 @@ class AsyncGuard(BaseGuard):
         uncommitted[None] = self._is_strict  # until the database is known
         if handler is not None and handler.result == "SUCCESS":
             warn_once(AFTER_RESPONSE)
+            if self._is_strict and handler.status != 202:
+                raise Error("CONFLICT", AFTER_RESPONSE)
         if self._keys:
             verify_signature(request, self._keys)
         call = parse_call(request)

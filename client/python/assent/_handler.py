@@ -136,6 +136,7 @@ class Handler:
         self.is_declared = is_declared  # False: an ordinary view, whose code expects the commit at the block's end
         self.result: Result | None = None  # once the handler has ended
         self.has_returned = False
+        self.status = 0  # of its response
         self._describe = describe
         self._caller: object = None  # the thread or task in which the handler is running
         self._is_async = False
@@ -202,6 +203,10 @@ class Handler:
                 await self._conclude(None)
                 raise
 
+    def _classify(self, response: object) -> Result:
+        self.status, body = self._describe(response)
+        return classify_response(self.status, body)
+
     def call(self, view: Callable[[], Any]) -> Any:
         """If `view` returns an awaitable, so does this method."""
         with self._run_here(is_async=False):
@@ -209,7 +214,7 @@ class Handler:
                 response = view()
                 if inspect.isawaitable(response):
                     return self._await_response(response)
-                result = classify_response(*self._describe(response))
+                result = self._classify(response)
             except BaseException as error:
                 run(self._conclude(classify_exception(error)))
                 raise
@@ -221,7 +226,7 @@ class Handler:
         with self._run_here(is_async=True):
             try:
                 response = await pending
-                result = classify_response(*self._describe(response))
+                result = self._classify(response)
             except BaseException as error:
                 await self._conclude(classify_exception(error))
                 raise

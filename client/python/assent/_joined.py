@@ -105,7 +105,7 @@ class JoinedRequest:
             self._check_repetition()
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
-        if self.tx._scope.called_steps[-1]:
+        if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:
             self.headers[OUTSIDE_HEADER] = format_header(write)

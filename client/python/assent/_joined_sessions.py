@@ -22,6 +22,7 @@ from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import create_server, is_autocommit
 from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
+from ._sqlalchemy_rollbacks import find_markers, find_watch, has_pending_changes
 from ._transaction import BaseTransaction
 
 LOCK_TIMEOUTS = ("55P03", "57014", 1205)
@@ -35,6 +36,11 @@ LEFT_OPEN = (
 )
 OVERLAP = "two sessions of a joined request have open transactions: commit or close the first before using the second"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
+
+
+def count_writes(connection: Connection) -> int:
+    markers = find_markers(connection)
+    return create_server(connection).count().writes - (markers.statements if markers else 0)
 
 
 class Binding:
@@ -51,6 +57,8 @@ class Binding:
 
     def attach(self, session: Session, transaction: SessionTransaction) -> None:
         used = self._sessions[session] = {}
+        if watch := find_watch(transaction):
+            watch.has_hidden_write = lambda one: one in used and count_writes(one) > used[one]
 
         def connect_joined(connect: Connect, bind: Any, options: Any) -> Connection:
             connection = self.connections.get(bind)
@@ -63,7 +71,7 @@ class Binding:
                     raise self.tx._fail(OVERLAP)
                 self._connecting.add(connection)  # another task may run before the savepoint exists
                 try:
-                    used[connection] = create_server(connection).count().writes
+                    used[connection] = count_writes(connection)
                     return connect_joined(connect, bind, options)
                 finally:
                     self._connecting.discard(connection)
@@ -82,9 +90,7 @@ class Binding:
     def _has_uncommitted_changes(self, session: Session, used: Mapping[Connection, int]) -> bool:
         if not session.in_transaction() or not session.is_active:
             return False
-        if session.new or session.deleted or any(map(session.is_modified, session.dirty)):
-            return True
-        return any(create_server(connection).count().writes > writes for connection, writes in used.items())
+        return has_pending_changes(session) or any(count_writes(one) > writes for one, writes in used.items())
 
     async def detach(self, kind: type[BaseException] | None, *exception: object) -> None:
         """A session that is still open is closed.  Its changes would be lost if something committed it later."""
@@ -96,6 +102,8 @@ class Binding:
         while self.connections:
             _, connection = self.connections.popitem()
             for session in sessions.get(connection, []):
+                if watch := find_watch(session.get_transaction()):
+                    watch.end()
                 await call(is_async, session.close)
 
 

@@ -18,6 +18,7 @@ from ._database import ENDED, Database, is_connection, list_classes, wrap_connec
 from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
+from ._savepoints import Markers
 from ._scope import members
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -40,6 +41,7 @@ class Local:
         self._is_enlisted = False
         self.source: object = None  # if the connection can be kept after the block: its kind and database
         self.is_working = False  # the application's part of a branch has begun
+        self.markers: Markers | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 

@@ -19,6 +19,7 @@ from ._propagation import (
     format_invitation,
     read_keys,
 )
+from ._savepoints import record_call
 from ._scope import Spawned, current, warn_once
 from ._transaction import BaseTransaction
 
@@ -35,8 +36,9 @@ UNLISTED = (
 class ServiceCall:
     """A context for sending it.  Unless its response has a vote for the commit, the transaction can only roll back."""
 
-    def __init__(self, tx: BaseTransaction, name: str) -> None:
+    def __init__(self, tx: BaseTransaction, name: str, may_write: bool) -> None:
         self._tx = tx
+        self._may_write = may_write
         self._name = name
         self._scope = current.get() or tx._scope
         self.xid = f"xa-{int(time.time()) & 0xFFFFFFFF:08x}{secrets.token_hex(12)}"
@@ -49,14 +51,16 @@ class ServiceCall:
         if kind is not None:
             self._tx._fail(f"{self._name} has failed with {kind.__name__}")
 
-    def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
+    async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
         """Return the error to raise in place of the response."""
         vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
         if is_success and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             if STEP_HEADER in headers:
-                self._scope.record_step(f"a step of {self._name}")
+                await record_call(self._scope, "step", f"a step of {self._name}")
+            elif self._may_write:
+                await record_call(self._scope, "request", self._name)
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
@@ -106,7 +110,7 @@ class Services:
             if isinstance(scope, Spawned) and may_write:
                 scope.check_request(f"the service {url.netloc.decode()}")
             return None
-        call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}")
+        call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}", may_write)
         with call:
             await tx._ensure_begun()
         invitation = Invitation(call.xid, tx.xid, tx._incarnation, tx._get_remaining_ms() or TIMEOUT_MS)

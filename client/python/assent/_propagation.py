@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ._call import Request, list_targets
 from ._errors import Refused
+from ._scope import warn_once
 
 TRANSACTION_HEADER = "Assent-Transaction"
 VOTE_HEADER = "Assent-Vote"
@@ -55,7 +56,12 @@ class RequiredPaths:
 
     REFUSAL = f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
 
-    def __init__(self, patterns: Sequence[str]) -> None:
+    def __init__(self, patterns: Sequence[str] | None) -> None:
+        """With None, the application has not considered them."""
+        self._uses: dict[tuple[str, str], bool] | None = (
+            {} if patterns is None else None
+        )  # whether the first has joined
+        patterns = () if patterns is None else patterns
         if isinstance(patterns, str) or not all(isinstance(one, str) and one.startswith("/") for one in patterns):
             raise ValueError(f"the required paths must be a list such as ['/credit', '/stock/**'], not {patterns!r}")
         self._patterns = [re.compile("".join(map(self._translate, self._split(one)))) for one in patterns]
@@ -67,6 +73,16 @@ class RequiredPaths:
     @staticmethod
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
+
+    def record_success(self, method: str, route: str | None, is_joined: bool) -> None:
+        """A request that has lost its transaction, in any client or thread, can only be told by the route's others."""
+        if self._uses is None or route is None or method not in ("POST", "PUT", "PATCH", "DELETE"):
+            return
+        if self._uses.setdefault((method, route), is_joined) != is_joined:
+            warn_once(
+                f"{method} {route} is called both in a transaction and without one, whose work no rollback undoes: "
+                "list the paths that require a transaction, or give an empty list, in `required` or ASSENT_REQUIRED"
+            )
 
     def match(self, path: str, prefix: str) -> bool:
         """`path` is decoded.  It counts with and without the prefix under which the application is published."""

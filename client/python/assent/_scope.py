@@ -26,6 +26,7 @@ from ._errors import Error
 
 if TYPE_CHECKING:
     from ._call import Call
+    from ._savepoints import Effect, Markers
     from ._transaction import BaseTransaction
 
 REMEDY = "or declare a deliberate write with assent.outside()"
@@ -56,6 +57,7 @@ class Scope:
     is_joined = False  # it is part of the transaction of a calling service
     is_strict = False  # `check_write()` fails
     is_open = True
+    is_deliberate = False  # it is that of `outside()`
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
     exception = ""  # that has left the handler of a joined request
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
@@ -64,8 +66,9 @@ class Scope:
         self.open_blocks: set[Scope] = outer.open_blocks if outer else set()  # of the same request
         self.step: Call | None = outer.step if outer else None  # the declared step or callback that is running
         self.occupies_worker: bool = outer is not None and outer.occupies_worker  # which callbacks may need
-        # For each enclosing block of the transaction, the steps that it has called, also in other services.
-        self.called_steps: tuple[list[str], ...] = outer.called_steps if outer else ()
+        # For each enclosing block of the transaction: what it has done, and the markers of its connections.
+        self.effects: tuple[list[Effect], ...] = outer.effects if outer else ()
+        self.markers: tuple[list[Markers], ...] = outer.markers if outer else ()
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
 
@@ -75,10 +78,6 @@ class Scope:
     def get_origin(self) -> "Block | None":
         """The block for which a new thread may be working."""
         return None
-
-    def record_step(self, description: str) -> None:
-        for called in self.called_steps:
-            called.append(description)
 
     def record_route(self, name: str) -> None:
         """Django has chosen the alias `name` for a write, so the application's code does not name it."""
@@ -114,7 +113,9 @@ class Block(Scope):
         self._outer = current.get()
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
-        self.called_steps = (*self.called_steps, [])
+        self.effects, self.markers = (*self.effects, []), (*self.markers, [])
+        self.final_checks: dict[object, Callable[[], None]] = {}  # they may call `suspect()`
+        self._suspicions: dict[str, bool] = {}
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
@@ -123,6 +124,7 @@ class Block(Scope):
         self.has_strict_setting = is_strict or (
             is_joined and self._outer is not None and self._outer.has_strict_setting
         )
+        self.refuses_suspicions = self.has_strict_setting
         self._routed: set[str] = set()
         self._watches = watches or self.is_strict
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -132,7 +134,7 @@ class Block(Scope):
         if "django.db" in sys.modules:
             install_hooks("._django_hooks")
         if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
-            install_hooks("._sqlalchemy_hooks")
+            install_hooks("._sqlalchemy_rollbacks")  # which imports the other hooks
         current.set(self)
 
     def __exit__(self, *exception: object) -> None:
@@ -151,6 +153,20 @@ class Block(Scope):
             yield
         finally:
             self.open_blocks.discard(self)
+
+    def suspect(self, loss: str, is_certain: bool = False) -> None:
+        """A commit may store only a part of the work.  Unlike a failure, this does not hide a later exception."""
+        self._suspicions[loss] = is_certain
+
+    def check_suspicions(self) -> None:
+        """Call it before the commit."""
+        for check in list(self.final_checks.values()):
+            check()
+        for loss, is_certain in list(self._suspicions.items()):
+            if is_certain or self.refuses_suspicions:
+                raise Error("CONFLICT", loss)
+        for loss in list(self._suspicions):
+            warn_once(f"{loss}.  The block still commits: the strict setting makes this an error")
 
     def is_revocable(self) -> bool:
         """Whether its work has been rolled back, or still may be."""
@@ -239,13 +255,13 @@ class Spawned(Scope):
 
     def is_watching(self) -> bool:
         origin = self._origin
-        return origin.is_revocable() and origin._watches and (self.is_strict or not origin.outside_write)
+        return self.get_origin() is not None and origin._watches and (self.is_strict or not origin.outside_write)
 
     def get_origin(self) -> Block | None:
         return self._origin.get_origin()
 
     def check_write(self, name: str) -> None:
-        if self.is_strict and self._origin.is_revocable():
+        if self.is_strict and self.get_origin() is not None:
             message = f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}"
             if not self._origin.is_open:
                 warn_once(message)  # nobody may read the future's exception
@@ -253,7 +269,7 @@ class Spawned(Scope):
 
     def check_request(self, name: str) -> None:
         """The thread is about to send a request that may change data, and that would join in the block itself."""
-        if self._origin.is_revocable() and self._origin.tx is not None:
+        if self.get_origin() is not None and self._origin.tx is not None:
             self.check_write(name)
             self.record_write(name)
 
@@ -264,8 +280,19 @@ class Spawned(Scope):
             self._origin.fail(self._origin.outside_write)
 
 
+class Queued(Spawned):
+    """Of a worker that has taken an item which a block has put into a queue.  Its work may last until the next one."""
+
+    def __init__(self, origin: Block, queue: object, previous: Scope | None) -> None:
+        super().__init__(origin)
+        self.queue, self.previous = queue, previous
+
+    def get_origin(self) -> Block | None:
+        return self._origin if self._origin.is_open else None
+
+
 class Background(Scope):
-    """Of other threads without a request.  One may work for a joined request, for example through a queue."""
+    """Of other threads without a request.  One may work for a joined request or a step, by means that are not seen."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -275,7 +302,7 @@ class Background(Scope):
 
     @contextlib.contextmanager
     def watch(self, source: object) -> Iterator[None]:
-        """A context for a joined request that uses the alias or pool `source`."""
+        """A context for a joined request or a step that uses the alias or pool `source`."""
         with self._lock:
             self._joined[source] += 1
         try:
@@ -290,8 +317,8 @@ class Background(Scope):
     def record_write(self, name: str) -> None:
         self._reported.add(name)
         log.warning(
-            "a thread without a request has written to %s during a joined request.  If it works for that request, its "
-            "write is not part of the transaction: %s",
+            "a thread without a request has written to %s during a joined request or a step.  If it works for that, "
+            "its write is not part of the transaction: %s",
             name,
             THREAD_REMEDY,
         )
@@ -327,23 +354,6 @@ def check_abandoned(find_handle: Callable[[], object]) -> None:
             raise Error("CONFLICT", f"the block in which this task began has failed: await the task in it, {REMEDY}")
 
 
-def watch_savepoint(name: str) -> Callable[[], None] | None:
-    """A savepoint or a local transaction begins.  Call the result if it rolls back, which undoes no step inside it."""
-    if (scope := current.get()) is None or (tx := scope.tx) is None:
-        return None
-    called = scope.called_steps[-1]
-    earlier = len(called)
-
-    def check_rollback() -> None:
-        if len(called) > earlier and not tx._lost_savepoint:
-            tx._lost_savepoint = (
-                f"{name} has rolled back, but {called[earlier]} has run inside it, and only a rollback of the entire "
-                "transaction undoes that: call it after the inner block has succeeded"
-            )
-
-    return check_rollback
-
-
 def get_transaction() -> "BaseTransaction | None":
     scope = current.get()
     return None if scope is None else scope.tx
@@ -366,5 +376,7 @@ def outside() -> Iterator[None]:
     Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
     A connection that is part of the enclosing block remains so.
     """
-    with enter_scope(Scope(current.get())):
+    scope = Scope(current.get())
+    scope.is_deliberate = True
+    with enter_scope(scope):
         yield

@@ -20,6 +20,7 @@ from ._local import HAS_TRANSACTION, Local
 from ._scope import check_abandoned
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
+from ._sqlalchemy_rollbacks import has_pending_changes
 
 T = TypeVar("T")
 
@@ -42,6 +43,8 @@ def check_commit(session: Session) -> None:
 def check_transaction(session: Session, transaction: SessionTransaction) -> None:
     if local := blocks.get(session):
         local.check_transaction()
+    if isinstance(bind := session.bind, Connection) and bind in sessions and session not in sessions[bind]:
+        sessions[bind].append(session)  # it may have changes without having run a statement
 
 
 @event.listens_for(Session, "after_begin")
@@ -87,7 +90,7 @@ class ConnectionLocal(Local):
     async def _call(self, function: Callable[[], T]) -> T:
         return await call(self.database.is_async, function)
 
-    def _listen(self, target: object, name: str, listener: Callable[..., None]) -> None:
+    def _listen(self, target: object, name: str, listener: Callable[..., object]) -> None:
         event.listen(target, name, listener)
         self._listeners.callback(event.remove, target, name, listener)
 
@@ -105,6 +108,9 @@ class ConnectionLocal(Local):
         if is_fenced:
             self._listen(self._connection, "commit", self._refuse_commit)
             self._listen(self._connection, "rollback", self._end_branch)
+        elif not self.database.can_replace_methods():
+            self._listen(self._connection, "rollback", lambda _: self.database.note_rollback())
+            self._listen(self._connection, "commit", lambda _: self.database.note_commit())
         self._root = await self._call(self._connection.begin)  # last, because its listeners may run statements
 
     def list_handles(self) -> list[object]:
@@ -225,8 +231,7 @@ class SessionLocal(ConnectionLocal):
             self._is_flushing = False
 
     def check_flushed(self) -> None:
-        session = self._session
-        if session.new or session.deleted or any(map(session.is_modified, session.dirty)):
+        if has_pending_changes(self._session):
             raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
 
     def has_hooks(self) -> bool:

@@ -6,20 +6,16 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy import Connection, Engine, NestedTransaction, event, util
-from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+from sqlalchemy import Connection, Engine, event, util
+from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import run
 from ._foreign import SERVERS, Server, Watch
 from ._handler import current_handler
-from ._scope import check_abandoned, current, find_watching_scope, members, watch_savepoint
+from ._scope import check_abandoned, current, find_watching_scope, members
 from ._sqlalchemy_internals import Connect, has_autocommit_level, intercept_connect
 
 WATCH = "assent.watch"  # in Connection.info, which follows the driver's connection through the pool
-
-# What to call if a transaction of a session, or a savepoint of a connection, rolls back.
-rollback_checks: weakref.WeakKeyDictionary[object, Callable[[], None]] = weakref.WeakKeyDictionary()
-committing: weakref.WeakSet[SessionTransaction] = weakref.WeakSet()
 
 
 def describe_engine(engine: Engine) -> str:
@@ -72,53 +68,6 @@ def connect_after_commit(connect: Connect, bind: Any, options: Any) -> Connectio
 def watch_session(session: Session, transaction: SessionTransaction) -> None:
     if transaction.parent is None and current_handler.get() is not None:
         intercept_connect(transaction, connect_after_commit)
-    # One that began by itself is also rolled back to release the connection after a read.
-    is_explicit = transaction.nested or transaction.origin is SessionTransactionOrigin.BEGIN
-    if is_explicit and (check := watch_savepoint("a begin_nested()" if transaction.nested else "a session's begin()")):
-        rollback_checks[transaction] = check
-
-
-def check_rollback(transaction: object) -> None:
-    if transaction is not None and (check := rollback_checks.pop(transaction, None)):
-        check()
-
-
-@event.listens_for(Session, "after_rollback")
-def check_session_rollback(session: Session) -> None:
-    check_rollback(session.get_nested_transaction() or session.get_transaction())
-
-
-@event.listens_for(Session, "before_commit")
-def note_savepoint_commit(session: Session) -> None:
-    if (nested := session.get_nested_transaction()) is not None:
-        committing.add(nested)
-
-
-@event.listens_for(Session, "after_transaction_end")
-def check_closed_savepoint(session: Session, transaction: SessionTransaction) -> None:
-    """Closing it, or ending the transaction around it, rolls it back without `after_rollback`."""
-    if transaction.nested and transaction not in committing:
-        check_rollback(transaction)
-
-
-@event.listens_for(Engine, "rollback_savepoint")
-def check_connection_rollback(connection: Connection, *details: object) -> None:
-    check_rollback(connection.get_nested_transaction())
-
-
-open_savepoint = Connection.begin_nested
-
-
-@functools.wraps(open_savepoint)
-def begin_nested(connection: Connection) -> NestedTransaction:
-    nested, caller = open_savepoint(connection), sys._getframe().f_back  # in a greenlet, there is no caller
-    is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
-    if not is_of_session and (check := watch_savepoint("a begin_nested()")):
-        rollback_checks[nested] = check
-    return nested
-
-
-Connection.begin_nested = begin_nested  # type: ignore[method-assign,assignment]
 
 
 def listen_to_statements(name: str) -> None:

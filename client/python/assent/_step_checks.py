@@ -9,6 +9,7 @@ from typing import Any
 from ._blocking import call_application, is_blocking, resolve, run
 from ._call import Call
 from ._errors import Error
+from ._savepoints import check_losses
 from ._steps import Execution
 from ._transaction import BaseTransaction, Role
 
@@ -50,6 +51,7 @@ class Trial(BaseTransaction):
         with self._scope:
             await call(action)
         self._check_failures()
+        check_losses(self._scope)
 
     async def finish(self, op: str) -> None:
         for execution in reversed(self._steps):

@@ -9,6 +9,7 @@ from ._blocking import is_blocking, resolve, shield
 from ._database import list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
+from ._scope import background
 
 MISSING_TABLE = ("42P01", 1146)
 
@@ -81,7 +82,7 @@ async def open_handle(database: Any) -> AsyncIterator[Any]:
         from ._django import suspend_transactions
 
         alias = database.alias() if callable(database.alias) else database.alias
-        with suspend_transactions(alias):
+        with suspend_transactions(alias), background.watch(alias):
             yield alias
         return
     opened = open_session(database)
@@ -97,7 +98,8 @@ async def open_handle(database: Any) -> AsyncIterator[Any]:
     if ("AsyncSession" in names) == is_blocking.get() or not names & {"Session", "AsyncSession"}:
         raise TypeError("a step's database must open a Session for a def, and an AsyncSession for an async def")
     try:
-        yield opened
+        with background.watch(getattr(getattr(opened, "bind", None), "pool", None)):
+            yield opened
     finally:
         with shield(), contextlib.suppress(Exception):
             await resolve(opened.close())

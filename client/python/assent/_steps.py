@@ -26,6 +26,7 @@ from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, read_identity
+from ._savepoints import check_losses, record_call
 from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log
 from ._step_databases import DjangoAlias, check_database, is_missing_table, name_database, open_handle
 from ._transaction import BaseTransaction
@@ -367,8 +368,8 @@ class Steps:
 
         token = object()
         tx._expect_vote(token, f"the step {declaration.name} is still running")
-        scope.record_step(f"the step {declaration.name}")
         try:
+            await record_call(scope, "step", f"the step {declaration.name}")
             execution = Execution(self, declaration, bind_arguments(declaration, args, options))
             await tx._start_step(execution)
             async with open_handle(declaration.database) as handle:
@@ -426,6 +427,7 @@ class Steps:
                     await local.flush()
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
+                check_losses(block)
                 await local.verify_open()
         record_commit()
 

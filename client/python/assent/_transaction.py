@@ -24,7 +24,8 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._local import Local, is_connector, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._scope import Block, check_inner_block, current, log, warn_once
+from ._savepoints import Markers, check_losses
+from ._scope import Block, check_inner_block, current, log, outside, warn_once
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
@@ -148,8 +149,6 @@ class BaseTransaction:
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
-        # Unlike the scope's failure, it does not hide an exception that has also ended the block.
-        self._lost_savepoint = ""
         self._has_nested = True  # until the cluster says otherwise
 
     @classmethod
@@ -294,18 +293,21 @@ class BaseTransaction:
             member.local.check_flushed()
 
     def _check_failures(self) -> None:
-        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), self._lost_savepoint):
+        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
             raise Error("CONFLICT", failure)
 
     async def _vote(self) -> None:
         self._check_failures()
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
+        for markers in self._scope.markers[-1]:
+            await markers.check()
         for _, resource, local in self._members:
             await local.database.verify()
             await check_access(self._transport, resource, local.database)
             if self._mode == "AT":
                 await local.check_at()
+        check_losses(self._scope)
         for branch, _, local in self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile
@@ -436,13 +438,17 @@ async def run_global(
         await outer._ensure_begun()
         fields["parent"] = outer.xid
     record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
+    if record_commit is not None and is_blocking.get() and "django.db" in sys.modules:
+        from ._django_hooks import check_enclosing_atomics
+
+        check_enclosing_atomics(is_strict)
     role = Role(is_strict, is_joined or outer is not None, outer)
     tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
     if is_nested:  # it ends only with its parent
         wait = 0
     else:  # the savepoints of an enclosing transaction do not cover its steps
-        tx._scope.called_steps = ([],)
+        tx._scope.effects, tx._scope.markers = ([],), ([],)
     try:
         with tx._scope.delay_response():
             try:
@@ -517,11 +523,14 @@ class AsyncTransaction(BaseTransaction):
             raise
         self._members.append(Member(registered["branch"], resource, local))
         await check_kind(self._transport, resource, local.database)
-        await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
+        with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
+            await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
             await local.database.enter_at(registered["preparedId"])
             local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
+        local.markers = Markers(local.database, resource, self._guard_table, self)
+        self._scope.markers[-1].append(local.markers)
         local.is_working = True
         self._incomplete -= 1
 

@@ -199,7 +199,7 @@ class JoinMiddleware:
         self._aliases = aliases
         self._is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
         try:
-            self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", ()))
+            self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", None))
         except ValueError as error:
             raise ImproperlyConfigured(f"ASSENT_REQUIRED: {error}") from None
         self._keys = read_keys(getattr(settings, "ASSENT_PROPAGATION_KEY", None))
@@ -214,7 +214,11 @@ class JoinMiddleware:
         scope = Scope(current.get())
         scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own
         with enter_scope(scope):
-            return self._serve(request)
+            response = self._serve(request)
+        if 200 <= response.status_code < 300 and request.resolver_match is not None:
+            route = f"/{request.resolver_match.route}"
+            self._required.record_success(request.method, route, TRANSACTION_HEADER in request.headers)
+        return response
 
     def _serve(self, request: HttpRequest) -> Any:
         if TRANSACTION_HEADER in request.headers:

@@ -29,7 +29,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
             return forward(request, **options)
         with call:
             response = forward(request, **options | {"follow_redirects": False})
-        if error := call.check(response.status_code, response.headers):
+        if error := run(call.check(response.status_code, response.headers)):
             response.close()
             raise error
         return response
@@ -39,7 +39,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
             return await forward(request, **options)
         with call:
             response = await forward(request, **options | {"follow_redirects": False})
-        if error := call.check(response.status_code, response.headers):
+        if error := await call.check(response.status_code, response.headers):
             await response.aclose()
             raise error
         return response

@@ -27,7 +27,7 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
             return forward(request, **options)
         with call:  # a redirect would take the header to another host
             response = forward(request, **options | {"allow_redirects": False})
-        if error := call.check(response.status_code, response.headers):
+        if error := run(call.check(response.status_code, response.headers)):
             response.close()
             raise error
         return response

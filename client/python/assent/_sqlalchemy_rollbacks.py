@@ -1,0 +1,217 @@
+"""Notices what SQLAlchemy's sessions and savepoints discard.  This module adds hooks when it is imported."""
+
+import functools
+import sys
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import Connection, Engine, NestedTransaction, event
+from sqlalchemy.engine import ExceptionContext
+from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+
+from ._foreign import has_written
+from ._local import enlisted
+from ._savepoints import Effect, Markers, Span, find_scope, record_effect
+from ._scope import Block, Scope, members
+from ._sqlalchemy_hooks import describe_engine, is_autocommit
+
+WATCH = "_assent_watch"  # of a SessionTransaction
+CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
+UNCOMMITTED = (
+    "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
+    "write by beginning it in assent.outside()"
+)
+
+# What to call before a connection rolls back a transaction or a savepoint, the last entry first.
+rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], None]]] = weakref.WeakKeyDictionary()
+
+
+def has_pending_changes(session: Session) -> bool:
+    return bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
+
+
+def find_markers(connection: Connection) -> Markers | None:
+    local = enlisted.get(id(connection.connection.driver_connection))
+    return None if local is None else local.markers
+
+
+class SessionWatch:
+    """Follows a transaction or a savepoint that a session has begun in a block."""
+
+    def __init__(self, scope: Scope, session: Session, transaction: SessionTransaction) -> None:
+        # One that began by itself is also rolled back to release the connection after a read.
+        self.is_explicit = transaction.nested or transaction.origin is SessionTransactionOrigin.BEGIN
+        self.span = Span(scope, "a begin_nested()" if transaction.nested else "a session's transaction")
+        self.is_committing = False
+        self.is_open = True
+        self.is_failing = False  # an exception is about to close the session
+        self.has_hidden_write: Callable[[Connection], bool] = lambda _: False  # by the server's account
+        self._has_lost_write = False
+        self._has_failed_statement = False
+        self._exception = id(sys.exception())
+        self._session = weakref.ref(session)  # the pool reclaims the connection of a session that is lost
+        self._block = scope if isinstance(scope, Block) and scope._watches and not transaction.nested else None
+        if self._block is not None:
+            self._block.final_checks[self] = self._check_at_end
+
+    def end(self) -> None:
+        self.is_open = False
+        if self._block is not None:
+            self._block.final_checks.pop(self, None)
+
+    def _check_at_end(self) -> None:
+        if self._block is not None and (session := self._session()) is not None and has_pending_changes(session):
+            self._block.suspect(UNCOMMITTED)
+
+    def note_connection_rollback(self, connection: Connection) -> None:
+        if not self.is_open or connection.invalidated:
+            return
+        effects = self.span.list_effects(connection)
+        kinds = {effect.kind for effect in effects if not effect.is_undone}
+        self._has_failed_statement |= "failed statement" in kinds
+        self._has_lost_write |= bool(kinds - {"failed statement"}) if effects else self.has_hidden_write(connection)
+        self.span.undo(connection)
+
+    def note_rollback(self, had_pending_changes: bool) -> None:
+        if self.is_explicit or had_pending_changes or self._has_lost_write or self._has_failed_statement:
+            self.span.abandon()
+
+    def note_exception(self) -> None:
+        self.is_failing |= sys.exception() is not None and id(sys.exception()) != self._exception
+
+    def note_close(self, had_pending_changes: bool) -> None:
+        if had_pending_changes or self._has_lost_write or self._has_failed_statement:
+            self.span.abandon()
+        if self._block is not None and not self.is_failing and (had_pending_changes or self._has_lost_write):
+            self._block.suspect(CLOSED)
+
+
+def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
+    return getattr(transaction, WATCH, None)
+
+
+@event.listens_for(Session, "after_transaction_create")
+def watch_transaction(session: Session, transaction: SessionTransaction) -> None:
+    if (transaction.parent is None or transaction.nested) and (scope := find_scope()) is not None:
+        vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
+        if "sqlalchemy.ext.asyncio" in sys.modules:  # the import needs greenlet
+            watch_async_sessions()
+
+
+@event.listens_for(Session, "after_begin")
+def watch_connection(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    if transaction.parent is None and (watch := find_watch(transaction)):
+        local = connection.get_nested_transaction() or connection.get_transaction()
+        rollback_hooks.setdefault(local, []).append(watch.note_connection_rollback)
+
+
+@event.listens_for(Session, "after_rollback")
+def note_session_rollback(session: Session) -> None:
+    if watch := find_watch(session.get_nested_transaction() or session.get_transaction()):
+        watch.note_rollback(has_pending_changes(session))
+
+
+@event.listens_for(Session, "before_commit")
+def note_savepoint_commit(session: Session) -> None:
+    if watch := find_watch(session.get_nested_transaction()):
+        watch.is_committing = True
+
+
+@event.listens_for(Session, "after_transaction_end")
+def end_watch(session: Session, transaction: SessionTransaction) -> None:
+    """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
+    if watch := find_watch(transaction):
+        if transaction.nested and not watch.is_committing:
+            watch.span.abandon()
+        watch.end()
+
+
+def wrap_close(original: Callable[[Session], None]) -> Callable[[Session], None]:
+    """No event precedes the loss of the pending changes."""
+
+    @functools.wraps(original)
+    def close(session: Session) -> None:
+        if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
+            return original(session)
+        watch.note_exception()
+        had_pending_changes = has_pending_changes(session)
+        original(session)
+        return watch.note_close(had_pending_changes)
+
+    return close
+
+
+def wrap_async_close(original: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(original)
+    async def close(session: Any, *exception: object) -> None:
+        if watch := find_watch(session.sync_session.get_transaction()):
+            watch.note_exception()  # which the greenlet does not see
+        await original(session, *exception)
+
+    return close
+
+
+for method_name in {"close", "reset"} & vars(Session).keys():
+    setattr(Session, method_name, wrap_close(vars(Session)[method_name]))
+
+
+@functools.cache
+def watch_async_sessions() -> None:
+    from sqlalchemy.ext.asyncio import AsyncSession
+
+    for name in {"close", "aclose", "reset", "__aexit__"} & vars(AsyncSession).keys():
+        setattr(AsyncSession, name, wrap_async_close(vars(AsyncSession)[name]))
+
+
+@event.listens_for(Engine, "after_cursor_execute")
+def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
+    if (scope := find_scope()) is None:
+        return
+    if has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0):
+        description = f"a write to {describe_engine(connection.engine)}"
+        if id(connection.connection.driver_connection) in members:
+            record_effect(scope, Effect("write", description, connection))
+        elif not is_autocommit(connection):
+            record_effect(scope, Effect("foreign write", description, connection))
+
+
+@event.listens_for(Engine, "handle_error")
+def record_failure(context: ExceptionContext) -> None:
+    if (scope := find_scope()) is not None and context.connection is not None:
+        record_effect(scope, Effect("failed statement", "", context.connection))
+
+
+def run_rollback_hooks(connection: Connection, transaction: object) -> None:
+    for hook in reversed(rollback_hooks.pop(transaction, [])) if transaction is not None else ():
+        hook(connection)
+
+
+@event.listens_for(Engine, "rollback")
+def note_rollback(connection: Connection) -> None:
+    run_rollback_hooks(connection, connection.get_transaction())
+
+
+@event.listens_for(Engine, "rollback_savepoint")
+def note_savepoint_rollback(connection: Connection, *details: object) -> None:
+    run_rollback_hooks(connection, connection.get_nested_transaction())
+
+
+open_savepoint = Connection.begin_nested
+
+
+@functools.wraps(open_savepoint)
+def begin_nested(connection: Connection) -> NestedTransaction:
+    nested, caller = open_savepoint(connection), sys._getframe().f_back  # in a greenlet, there is no caller
+    hooks = rollback_hooks.setdefault(nested, [])
+    if (scope := find_scope()) is not None:
+        span = Span(scope, "a begin_nested()")
+        is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
+        hooks.append(span.undo if is_of_session else span.roll_back)
+    if (markers := find_markers(connection)) is not None:
+        counts = markers.counts.copy()
+        hooks.append(lambda _: markers.rewind(counts))
+    return nested
+
+
+Connection.begin_nested = begin_nested  # type: ignore[method-assign,assignment]
