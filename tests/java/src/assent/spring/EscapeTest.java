@@ -24,6 +24,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicReference;
@@ -50,6 +51,7 @@ import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -190,13 +192,44 @@ class EscapeTest {
             } else {
                 assertDoesNotThrow(call);
             }
-            assertEquals(listed.isEmpty(), output.getAll().contains("thread 'worker-1' changes data"));
+            assertEquals(!listed.contains("worker-"), output.getAll().contains("thread 'worker-1' changes data"));
             assertTrue(workers.submit(() -> guard.consume("worker", UUID.randomUUID().toString(),
                     (connection, c) -> World.add(source, account, 10))).get());
         } finally {
             workers.shutdown();
         }
         assertEquals(listed.equals("none") ? 10 : 11, World.balance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"own, true", "bank-a, false"})
+    void theWriteOfATaskFlagsTheRollbackOfItsOrigin(String bean, boolean guarded, CapturedOutput output) throws Exception {
+        List<String> decorated = new CopyOnWriteArrayList<>();
+        ThreadPoolTaskExecutor executor = new ThreadPoolTaskExecutor();
+        executor.setTaskDecorator(task -> decorated.add("task") ? task : null);
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, false, true)
+                .andThen(c -> c.registerBean(ThreadPoolTaskExecutor.class, () -> executor)))) {
+            DataSource source = context.getBean(bean, DataSource.class);
+            Runnable write = () -> executor.submitCompletable(() -> World.add(source, account, 1)).join();
+            TransactionTemplate outside = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
+            runAndFail(context, () -> outside.executeWithoutResult(status -> write.run()));
+            assertFalse(output.getAll().contains("changes data"));
+            run(context, write);
+            assertFalse(FLAG.matcher(output.getAll()).find());
+            if (guarded) {
+                Guard guard = Guard.unsigned(source);
+                guard.createTable();
+                assertThrows(ArithmeticException.class, () -> guard.consume("task", UUID.randomUUID().toString(), (c, call) -> {
+                    write.run();
+                    throw new ArithmeticException();
+                }));
+            } else {
+                runAndFail(context, write);
+            }
+            assertFlagged(output);
+        }
+        assertEquals(3, decorated.size());
     }
 
     @ParameterizedTest

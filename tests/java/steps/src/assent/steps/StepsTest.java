@@ -40,6 +40,9 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.Level;
@@ -53,6 +56,8 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.function.Executable;
+import org.springframework.beans.BeanUtils;
+import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
@@ -68,6 +73,8 @@ class StepsTest {
     private static final AtomicReference<String> ROOT = new AtomicReference<>();
     /** One on each database. They have only steps. */
     private static final List<Service> SERVICES = new ArrayList<>();
+    /** Its thread is older than any transaction, so nothing links its tasks to one. */
+    private static final ExecutorService POOL = Executors.newSingleThreadExecutor();
     /** Its steps run on PostgreSQL, and its bank-b joins as an XA branch. */
     private static Service mixed;
     private static int[] ports;
@@ -182,6 +189,45 @@ class StepsTest {
                 s.stock.take(a, 2, Way.JDBC);
                 s.jdbc().execute("ROLLBACK TO mark");
             }),
+            fails("a savepoint that a later step follows", "cannot undo the step", "give 2, give 1", (s, a, b) -> {
+                takeInSavepoint(s, a);
+                s.stock.take(a, 2, Way.JDBC);
+            }),
+            fails("a savepoint after an error", "cannot undo the step", "give 1", (s, a, b) -> runInSavepoint(s, () -> {
+                assertRefused("missing", () -> s.jdbc().execute("select missing"));
+                s.stock.take(a, 1, Way.JDBC);
+            })),
+            fails("a savepoint of the driver", "cannot undo the step", "give 1", (s, a, b) -> {
+                try (Connection connection = s.context.getBean(DataSource.class).getConnection()) {
+                    Connection driver = connection.unwrap(Connection.class);
+                    driver.createStatement().execute("savepoint mark");
+                    s.stock.take(a, 1, Way.JDBC);
+                    driver.createStatement().execute("rollback to mark");
+                }
+            }),
+            fails("an object without a proxy", "without Spring's proxy", "",
+                    (s, a, b) -> assertRefused("Stock.hold", () -> createPlainStock(s).hold(a, Way.JPA))),
+            fails("such an object within a step", "without Spring's proxy|has failed", "",
+                    (s, a, b) -> s.stock.runScripted(a, store(() -> createPlainStock(s).hold(b, Way.JDBC)), 0)),
+            fails("such an object around a step", "without Spring's proxy", "",
+                    (s, a, b) -> createPlainStock(s).pay(a, store(() -> s.stock.take(a, 1, Way.JDBC)))),
+            fails("such an object around a request", "without Spring's proxy", "",
+                    (s, a, b) -> createPlainStock(s).pay(a, store(() -> s.call(s, () -> { })))),
+            works("a task that reads", -1, "", "undo", (s, a, b) -> s.stock.runScripted(a,
+                    store(() -> runTask(s, () -> s.jdbc().queryForList("select * from account where id = ?", b))), 0)),
+            fails("a task that writes", "changes data|has failed", "",
+                    (s, a, b) -> hideRefusedTask(s, a, () -> s.stock.add(b, 5, Way.JPA))),
+            fails("a task that writes by a function", "changes data|has failed", "",
+                    (s, a, b) -> hideRefusedTask(s, a, () -> s.jdbc().queryForList("select credit(?)", b))),
+            fails("a task that sends a request", "changes data|has failed", "",
+                    (s, a, b) -> hideRefusedTask(s, a, () -> s.call(s, () -> s.stock.add(b, 5, Way.JDBC)))),
+            fails("a task with steps of its own", "changes data|has failed", "",
+                    (s, a, b) -> hideRefusedTask(s, a, () -> s.run(true, () -> s.stock.take(b, 1, Way.JDBC)))),
+            fails("a new thread that writes", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a, store(
+                    () -> CompletableFuture.runAsync(() -> s.stock.add(b, 5, Way.JDBC), task -> new Thread(task).start())
+                            .exceptionally(e -> null).join()), 0)),
+            fails("an unknown pool that writes", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a,
+                    store(() -> POOL.submit(() -> s.stock.add(b, 5, Way.JPA)).get()), 0)),
             works("a savepoint without a step", -3, "", "give 1, give 2", (s, a, b) -> {
                 s.stock.take(a, 2, Way.JDBC);
                 try (Connection connection = s.context.getBean(DataSource.class).getConnection()) {
@@ -214,6 +260,7 @@ class StepsTest {
             databases.add("jdbc:mysql://127.0.0.1:" + System.getenv("TEST_MYSQL_PORT") + "/bank" + Service.LOGIN
                     + "&allowPublicKeyRetrieval=true");
         }
+        POOL.submit(() -> { }).get();
         ports = new int[databases.size() + 2];
         for (int i = 0; i < ports.length; i++) {
             ports[i] = Service.findFreePort();
@@ -237,6 +284,7 @@ class StepsTest {
     static void stop() {
         SERVICES.forEach(Service::close);
         mixed.close();
+        POOL.shutdown();
     }
 
     private static int[] rotatePorts(int first) {
@@ -262,12 +310,26 @@ class StepsTest {
         runInSavepoint(service, () -> service.stock.take(account, 1, Way.JDBC));
     }
 
-    /** It hides the refusal. */
+    private static Shop.Stock createPlainStock(Service service) {
+        Shop.Stock stock = BeanUtils.instantiateClass(Shop.Stock.class);
+        service.context.getAutowireCapableBeanFactory().autowireBean(stock);
+        return stock;
+    }
+
+    /** On the executor of {@code @Async}. */
+    private static void runTask(Service service, Code work) throws Exception {
+        service.context.getBean("applicationTaskExecutor", AsyncTaskExecutor.class).submit(() -> Shop.run(work)).get();
+    }
+
+    private static void hideRefusedTask(Service service, int account, Code work) {
+        service.stock.runScripted(account, store(() -> assertRefused("changes data", () -> runTask(service, work))), 0);
+    }
+
     private static void runInSavepoint(Service service, Code work) throws Exception {
         try (Connection connection = service.context.getBean(DataSource.class).getConnection()) {
             Savepoint savepoint = connection.setSavepoint();
             Shop.run(work);
-            assertRefused("Call the step outside the savepoint", () -> connection.rollback(savepoint));
+            connection.rollback(savepoint);
         }
     }
 
@@ -422,26 +484,87 @@ class StepsTest {
     }
 
     @Test
-    void eachLocationAtWhichAWorkerWritesCausesOneWarning() {
+    void eachLocationAtWhichAWorkerIsRefusedIsLoggedOnce() {
         int account = openAccount(POSTGRESQL);
         List<String> warnings = new CopyOnWriteArrayList<>();
         Logger log = Logger.getLogger("assent.jta");
         Level level = log.getLevel();
         log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !(entry.getMessage().startsWith("This may be") && warnings.add("" + entry.getParameters()[0])));
+        log.setFilter(entry -> !(entry.getMessage().startsWith("A write is") && warnings.add("" + entry.getParameters()[0])));
         try {
             for (int i = 0; i < 2; i++) {
-                CompletableFuture.runAsync(() -> mixed.stock.add(account, 1, Way.JDBC)).join();
-                CompletableFuture.runAsync(() -> mixed.stock.add(account, 2, Way.JDBC)).join();
-                CompletableFuture.runAsync(() -> mixed.stock.add(account, 3, Way.JPA)).join();
+                assertRefused("changes data", () -> POOL.submit(() -> Shop.run(() -> addDirectly(mixed, account, 1))).get());
+                assertRefused("changes data", () -> POOL.submit(() -> mixed.jdbc().update("delete from account where false"))
+                        .get());
+                assertRefused("changes data", () -> POOL.submit(() -> mixed.stock.add(account, 3, Way.JPA)).get());
             }
         } finally {
             log.setFilter(null);
             log.setLevel(level);
         }
+        assertEquals(0, readBalance(POSTGRESQL, account));
         assertEquals(3, warnings.size(), warnings.toString());
-        assertTrue(warnings.get(0).matches(".* at \\S*Stock.add\\(Shop.java:.* for \\S*StepsTest.java:.*"), warnings.get(0));
+        assertTrue(warnings.get(0).matches(".* at \\S*StepsTest.addDirectly.* for \\S*StepsTest.java:.*"), warnings.get(0));
         assertTrue(warnings.get(2).contains("in the transaction of assent.steps.Shop$Stock.add"), warnings.get(2));
+    }
+
+    @Test
+    void independentWorkMayWrite() throws Exception {
+        int account = openAccount(POSTGRESQL, MARIADB);
+        JdbcTemplate xa = new JdbcTemplate(mixed.context.getBean("bank-b", DataSource.class));
+        runTask(mixed, () -> mixed.stock.add(account, 5, Way.JPA));
+        POOL.submit(() -> mixed.run(true, () -> {
+            xa.update("update account set balance = 1 where id = ?", account);
+            mixed.stock.take(account, 1, Way.JDBC);
+        })).get();
+        assertEquals(List.of(4L, 1L), List.of(readBalance(POSTGRESQL, account), readBalance(MARIADB, account)));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aTaskThatOutlivesItsStepWritesOnlyAfterACommit() {
+        return Stream.of(true, false).map(succeeds -> dynamicTest("succeeds " + succeeds, () -> {
+            int account = openAccount(POSTGRESQL);
+            CompletableFuture<Void> ended = new CompletableFuture<>();
+            List<Future<?>> tasks = new ArrayList<>();
+            Executable transaction = () -> mixed.run(true, () -> mixed.stock.pay(account, store(() -> {
+                tasks.add(mixed.context.getBean("applicationTaskExecutor", AsyncTaskExecutor.class).submit(() -> {
+                    ended.join();
+                    mixed.stock.add(account, 5, Way.JDBC);
+                }));
+                Shop.run(succeeds ? () -> { } : StepsTest::divideByZero);
+            })));
+            for (Executable each : List.<Executable>of(transaction, () -> tasks.get(0).get())) {
+                if (succeeds) {
+                    assertDoesNotThrow(each);
+                } else {
+                    assertRefused("Arithmetic|changes data", each);
+                }
+                ended.complete(null);
+            }
+            assertEquals(succeeds ? 5 : 0, readBalance(POSTGRESQL, account));
+        }));
+    }
+
+    @Test
+    void aWriteByATaskOfAJoinedRequestFlagsTheRollback() {
+        int account = openAccount(POSTGRESQL);
+        Service service = SERVICES.get(0);
+        String xid = service.run(false,
+                () -> service.call(service, () -> runTask(service, () -> service.stock.add(account, 5, Way.JDBC))));
+        assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
+    }
+
+    @Test
+    void onlyAStrictCallerRefusesASavepointAroundARequest() {
+        int account = openAccount(MARIADB);
+        JdbcTemplate xa = new JdbcTemplate(mixed.context.getBean("bank-b", DataSource.class));
+        Code credit = () -> xa.update("update account set balance = balance + 1 where id = ?", account);
+        Service lenient = SERVICES.get(1);
+        assertRefused("cannot undo the request",
+                () -> mixed.run(true, () -> runInSavepoint(mixed, () -> mixed.call(mixed, credit))));
+        lenient.run(true, () -> runInSavepoint(lenient, () -> lenient.call(mixed, credit)));
+        assertEquals(1, readBalance(MARIADB, account));
+        assertEquals(List.of(), Service.connect(MARIADB).queryForList("select 1 from assent_branch where branch like 'savep%'"));
     }
 
     @Test

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentClient;
+import assent.client.AssentException;
 import assent.client.internal.GuardBegin;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
@@ -17,6 +18,7 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -30,6 +32,7 @@ import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
@@ -64,6 +67,7 @@ public final class AssentJta
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
     private volatile Framework framework = Framework.NONE;
+    private volatile Supplier<String> callerCheck = () -> null;
     private volatile boolean hasSteps;
 
     /** Transactions time out after 60 seconds, and recovery runs every 10. */
@@ -175,6 +179,41 @@ public final class AssentJta
     public boolean refusesOutsideWrites() {
         Completion completion = requireTransaction().completion;
         return isStrict() || completion.step() != null || completion.isNested() && completion.nesting().defers;
+    }
+
+    /** Not part of the API. Whether the application declares a step. */
+    public boolean hasSteps() {
+        return hasSteps;
+    }
+
+    /** Not part of the API. Whether the thread's transaction is the local one of a step or of its callback. */
+    public boolean isInStep() {
+        GlobalTransaction transaction = activeTransaction();
+        return transaction != null && transaction.completion.step() != null;
+    }
+
+    /**
+     * Not part of the API. Lets the thread's transaction commit only together with a step or a request to another service.
+     * Returns false if the thread has no transaction that could.
+     */
+    public boolean requireCall(Supplier<SQLException> refusal) {
+        GlobalTransaction transaction = callingTransaction();
+        if (transaction != null && transaction.completion.simulation() == null) {
+            transaction.completion.children().requireAny(refusal);
+        }
+        return transaction != null;
+    }
+
+    /** Not part of the API. Throws if the method of a step is running, but not as a step. */
+    public void checkCaller() {
+        String reason = callerCheck.get();
+        if (reason != null) {
+            AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
+            if (isActive()) {
+                markForRollback(refusal);
+            }
+            throw refusal;
+        }
     }
 
     /** Not part of the API. Within a step, the xid of the outermost transaction; otherwise null. */
@@ -332,6 +371,10 @@ public final class AssentJta
             return transaction.completion.step().caller();
         }
         return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod()) ? transaction : null;
+    }
+
+    void setCallerCheck(Supplier<String> check) {
+        callerCheck = check;
     }
 
     void noteSteps() {

@@ -63,9 +63,25 @@ public final class AssentPropagation {
         return transaction != null && transaction.completion.simulation() == null;
     }
 
+    /** Not part of the API. Whether a request with this method changes no data. */
+    public static boolean isSafe(String method) {
+        return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS");
+    }
+
+    /** Not part of the API. Call it before any request. Returns whether the thread may be working for another one's call. */
+    public boolean checkThread() {
+        jta.checkCaller();
+        return jta.framework().workerWrites().watchesThread();
+    }
+
     /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
     public void noteOutsideCall(String origin) {
         jta.framework().noteOutsideCall(origin);
+        try {
+            jta.framework().workerWrites().checkWrite();
+        } catch (SQLException e) {
+            throw new AssentException("UNSUPPORTED", e.getMessage(), null);
+        }
     }
 
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
@@ -90,7 +106,7 @@ public final class AssentPropagation {
                     + "requests: repeat the entire transaction", null);
         }
         try {
-            if (jta.framework().workerWrites().watchesThread() && !method.equals("GET")) {
+            if (!isSafe(method)) {
                 jta.framework().workerWrites().checkWrite();
             }
             return new Call(transaction, method, URI.create(uri.toASCIIString()));
@@ -167,11 +183,13 @@ public final class AssentPropagation {
         private final String name;
         private final String header;
         private final String cluster;
+        private final boolean safe;
 
         private Call(GlobalTransaction transaction, String method, URI uri) {
             Completion completion = transaction.completion;
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
             this.transaction = transaction;
+            this.safe = isSafe(method);
             String authority = uri.getRawAuthority();
             this.name = method + " " + uri.getScheme() + "://" + authority.substring(authority.lastIndexOf('@') + 1) + path;
             this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
@@ -205,7 +223,9 @@ public final class AssentPropagation {
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
-                    enclosing.stepCount.incrementAndGet();
+                    enclosing.markCall(Savepoints.Crossing.STEP);
+                } else if (!safe) {
+                    enclosing.markCall(Savepoints.Crossing.REQUEST);
                 }
                 String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
                 if (outside != null) {

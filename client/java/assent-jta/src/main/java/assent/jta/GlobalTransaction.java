@@ -14,7 +14,6 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -31,8 +30,6 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
-    /** The steps, and the requests with steps, that were called while it was the thread's transaction. */
-    final AtomicInteger stepCount = new AtomicInteger();
     private final AssentJta jta;
     private final long beginTime = System.nanoTime();
     private Future<?> timer;
@@ -94,6 +91,15 @@ final class GlobalTransaction implements Transaction {
     void markForRollback(Throwable cause) {
         if (isActive()) {
             delegate.setRollbackOnly(cause);
+        }
+    }
+
+    /** A step or a request is called while it is the thread's transaction. */
+    void markCall(Savepoints.Crossing kind) {
+        for (Branch branch : completion.branches()) {
+            if (branch.lease != null) {
+                branch.lease.markCall(kind);
+            }
         }
     }
 

@@ -55,6 +55,7 @@ final class Pool {
     private final RoleCheck roleCheck;
     private final IdentityCheck identityCheck;
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
+    private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
     /** Qualified, because the application may change its search path or database; null if there is none to write. */
     private volatile String guardTable;
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
@@ -118,13 +119,13 @@ final class Pool {
     /** A connection for the duration of one branch. */
     final class Lease {
         private final GlobalTransaction transaction;
-        private final Savepoints savepoints = new Savepoints();
         private final ConnectionHandler handler;
         private final Connection connection;
         private final Session session;
         private final Fence fence;
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
+        private Savepoints savepoints;
         /** Null unless the branch is at MariaDB or MySQL and cannot be prepared. */
         private WriteWatch writeWatch;
         private String role;
@@ -152,6 +153,7 @@ final class Pool {
             handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
             session.join(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
+            savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
             writeWatch = session.isMysql() && branch.id.isLocal() ? new WriteWatch(session) : null;
             if (isolation != null && session.isPostgresql()) {
                 session.execute(composeIsolationSql(isolation));
@@ -185,7 +187,7 @@ final class Pool {
             LockWatch watch = mayDeadlock && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion) : null;
             try (watch) {
-                if (writeWatch != null && needsReadOnlyVote()) {
+                if (writeWatch != null && (needsReadOnlyVote() || savepoints.mayExist())) {
                     writeWatch.startCounting();
                 }
                 Object result = execution.run();
@@ -225,13 +227,39 @@ final class Pool {
                     + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
         }
 
-        /** Call it before a statement of the application. {@code sql} is null if it is unknown. */
-        void checkSavepoints(String sql) throws SQLException {
-            if (savepoints.crossesStep(sql, transaction.stepCount.get())) {
-                String reason = "a rollback to a savepoint cannot undo the step that was called after that savepoint, so the "
-                        + "transaction can only roll back. Call the step outside the savepoint";
-                transaction.markForRollback(new AssentException("CONFLICT", reason, null));
-                throw new SQLException(reason, "3B000");
+        Savepoints savepoints() {
+            return savepoints;
+        }
+
+        /** A step or a request takes effect, whatever becomes of the savepoints that the branch has now. */
+        void markCall(Savepoints.Crossing kind) {
+            if (released || !savepoints.mayExist()) {
+                return;
+            }
+            try {
+                if (writeWatch == null) {
+                    savepoints.mark(kind);
+                } else {
+                    writeWatch.runUncounted(() -> savepoints.mark(kind));
+                }
+            } catch (SQLException e) {
+                fail(e);
+            }
+        }
+
+        /** A request may be a lookup, or may be meant to outlive the savepoint. */
+        private void checkSavepoints() throws SQLException {
+            Savepoints.Crossing crossing = savepoints.finish();
+            if (crossing == Savepoints.Crossing.NONE) {
+                return;
+            }
+            String call = crossing == Savepoints.Crossing.STEP ? "step" : "request to another service";
+            String reason = "a rollback to a savepoint at " + resource.name() + " cannot undo the " + call + " that followed "
+                    + "that savepoint. Move the " + call + " out of the savepoint";
+            if (crossing == Savepoints.Crossing.STEP || jta.isStrict() || transaction.completion.step() != null) {
+                throw new AssentException("CONFLICT", reason, null);
+            } else if (!warnedOfSavepoint.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this in {0}: {1}", transaction, reason);
             }
         }
 
@@ -308,8 +336,10 @@ final class Pool {
             if (session.hasUnsentBatch()) {
                 noteUnsentBatch();
             }
+            boolean onlyRead = writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead();
+            checkSavepoints();
             if (countsAsWriter()) {
-                return writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead() ? Vote.READ : Vote.WROTE;
+                return onlyRead ? Vote.READ : Vote.WROTE;
             }
             if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
                 try (PreparedStatement statement = prepareVote(SETTINGS)) { // it commits in one phase even if it only read
@@ -400,6 +430,10 @@ final class Pool {
         /** The payload from which the leader learns how a branch ended that its database no longer knows. */
         Map<String, String> evidence() {
             return evidence;
+        }
+
+        boolean isVoting() {
+            return voting;
         }
 
         boolean isReleased() {

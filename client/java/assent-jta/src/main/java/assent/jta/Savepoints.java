@@ -1,46 +1,126 @@
 package assent.jta;
 
-import assent.jta.internal.Jdbc;
-import java.util.ArrayList;
-import java.util.List;
-import java.util.Locale;
-import java.util.regex.Matcher;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.regex.Pattern;
 
-/** The savepoints of one branch. A step commits by itself, so a rollback to a savepoint that precedes it cannot undo it. */
+/**
+ * Lets the server say whether a branch has rolled back to a savepoint that precedes a step or a request, neither of which that
+ * undoes. Each of them writes its number into the branch, and such a rollback restores a lower number. PostgreSQL keeps it in a
+ * setting. MariaDB and MySQL roll back nothing but rows, so they keep it in a guard row, which the vote deletes.
+ */
 final class Savepoints {
-    private static final Pattern COMMAND = Pattern.compile(Jdbc.LEADING
-            + "(?:savepoint|(?:(release)|(rollback)(?:\\s+(?:work|transaction))?\\s+to)(?:\\s+savepoint\\b)?)\\b\\s*+"
-            + "(?:\"([^\"]*+)\"|`([^`]*+)`|([^\\s;]*+))");
+    /** In the order of their severity. */
+    enum Crossing { NONE, REQUEST, STEP }
 
-    /** Those that were set after the first step, oldest first. Any other precedes all steps. */
-    private final List<Mark> marks = new ArrayList<>();
+    /** No statement can set a savepoint without one of these words, so other branches need no round trips. */
+    private static final Pattern MAY_SET = Pattern.compile("(?i)savepoint|\\b(?:call|execute)\\b");
 
-    private record Mark(String name, int stepCount) {
+    private final Session session;
+    private final String xid;
+    private final String name;
+    /** MariaDB and MySQL: null if there is no guard table that may be written. */
+    private String table;
+    private boolean mayExist;
+    private long count;
+    private long lastStep;
+    private long rollbacks;
+    private Crossing crossing = Crossing.NONE;
+
+    Savepoints(Session session, String xid, String branch) {
+        this.session = session;
+        this.table = session.initialCatalog() == null ? null : Session.quoteMysql(session.initialCatalog()) + ".assent_branch";
+        this.xid = xid;
+        this.name = "savepoints-" + branch;
     }
 
-    /** Call it before each statement, with the number of steps so far. Returns whether it rolls back past a step. */
-    boolean crossesStep(String sql, int stepCount) {
-        if (stepCount == 0 || sql == null) {
-            return false;
+    /** Call it before a statement of the application, and with null when it gets the driver's connection. */
+    void noteStatement(String sql) {
+        mayExist = mayExist || (session.isPostgresql() || session.isMysql()) && (sql == null || MAY_SET.matcher(sql).find());
+    }
+
+    boolean mayExist() {
+        return mayExist;
+    }
+
+    /** Call it for each step, and for each request that may have changed data, if savepoints may exist. */
+    void mark(Crossing kind) {
+        try {
+            compareMark();
+            writeMark(count + 1);
+            count++;
+            lastStep = kind == Crossing.STEP ? count : lastStep;
+        } catch (SQLException e) { // the transaction is aborted, and only a rollback to an earlier savepoint can revive it
+            record(kind);
         }
-        Matcher command = COMMAND.matcher(sql);
-        for (int start : sql.indexOf(';') < 0 ? List.of(0) : Scripts.findStatements(sql)) {
-            if (!command.region(start, sql.length()).lookingAt()) {
-                continue;
-            }
-            String name = command.group(command.group(3) != null ? 3 : command.group(4) != null ? 4 : 5).toLowerCase(Locale.ROOT);
-            int index = marks.stream().map(Mark::name).toList().lastIndexOf(name);
-            if (command.group(1) != null) {
-                marks.subList(Math.max(index, 0), marks.size()).clear();
-            } else if (command.group(2) == null) {
-                marks.add(new Mark(name, stepCount));
-            } else if (index < 0 || marks.get(index).stepCount != stepCount) {
-                return true;
-            } else {
-                marks.subList(index + 1, marks.size()).clear();
+    }
+
+    /** Call it after the application's last statement. */
+    Crossing finish() throws SQLException {
+        if (compareMark() > 0 && table != null) {
+            session.execute("delete from " + table + composeCondition());
+        }
+        return crossing;
+    }
+
+    private long compareMark() throws SQLException {
+        long found = count == 0 ? 0 : readMark();
+        if (found < count) {
+            record(found < lastStep ? Crossing.STEP : Crossing.REQUEST);
+        }
+        return found;
+    }
+
+    private void record(Crossing kind) {
+        crossing = kind.compareTo(crossing) > 0 ? kind : crossing;
+    }
+
+    /** Without a table, any later rollback to a savepoint counts. */
+    private long readMark() throws SQLException {
+        if (session.isPostgresql()) {
+            return queryNumber("select nullif(pg_catalog.current_setting('assent.calls', true), '')::bigint");
+        }
+        return table != null ? queryNumber("select token from " + table + composeCondition())
+                : countRollbacks() == rollbacks ? count : 0;
+    }
+
+    private void writeMark(long number) throws SQLException {
+        if (session.isPostgresql()) {
+            session.execute("set local assent.calls = " + number);
+            return;
+        }
+        if (table != null) {
+            try {
+                if (count == 0) { // the vote will need these privileges
+                    session.execute("delete from " + table + composeCondition() + " and false");
+                }
+                session.execute("insert into " + table + " (xid, branch, state, token) values ('" + xid + "', '" + name + "', 0, "
+                        + number + ") on duplicate key update token = " + number);
+                return;
+            } catch (SQLException e) {
+                if (count > 0) {
+                    throw e;
+                }
+                table = null;
             }
         }
-        return false;
+        rollbacks = countRollbacks();
+    }
+
+    private long countRollbacks() throws SQLException {
+        return queryNumber("show session status like 'Com_rollback_to_savepoint'");
+    }
+
+    private String composeCondition() {
+        return " where xid = '" + xid + "' and branch = '" + name + "'";
+    }
+
+    /** The last column, or 0 if there is no row. */
+    private long queryNumber(String sql) throws SQLException {
+        try (Statement statement = session.driver.createStatement()) {
+            ResultSet row = session.run(statement, () -> statement.executeQuery(sql));
+            return row.next() ? row.getLong(row.getMetaData().getColumnCount()) : 0;
+        }
     }
 }

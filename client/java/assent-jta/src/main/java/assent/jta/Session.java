@@ -323,6 +323,7 @@ final class Session implements InvocationHandler {
         Pool.Lease branch = lease;
         if (branch != null) {
             branch.protect(null);
+            branch.savepoints().noteStatement(null);
         }
     }
 
@@ -333,8 +334,8 @@ final class Session implements InvocationHandler {
         inspect(given);
         String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
-        if (branch != null && (executes || given != null)) {
-            branch.checkSavepoints(text);
+        if (branch != null && text != null && (executes || given != null)) {
+            branch.savepoints().noteStatement(text);
         }
         if (name.equals("unwrap")) {
             expose();
@@ -349,7 +350,10 @@ final class Session implements InvocationHandler {
         }
         used = true;
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
-        jta.framework().workerWrites().check(method, text);
+        if (branch == null || !branch.isVoting()) {
+            jta.checkCaller();
+            jta.framework().workerWrites().check(method, text);
+        }
         boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
         if (refuses && Jdbc.isWrite(method, text)) {
@@ -371,8 +375,9 @@ final class Session implements InvocationHandler {
     /** Outside any branch. {@code forbidden} says why the statement must not write, or is null. */
     private Object executeAlone(String sql, Execution<Object, Throwable> execution, String forbidden) throws Throwable {
         boolean autoCommit = driver.getAutoCommit();
-        Object result = forbidden != null && (isPostgresql() || isMysql()) && autoCommit
-                ? executeReadOnly(execution, forbidden) : execution.run();
+        boolean readOnly = autoCommit && (isPostgresql() || isMysql())
+                && (forbidden != null || jta.framework().workerWrites().refusesThread());
+        Object result = readOnly ? executeReadOnly(execution, forbidden) : execution.run();
         if (autoCommit && Jdbc.seemsToWrite(sql, result)) {
             jta.framework().noteAutoCommit();
         }
@@ -393,13 +398,16 @@ final class Session implements InvocationHandler {
         return false;
     }
 
-    /** The server decides whether the statement writes. */
+    /** The server decides whether the statement writes. {@code reason} is null if the thread is a worker that must not. */
     private Object executeReadOnly(Execution<Object, Throwable> execution, String reason) throws Throwable {
         execute("start transaction read only");
         try {
             return execution.run();
         } catch (SQLException e) {
-            throw READ_ONLY_TRANSACTION.equals(e.getSQLState()) ? new SQLException(reason, "25000", e) : e;
+            if (!READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
+                throw e;
+            }
+            throw reason != null ? new SQLException(reason, "25000", e) : jta.framework().workerWrites().refuseWrite();
         } finally {
             if (!driver.isClosed()) {
                 execute("commit");

@@ -13,6 +13,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 
 /** Not part of the API. Connects the starter's declared steps to JTA transactions; docs/reference/steps.md has the protocol. */
@@ -38,6 +39,11 @@ public final class StepTransactions {
     public void noteStep() {
         jta.noteSteps();
         CallThreads.noteCall();
+    }
+
+    /** {@code check} explains why the code that is running must not use assent, or returns null. */
+    public void setCallerCheck(Supplier<String> check) {
+        jta.setCallerCheck(check);
     }
 
     public static String makeBranch() {
@@ -91,7 +97,7 @@ public final class StepTransactions {
             this.transaction = transaction;
             this.completion = transaction.completion;
             this.step = step;
-            enclosing.stepCount.incrementAndGet();
+            enclosing.markCall(Savepoints.Crossing.STEP);
             this.branch = completion.nesting() != null && completion.nesting().needsClaim() ? completion.xid() : makeBranch();
             if (completion.simulation() == null) {
                 completion.children().addStep(branch);

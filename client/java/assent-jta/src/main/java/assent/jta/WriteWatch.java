@@ -35,6 +35,13 @@ final class WriteWatch {
         wrote |= baseline < 0 && Jdbc.seemsToWrite(sql, result);
     }
 
+    /** The writes of {@code work} are not the application's. */
+    void runUncounted(Runnable work) throws SQLException {
+        long before = baseline < 0 ? 0 : countWrites();
+        work.run();
+        baseline += baseline < 0 ? 0 : countWrites() - before;
+    }
+
     boolean hasOnlyRead() throws SQLException {
         return !wrote && !session.isOpaque() && (baseline < 0 || countWrites() == baseline);
     }

@@ -36,6 +36,14 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         beans = factory instanceof ListableBeanFactory listable ? listable : null;
     }
 
+    /** Every transactional method passes here, also one whose entities are written only at the commit. */
+    @Override
+    protected Object doGetTransaction() {
+        jta.checkCaller();
+        jta.framework().workerWrites().noteTransaction();
+        return super.doGetTransaction();
+    }
+
     @Override
     protected void doJtaBegin(JtaTransactionObject transaction, TransactionDefinition definition)
             throws NotSupportedException, SystemException {

@@ -14,6 +14,7 @@ import java.sql.SQLException;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
@@ -39,15 +40,36 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
     /** Null without JTA. */
-    private AssentJta jta;
+    private volatile AssentJta jta;
     /** Null until the application has started. */
     private volatile EscapeLog escapes;
+
+    private final class Calls implements WorkerWrites.Calls {
+        @Override
+        public String findTransactionName() {
+            return TransactionSynchronizationManager.getCurrentTransactionName();
+        }
+
+        @Override
+        public WorkerWrites.Origin findCall(WorkerWrites.Origin otherwise) {
+            return escapes != null && isInScope() ? Handover.find(isInJta() ? jta : null, escapes) : otherwise;
+        }
+
+        @Override
+        public boolean hasSteps() {
+            return jta != null && jta.hasSteps();
+        }
+
+        @Override
+        public boolean requireCall(Supplier<SQLException> refusal) {
+            return jta.requireCall(refusal);
+        }
+    }
 
     ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
         this.beans = beans;
         this.properties = properties;
-        this.workerWrites = new WorkerWrites(properties.writingThreads(),
-                TransactionSynchronizationManager::getCurrentTransactionName);
+        this.workerWrites = new WorkerWrites(properties.writingThreads(), new Calls());
     }
 
     @Override
@@ -59,6 +81,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         }
         jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
         beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
+    }
+
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String name) {
+        Handover.decorateExecutor(bean, workerWrites, this::isInScope);
+        return bean;
     }
 
     /** Spring's delegating data sources may lend a transaction's own connection, so only their targets are watched. */
@@ -89,6 +117,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         AtomicBoolean copied = new AtomicBoolean(!copies);
         factory.setProxyTargetClass(subclass);
         factory.addAdvice((MethodInterceptor) call -> {
+            if (jta != null && call.getMethod().getName().equals("getConnection")) {
+                jta.checkCaller();
+            }
             Object result = call.proceed();
             if (!(result instanceof Connection connection) || !call.getMethod().getName().equals("getConnection")) {
                 return result;

@@ -6,6 +6,7 @@ import java.util.regex.Pattern;
 public final class CallThreads {
     /** Such a thread gets its work from the network, a broker or a clock. */
     private static final Pattern SOURCES = Pattern.compile("org\\.apache\\.catalina\\.|org\\.eclipse\\.jetty\\.|io\\.undertow\\."
+            + "|io\\.grpc\\.|org\\.quartz\\."
             + "|org\\.springframework\\.(?:(?:kafka|jms|amqp\\.rabbit)\\.listener|scheduling\\.support|boot)\\.");
     private static final ThreadLocal<Boolean> IS_WORKER = ThreadLocal.withInitial(CallThreads::inspectStack);
     private static volatile boolean hasCalls;
@@ -13,7 +14,7 @@ public final class CallThreads {
     private CallThreads() {
     }
 
-    /** A guarded call or a joined request begins, or the application declares a step. */
+    /** A transaction, a guarded call or a joined request begins, or the application declares a step. */
     public static void noteCall() {
         if (!hasCalls) {
             hasCalls = true;

@@ -12,11 +12,14 @@ import java.util.function.Supplier;
 import java.util.regex.Pattern;
 
 /**
- * Not part of the API. Nothing links the task of an executor to the call that has submitted it, so its write, which no rollback
- * of that call undoes, cannot be told from independent work. The application can list the threads that do such work.
+ * Not part of the API. Judges the writes of worker threads, which no rollback of a call that has handed them the work undoes.
+ * If that call is known, it decides. Otherwise the write cannot be told from independent work, so it causes a warning; in an
+ * application with steps it is refused. The application can list the threads that do independent work.
  */
 public final class WorkerWrites {
-    public static final WorkerWrites UNDECLARED = new WorkerWrites(List.of(), () -> null);
+    public static final WorkerWrites UNDECLARED = new WorkerWrites(List.of(), new Calls() { });
+    /** The origin of work that belongs to no call. */
+    public static final Origin INDEPENDENT = new Origin() { };
     private static final System.Logger LOG = System.getLogger("assent.jta");
     private static final int WARNINGS_MAX = 100;
     private static final int WALKS_PER_SECOND = 200;
@@ -27,23 +30,90 @@ public final class WorkerWrites {
             + "|org\\.(?:springframework|hibernate|apache|aspectj|jooq|mybatis))\\.|.*\\$(?:\\$|Proxy\\d)");
 
     private final List<String> prefixes;
-    private final Supplier<String> transactionName;
+    private final Calls calls;
+    private final ThreadLocal<Origin> taskOrigin = new ThreadLocal<>();
+    /** A pool may keep the thread for other work, so this counts only while that call is open. */
+    private final ThreadLocal<Origin> threadOrigin = new InheritableThreadLocal<>() {
+        @Override
+        protected Origin childValue(Origin parent) {
+            return findCall(findOrigin(parent));
+        }
+    };
     private final Set<String> reported = ConcurrentHashMap.newKeySet();
     private long second;
     private int walks;
 
-    /**
-     * Without {@code prefixes} of thread names, each location in the code that writes causes one warning. With them, other
-     * workers cannot write. {@code transactionName} returns the thread's transactional method, or null.
-     */
-    public WorkerWrites(List<String> prefixes, Supplier<String> transactionName) {
+    /** The call that has handed work to another thread. */
+    public interface Origin {
+        default boolean isOpen() {
+            return false;
+        }
+
+        default boolean refusesWrites() {
+            return false;
+        }
+
+        /** A worker is about to write. Returns whether it may. */
+        default boolean admitWrite(String reason) {
+            return true;
+        }
+    }
+
+    /** What the framework knows about the current thread. */
+    public interface Calls {
+        /** The name of its transactional method, or null. */
+        default String findTransactionName() {
+            return null;
+        }
+
+        /** Its call, or {@code otherwise} if it has none. */
+        default Origin findCall(Origin otherwise) {
+            return otherwise;
+        }
+
+        default boolean hasSteps() {
+            return false;
+        }
+
+        /** See {@code AssentJta.requireCall()}. */
+        default boolean requireCall(Supplier<SQLException> refusal) {
+            return false;
+        }
+    }
+
+    /** With {@code prefixes} of thread names, no other thread can write unless its work is known to be independent. */
+    public WorkerWrites(List<String> prefixes, Calls calls) {
         this.prefixes = prefixes;
-        this.transactionName = transactionName;
+        this.calls = calls;
+    }
+
+    /** The origin of the work that this thread now hands to another, or null if it is unknown. */
+    public Origin captureOrigin() {
+        return findCall(findOrigin());
+    }
+
+    /** Sets the origin of this thread's work, and returns the previous one. Null means that it is unknown. */
+    public Origin swapOrigin(Origin origin) {
+        Origin previous = taskOrigin.get();
+        taskOrigin.set(origin);
+        return previous;
+    }
+
+    /** This thread begins a transaction. Unless it is a worker, the workers are watched from now on. */
+    public void noteTransaction() {
+        if (findOrigin() == INDEPENDENT) {
+            CallThreads.noteCall();
+        }
     }
 
     public boolean watchesThread() {
-        return (!prefixes.isEmpty() || CallThreads.hasCalls() && reported.size() < WARNINGS_MAX) && CallThreads.isWorker()
-                && prefixes.stream().noneMatch(Thread.currentThread().getName()::startsWith);
+        return (!prefixes.isEmpty() || CallThreads.hasCalls()) && findOrigin() != INDEPENDENT;
+    }
+
+    /** Whether a write of this thread outside a transaction would be refused. */
+    public boolean refusesThread() {
+        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
+        return origin != INDEPENDENT && (!prefixes.isEmpty() || (origin != null ? origin.refusesWrites() : calls.hasSteps()));
     }
 
     /** Call it before an {@code execute} method of a statement. {@code sql} is null if it is unknown. */
@@ -53,22 +123,60 @@ public final class WorkerWrites {
         }
     }
 
-    /** The thread, which is watched, is about to change data. */
+    /** The thread is about to change data. A worker whose own transaction calls steps or services is a caller itself. */
     public void checkWrite() throws SQLException {
-        if (!prefixes.isEmpty()) {
-            throw new SQLException(explain(""), "25000");
+        if (!watchesThread()) {
+            return;
         }
-        String location = admitWalk() ? findLocation() : null;
-        if (location != null && reported.add(location)) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}, which refuses the writes of all others{1}", explain(location),
+        Origin origin = findOrigin();
+        if (!prefixes.isEmpty() || (origin != null ? !origin.admitWrite(explain(""))
+                : calls.hasSteps() && !calls.requireCall(this::refuseWrite))) {
+            throw refuseWrite();
+        }
+        log(Level.WARNING, "This may be a mistake");
+    }
+
+    /** It is logged too, because an executor keeps the exception in a future that nobody may read. */
+    public SQLException refuseWrite() {
+        Origin origin = findOrigin();
+        if (origin != null && origin.refusesWrites()) {
+            origin.admitWrite(explain(""));
+        }
+        log(Level.ERROR, "A write is refused");
+        return new SQLException(explain(""), "25000");
+    }
+
+    private Origin findCall(Origin own) {
+        return own != null && own.isOpen() ? own : calls.findCall(own);
+    }
+
+    /** Null if it is unknown. Only a thread that has read {@link #threadOrigin} passes a value on to new threads. */
+    private Origin findOrigin() {
+        return findOrigin(threadOrigin.get());
+    }
+
+    private Origin findOrigin(Origin creator) {
+        Origin origin = taskOrigin.get();
+        if (origin == null) {
+            origin = !CallThreads.isWorker() ? INDEPENDENT : creator != null && creator.isOpen() ? creator : null;
+        }
+        return origin != INDEPENDENT && prefixes.stream().anyMatch(Thread.currentThread().getName()::startsWith)
+                ? INDEPENDENT : origin;
+    }
+
+    private void log(Level level, String summary) {
+        String location = reported.size() < WARNINGS_MAX && admitWalk() ? findLocation() : null;
+        if (location != null && reported.add(level + location)) {
+            LOG.log(level, summary + ": {0}{1}", explain(location),
                     reported.size() < WARNINGS_MAX ? "" : ". Further locations are not reported");
         }
     }
 
     private static String explain(String location) {
         return "the worker thread '" + Thread.currentThread().getName() + "' changes data" + location + ", which no rollback of "
-                + "a call that has handed it the work could undo. Do a call's work on the call's own thread, and list the "
-                + "threads that do independent work in assent.writing-threads";
+                + "a call that has handed it the work could undo. Do a call's work on the call's own thread. If the work is "
+                + "independent, submit it outside the transaction to a TaskExecutor bean, or list the thread in "
+                + "assent.writing-threads, which refuses such writes of all others";
     }
 
     private synchronized boolean admitWalk() {
@@ -85,7 +193,7 @@ public final class WorkerWrites {
     private String findLocation() {
         List<StackWalker.StackFrame> own = StackWalker.getInstance().walk(frames -> frames.limit(FRAMES_MAX)
                 .filter(frame -> !LIBRARIES.matcher(frame.getClassName()).lookingAt()).toList());
-        String name = transactionName.get();
+        String name = calls.findTransactionName();
         return (own.isEmpty() ? "" : " at " + own.get(0)) + (own.size() < 2 ? "" : " for " + own.get(own.size() - 1))
                 + (name == null ? "" : " in the transaction of " + name);
     }

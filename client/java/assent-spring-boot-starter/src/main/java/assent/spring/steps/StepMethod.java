@@ -84,7 +84,8 @@ final class StepMethod {
 
     /** The methods of this class that are declared as steps, also by an interface or a superclass. */
     static Set<Method> findAnnotated(Class<?> type) {
-        if (Stream.of("java.", "jakarta.", "org.springframework.", "com.fasterxml.").anyMatch(type.getName()::startsWith)) {
+        if (Stream.of("java.", "jdk.", "jakarta.", "org.springframework.", "org.hibernate.", "org.apache.", "com.fasterxml.",
+                "io.agroal.").anyMatch(type.getName()::startsWith)) {
             return Set.of();
         }
         try {

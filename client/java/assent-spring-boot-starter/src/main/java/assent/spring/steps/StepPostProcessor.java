@@ -190,7 +190,10 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
     private Object intercept(Object bean, Class<?> type, Map<Method, BoundStep> declared) {
         StepAdvisor outer = new StepAdvisor(type, declared);
         StepAdvisor inner = new StepAdvisor(type, declared);
-        outer.setAdvice((MethodInterceptor) call -> runner.obtain().runStep(outer.findStep(call.getMethod()), call));
+        outer.setAdvice((MethodInterceptor) call -> {
+            runner.obtain().jta.checkCaller();
+            return runner.obtain().runStep(outer.findStep(call.getMethod()), call);
+        });
         inner.setAdvice((MethodInterceptor) call -> runner.obtain().observeMethod(call));
         if (bean instanceof Advised advised && !advised.isFrozen()) {
             Advisor[] present = advised.getAdvisors();

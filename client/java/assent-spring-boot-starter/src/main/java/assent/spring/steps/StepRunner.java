@@ -44,6 +44,7 @@ final class StepRunner {
         this.transactions = new StepTransactions(jta, settings.keys());
         this.scope = new StepScope(jta, transactions, settings.findManager());
         this.json = new StepJson(settings.listModules());
+        transactions.setCallerCheck(PlainCalls::explain);
     }
 
     StepSettings settings() {

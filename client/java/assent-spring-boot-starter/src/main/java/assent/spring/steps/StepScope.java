@@ -4,6 +4,7 @@ import assent.client.Call;
 import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
+import assent.jta.internal.WorkerWrites;
 import assent.spring.EntityManagers;
 import io.agroal.api.AgroalDataSource;
 import jakarta.transaction.InvalidTransactionException;
@@ -126,6 +127,7 @@ final class StepScope {
     private Database createRows(String resource, DataSource source) throws SQLException {
         try {
             Transaction suspended = jta.suspend();
+            WorkerWrites.Origin origin = jta.framework().workerWrites().swapOrigin(WorkerWrites.INDEPENDENT);
             try {
                 DataSource pool = source.unwrap(AgroalDataSource.class);
                 createMissingTable(source);
@@ -134,6 +136,7 @@ final class StepScope {
                     return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
                 }
             } finally {
+                jta.framework().workerWrites().swapOrigin(origin);
                 if (suspended != null) {
                     jta.resume(suspended);
                 }

@@ -17,7 +17,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 /** Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it. */
 public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor {
     private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final Set<String> SAFE_METHODS = Set.of("GET", "HEAD", "OPTIONS");
     private static final int WARNINGS_MAX = 100;
 
     private final AssentPropagation propagation;
@@ -58,9 +57,10 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri) : null;
     }
 
-    /** Whether the thread has a transaction of any manager. */
+    /** Whether the thread has a transaction of any manager, or may be working for one. */
     boolean mayJoin() {
-        return propagation.hasTransaction() || TransactionSynchronizationManager.isActualTransactionActive();
+        return propagation.checkThread() || propagation.hasTransaction()
+                || TransactionSynchronizationManager.isActualTransactionActive();
     }
 
     /** Whether a request of this thread is part of a transaction. */
@@ -71,7 +71,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         String origin = formatOrigin(uri);
         boolean listed = services.stream().anyMatch((origin + uri.getPath() + "/")::startsWith);
         if (!propagation.hasTransaction()) {
-            if (listed && !SAFE_METHODS.contains(method)) {
+            if (listed && !AssentPropagation.isSafe(method)) {
                 propagation.noteOutsideCall(origin);
             }
             return false;
@@ -79,7 +79,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (listed) {
             return true;
         }
-        if (!SAFE_METHODS.contains(method) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
+        if (!AssentPropagation.isSafe(method) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
             LOG.log(Level.WARNING, "A request to {0} takes no part in the transaction, because its URL is not in "
                     + "assent.propagation.services", origin);
         }

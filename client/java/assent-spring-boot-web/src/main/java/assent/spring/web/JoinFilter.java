@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
 import org.springframework.web.util.ContentCachingResponseWrapper;
@@ -27,6 +28,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private final AssentPropagation propagation;
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
+    private final AtomicBoolean warned = new AtomicBoolean();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
@@ -42,7 +44,16 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     @Override
     protected boolean shouldNotFilter(HttpServletRequest request) {
-        return request.getHeader(AssentPropagation.TRANSACTION_HEADER) == null && !required.matches(request);
+        if (request.getHeader(AssentPropagation.TRANSACTION_HEADER) != null || required.matches(request)) {
+            return false;
+        }
+        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())
+                && !warned.getAndSet(true)) {
+            LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
+                    + "has one. List the paths that need a transaction in assent.propagation.required",
+                    formatHeader(request.getRequestURI()));
+        }
+        return true;
     }
 
     @Override

@@ -24,6 +24,10 @@ final class RequiredPaths {
         this.patterns = entries.stream().map(entry -> normalize(entry, segment -> segment)).toList();
     }
 
+    boolean isEmpty() {
+        return patterns.isEmpty();
+    }
+
     /**
      * The container chooses the servlet by the path after resolving dot segments, and Spring chooses the handler by the path as
      * it was sent, below that of its servlet. Each of these counts.

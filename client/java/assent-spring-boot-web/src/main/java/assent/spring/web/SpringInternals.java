@@ -42,7 +42,7 @@ public final class SpringInternals {
     private SpringInternals() {
     }
 
-    static Field findField(String className, String name, Class<?> type) {
+    public static Field findField(String className, String name, Class<?> type) {
         Field field = !ClassUtils.isPresent(className, LOADER) ? null
                 : ReflectionUtils.findField(ClassUtils.resolveClassName(className, LOADER), name, type);
         if (field == null || !field.trySetAccessible()) {

@@ -1,0 +1,131 @@
+package assent.spring;
+
+import assent.client.AssentException;
+import assent.jta.AssentJta;
+import assent.jta.internal.EscapeLog;
+import assent.jta.internal.WorkerWrites;
+import assent.spring.web.SpringInternals;
+import java.lang.reflect.Field;
+import java.util.function.BooleanSupplier;
+import org.springframework.core.task.SimpleAsyncTaskExecutor;
+import org.springframework.core.task.TaskDecorator;
+import org.springframework.scheduling.TaskScheduler;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * A transaction that has handed work to other threads. Their writes fail it if it is that of a step, and otherwise flag its
+ * rollback. A step that has committed lets them pass, because its compensation will assume that they have happened.
+ */
+final class Handover implements WorkerWrites.Origin, TransactionSynchronization {
+    private static final int OPEN = -2;
+    private static final int ENDING = -1;
+
+    /** Null for an effect of the guard in a local transaction. */
+    private final AssentJta jta;
+    private final EscapeLog escapes;
+    private final boolean isStep;
+    /** In the end, one of Spring's {@code STATUS_} constants. */
+    private int status = OPEN;
+    /** Why a worker has written or tried to, or null. */
+    private String write;
+    private boolean reported;
+
+    private Handover(AssentJta jta, EscapeLog escapes) {
+        this.jta = jta;
+        this.escapes = escapes;
+        this.isStep = jta != null && jta.isInStep();
+    }
+
+    /** That of the thread's transaction, or null if Spring does not know the transaction. */
+    static Handover find(AssentJta jta, EscapeLog escapes) {
+        if (!TransactionSynchronizationManager.isSynchronizationActive()) {
+            return null;
+        }
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (each instanceof Handover handover) {
+                return handover;
+            }
+        }
+        Handover handover = new Handover(jta, escapes);
+        TransactionSynchronizationManager.registerSynchronization(handover);
+        return handover;
+    }
+
+    /**
+     * If the bean is one of Spring's executors, its tasks get their origin. A full executor may run a task within its caller's
+     * transaction, which {@code isInScope} shows.
+     */
+    static void decorateExecutor(Object bean, WorkerWrites workers, BooleanSupplier isInScope) {
+        Class<?> type = bean instanceof ThreadPoolTaskExecutor ? ThreadPoolTaskExecutor.class : SimpleAsyncTaskExecutor.class;
+        if (!type.isInstance(bean) || bean instanceof TaskScheduler) {
+            return;
+        }
+        Field field = SpringInternals.findField(type.getName(), "taskDecorator", TaskDecorator.class);
+        TaskDecorator own = (TaskDecorator) ReflectionUtils.getField(field, bean);
+        ReflectionUtils.setField(field, bean, (TaskDecorator) given -> {
+            Runnable task = own == null ? given : own.decorate(given);
+            WorkerWrites.Origin origin = workers.captureOrigin();
+            return () -> {
+                if (isInScope.getAsBoolean()) {
+                    task.run();
+                    return;
+                }
+                WorkerWrites.Origin previous = workers.swapOrigin(origin);
+                try {
+                    task.run();
+                } finally {
+                    workers.swapOrigin(previous);
+                }
+            };
+        });
+    }
+
+    @Override
+    public synchronized boolean isOpen() {
+        return status == OPEN;
+    }
+
+    @Override
+    public synchronized boolean refusesWrites() {
+        return isStep && (status == OPEN || status == STATUS_ROLLED_BACK || reported);
+    }
+
+    @Override
+    public synchronized boolean admitWrite(String reason) {
+        boolean refuses = refusesWrites();
+        if (!refuses || status == OPEN) {
+            write = reason;
+            reportRollback();
+        }
+        return !refuses;
+    }
+
+    @Override
+    public synchronized void beforeCompletion() {
+        status = ENDING;
+        if (write != null && jta != null && jta.isActive()) {
+            reported = true;
+            if (isStep) {
+                jta.markForRollback(new AssentException("CONFLICT", write, null));
+            } else {
+                jta.noteOutsideWrite(write);
+            }
+        }
+    }
+
+    @Override
+    public synchronized void afterCompletion(int outcome) {
+        status = outcome;
+        reportRollback();
+    }
+
+    private void reportRollback() {
+        if (write != null && status == STATUS_ROLLED_BACK && !reported) {
+            reported = true;
+            escapes.report(null, write);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+package assent.spring.steps;
+
+import java.lang.StackWalker.StackFrame;
+import java.lang.reflect.Proxy;
+import java.util.ArrayList;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Collectors;
+import org.springframework.asm.Type;
+import org.springframework.util.ClassUtils;
+
+/**
+ * Finds the method of a step on the stack that was not called as a step, because its object has no proxy. Whoever has created
+ * that object, the method passes this check with each statement, transaction, request and further step.
+ */
+final class PlainCalls {
+    private static final StackWalker WALKER = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
+    /** The names and descriptors of the steps of a class. */
+    private static final ClassValue<Set<String>> STEPS = new ClassValue<>() {
+        @Override
+        protected Set<String> computeValue(Class<?> type) {
+            return Proxy.isProxyClass(type) || ClassUtils.getUserClass(type) != type ? Set.of()
+                    : StepMethod.findAnnotated(type).stream().map(method -> method.getName() + Type.getMethodDescriptor(method))
+                            .collect(Collectors.toSet());
+        }
+    };
+
+    private PlainCalls() {
+    }
+
+    /** Null if there is none. */
+    static String explain() {
+        StackFrame plain = WALKER.walk(frames -> findPlainCall(frames.iterator()));
+        return plain == null ? null : "the step " + plain.getClassName() + "." + plain.getMethodName() + "() was called without "
+                + "Spring's proxy, so nothing would confirm or compensate it. Call it on the injected bean, and not on an "
+                + "object that reflection or a library has created";
+    }
+
+    /** The frames below the innermost step were checked when it was called. */
+    private static StackFrame findPlainCall(Iterator<StackFrame> frames) {
+        List<StackFrame> found = new ArrayList<>();
+        while (frames.hasNext()) {
+            StackFrame frame = frames.next();
+            Class<?> type = frame.getDeclaringClass();
+            if (type == Execution.class && !found.isEmpty()) { // it has called the last one, which may call what it overrides
+                StackFrame step = found.get(found.size() - 1);
+                found.removeIf(each -> each.getMethodName().equals(step.getMethodName())
+                        && each.getDeclaringClass().isAssignableFrom(step.getDeclaringClass()));
+            }
+            if (type == Execution.class || type == StepRunner.class) {
+                break;
+            }
+            Set<String> steps = STEPS.get(type);
+            if (!steps.isEmpty() && steps.contains(frame.getMethodName() + frame.getDescriptor())) {
+                found.add(frame);
+            }
+        }
+        return found.isEmpty() ? null : found.get(0);
+    }
+}
