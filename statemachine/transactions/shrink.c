@@ -82,24 +82,16 @@ bool txn_match_digest(struct store_txn *store, struct assent_bytes xid, const st
            (topics || kept.plans == (uint32_t)d->plans);
 }
 
-static void load_callback(struct store_txn *store, struct assent_bytes xid, struct assent_bytes parts[3])
-{
-    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
-    for (int i = 0; i < 3; i++)
-        parts[i] = row.size > 0 ? row_take_bytes(&row) : nothing;
-}
-
 static struct digest_maker digest_stored(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct digest_maker d;
-    struct assent_bytes parts[3];
     struct branch_plan plan;
     if (load_digest(a->txn, xid, t, &d))
         return d;
     d = txn_start_digest(t, txn_custom(a->txn, xid));
-    load_callback(a->txn, xid, parts);
+    const struct txn_callback callback = txn_callback_load(a->txn, xid);
     if (t->mode == TXN_MODE_MESSAGE || t->mode == TXN_MODE_WORKFLOW)
-        txn_digest_callback(&d, parts[0], parts[1], parts[2]);
+        txn_digest_callback(&d, callback.url, callback.name, callback.payload);
     for (uint32_t i = 0; i < t->begun && branch_plan_load(a->txn, xid, i, &plan); i++)
         txn_digest_branch(&d, &plan);
     return d;
@@ -182,11 +174,10 @@ static bool keeps_acknowledgements(const struct apply *a, struct assent_bytes xi
 
 static void shrink_callback(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
-    struct assent_bytes parts[3];
-    load_callback(a->txn, xid, parts);
+    const struct txn_callback callback = txn_callback_load(a->txn, xid);
     if (t->mode == TXN_MODE_WORKFLOW)
-        txn_callback_put(a->txn, xid, nothing, parts[1], nothing);
-    else if (t->callback || parts[0].base != NULL) /* the message of an outbox's row has only an origin */
+        txn_callback_put(a->txn, xid, &(struct txn_callback){.name = callback.name});
+    else if (t->callback || callback.row_resource.size > 0)
         txn_remove_row(a->txn, xid, TXN_ROW_CALLBACK);
 }
 

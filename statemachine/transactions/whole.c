@@ -6,17 +6,28 @@
 #include "statemachine/transactions/whole.h"
 #include "statemachine/transactions/work.h"
 
-void txn_callback_put(struct store_txn *store, struct assent_bytes xid, struct assent_bytes url,
-                      struct assent_bytes name, struct assent_bytes payload)
+void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback)
 {
-    size_t room = row_bytes_size(url) + row_bytes_size(name) + row_bytes_size(payload);
+    const struct assent_bytes parts[] = {callback->url,    callback->name,          callback->payload,
+                                         callback->parent, callback->parent_branch, callback->row_resource};
+    const size_t n = callback->parent.size > 0 || callback->row_resource.size > 0 ? 6 : 3;
+    size_t room = 0;
+    for (size_t i = 0; i < n; i++)
+        room += row_bytes_size(parts[i]);
     struct row_writer w = {malloc(room), 0, room};
     assert(w.base != NULL);
-    row_put_bytes(&w, url);
-    row_put_bytes(&w, name);
-    row_put_bytes(&w, payload);
+    for (size_t i = 0; i < n; i++)
+        row_put_bytes(&w, parts[i]);
     txn_row_put(store, xid, TXN_ROW_CALLBACK, row_written(&w));
     free(w.base);
+}
+
+struct txn_callback txn_callback_load(struct store_txn *store, struct assent_bytes xid)
+{
+    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK), parts[6] = {{NULL, 0}};
+    for (size_t i = 0; i < 6 && row.size > 0; i++)
+        parts[i] = row_take_bytes(&row);
+    return (struct txn_callback){parts[0], parts[1], parts[2], parts[3], parts[4], parts[5]};
 }
 
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us)

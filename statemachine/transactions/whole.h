@@ -5,9 +5,17 @@
 
 #include "statemachine/transactions/branch.h"
 
-/* Whom it goes to: the row TXN_ROW_CALLBACK. */
-void txn_callback_put(struct store_txn *store, struct assent_bytes xid, struct assent_bytes url,
-                      struct assent_bytes name, struct assent_bytes payload);
+/* The row TXN_ROW_CALLBACK.  The first three fields say whom the call goes to.  The others are stored only if
+ * one of them is set, and belong to messages of an outbox (message/outbox.h). */
+struct txn_callback {
+    struct assent_bytes url, name, payload;
+    struct assent_bytes parent, parent_branch; /* the global transaction that a prepared message waits for */
+    struct assent_bytes row_resource;          /* the database that has the message's row, if it has a key */
+};
+
+void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const struct txn_callback *callback);
+/* Borrowed from the store; all empty if there is no such row. */
+struct txn_callback txn_callback_load(struct store_txn *store, struct assent_bytes xid);
 /* Make it due, or (0) take it away; does not save. */
 void txn_whole_due(struct apply *a, struct assent_bytes xid, struct txn *t, enum sm_op op, int64_t due_us);
 /* The call was made and settled nothing: again after a wait of at least so long, which grows

@@ -170,9 +170,10 @@ int workflow_prepare(struct apply *a)
     if (found)
         return prepare_answer(a, xid, &there, false);
     txn_write(a, xid, &t, NULL, 0, WORKFLOW_PREPARE_OPTIONS);
-    txn_callback_put(a->txn, xid, arg_bytes(a->command, WORKFLOW_PREPARE_CALLBACK_URL),
-                     arg_bytes(a->command, WORKFLOW_PREPARE_NAME),
-                     arg_bytes(a->command, WORKFLOW_PREPARE_DATA));
+    txn_callback_put(a->txn, xid,
+                     &(struct txn_callback){.url = arg_bytes(a->command, WORKFLOW_PREPARE_CALLBACK_URL),
+                                            .name = arg_bytes(a->command, WORKFLOW_PREPARE_NAME),
+                                            .payload = arg_bytes(a->command, WORKFLOW_PREPARE_DATA)});
     if (t.callback)
         txn_whole_due(a, xid, &t, SM_OP_CALLBACK, a->now_us + silence_us(&t));
     txn_save(a, xid, &t);

@@ -297,14 +297,10 @@ bool message_differs(struct apply *a, struct assent_bytes xid, const struct txn 
 static void message_write(struct apply *a, struct assent_bytes xid, struct txn *t,
                           const struct message_plan *p, bool prepared)
 {
-    char url[OUTBOX_URL_BYTES];
     int64_t ask_us = t->timeout_ms > 0 ? t->created_us + (int64_t)t->timeout_ms * 1000 : 0;
     if (prepared && !t->callback)
         t->deadline_us = ask_us;
     txn_write(a, xid, t, p->branches, p->n, MESSAGE_OPTIONS);
-    if (t->callback)
-        txn_callback_put(a->txn, xid, outbox_find_query_url(a, url), (struct assent_bytes){NULL, 0},
-                         outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
     outbox_add(a, xid, t);
     if (t->ordering_key.size > 0)
         ordering_append(a, xid, t);

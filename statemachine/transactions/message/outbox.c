@@ -93,31 +93,6 @@ int outbox_check_database(struct apply *a)
     return ASSENT_OK;
 }
 
-static void put_origin(struct apply *a, struct assent_bytes xid, struct assent_bytes name,
-                       struct assent_bytes branch)
-{
-    uint8_t buffer[5 * 4 + OUTBOX_URL_BYTES + STORED_XID_BYTES_MAX + 2 * ASSENT_NAME_BYTES_MAX];
-    struct row_writer w = {buffer, 0, sizeof buffer};
-    char url[OUTBOX_URL_BYTES];
-    const bool prepares = a->command->type == COMMAND_MESSAGE_PREPARE;
-    row_put_bytes(&w, prepares ? outbox_find_query_url(a, url) : bytes_of(""));
-    row_put_bytes(&w, bytes_of(""));
-    row_put_bytes(&w, outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
-    row_put_bytes(&w, name);
-    row_put_bytes(&w, branch);
-    txn_row_put(a->txn, xid, TXN_ROW_CALLBACK, row_written(&w));
-}
-
-struct assent_bytes outbox_load_origin(struct store_txn *store, struct assent_bytes xid,
-                                       struct assent_bytes *branch)
-{
-    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK), parts[5];
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        parts[i] = row.size > 0 ? row_take_bytes(&row) : bytes_of("");
-    *branch = parts[4];
-    return parts[3];
-}
-
 static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, struct assent_bytes branch)
 {
     struct branch_plan plan;
@@ -143,10 +118,9 @@ enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent
 
 bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
 {
-    struct assent_bytes branch;
-    const struct assent_bytes parent = outbox_load_origin(a->txn, xid, &branch);
+    const struct txn_callback c = txn_callback_load(a->txn, xid);
     struct report waiting = *r;
-    switch (parent.size > 0 ? outbox_check_parent(a->txn, parent, branch) : SM_PARENT_COMMITTED) {
+    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, c.parent, c.parent_branch) : SM_PARENT_COMMITTED) {
     case SM_PARENT_COMMITTED:
         return false;
     case SM_PARENT_LOST:
@@ -180,14 +154,21 @@ static struct assent_bytes make_key(struct store_key *k, struct assent_bytes res
 void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     const struct command *c = a->command;
+    const bool is_row = c->type == COMMAND_MESSAGE_SUBMIT && t->ordering_key.size > 0;
+    char url[OUTBOX_URL_BYTES];
     struct store_key k;
+    const struct txn_callback callback = {
+        .url = t->callback ? outbox_find_query_url(a, url) : bytes_of(""),
+        .payload = outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY),
+        .parent = outbox_get_argument(a, MESSAGE_WAIT_FOR),
+        .parent_branch = outbox_get_argument(a, MESSAGE_WAIT_FOR_BRANCH),
+        .row_resource = is_row ? arg_bytes(c, MESSAGE_OF_ROW) : bytes_of(""),
+    };
+    if (t->callback || callback.row_resource.size > 0)
+        txn_callback_put(a->txn, xid, &callback);
     if (t->outbox)
         store_put(a->txn, STORE_TXN_INDEX, make_key(&k, arg_bytes(c, MESSAGE_RESOURCE), xid),
                   (struct assent_bytes){NULL, 0});
-    if (t->outbox && arg_present(c, MESSAGE_WAIT_FOR))
-        put_origin(a, xid, arg_bytes(c, MESSAGE_WAIT_FOR), arg_bytes(c, MESSAGE_WAIT_FOR_BRANCH));
-    if (c->type == COMMAND_MESSAGE_SUBMIT && arg_present(c, MESSAGE_OF_ROW) && t->ordering_key.size > 0)
-        put_origin(a, xid, arg_bytes(c, MESSAGE_OF_ROW), bytes_of(""));
 }
 
 void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -195,8 +176,7 @@ void outbox_follow(struct apply *a, struct assent_bytes xid, const struct txn *t
     struct store_key k;
     if (txn_stands(t) == TXN_ACTIVE && !txn_ended(t->status))
         return;
-    struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
-    store_del(a->txn, STORE_TXN_INDEX, make_key(&k, database_of(row_take_bytes(&row)), xid));
+    store_del(a->txn, STORE_TXN_INDEX, make_key(&k, database_of(txn_callback_load(a->txn, xid).url), xid));
 }
 
 int outbox_respond(struct apply *a, struct assent_bytes xid, const struct txn *t, bool created)

@@ -5,11 +5,7 @@
  * operator decide such a message: a submit merely makes the query due.  The query's payload is the identity
  * of the sender's database, so that no other database can respond.
  *
- *   TXN_INDEX  OUTBOX resource 0 xid   -> nothing; while the message is undecided
- *
- * The row TXN_ROW_CALLBACK may go on with the message's origin, a name and a branch.  That of a prepared
- * message is the global transaction that it waits for.  That of an outbox table's row is the resource, if the
- * row has a key. */
+ *   TXN_INDEX  OUTBOX resource 0 xid   -> nothing; while the message is undecided */
 #ifndef STATEMACHINE_OUTBOX_H
 #define STATEMACHINE_OUTBOX_H
 
@@ -26,11 +22,8 @@ struct assent_bytes outbox_find_query_url(const struct apply *a, char buffer[OUT
 int outbox_parse(struct apply *a, struct txn *t);
 /* Is the sender's connection to the database of the command's resource? */
 int outbox_check_database(struct apply *a);
-/* Record the origin of a new message, and that it uses the command's resource. */
+/* Write the struct txn_callback of any new message that needs one, and record that it uses a resource. */
 void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
-/* Empty: it has none.  Borrowed from the store. */
-struct assent_bytes outbox_load_origin(struct store_txn *store, struct assent_bytes xid,
-                                       struct assent_bytes *branch);
 /* As sm_outbox_check_parent(), for a stored xid. */
 enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent_bytes xid,
                                           struct assent_bytes branch);

@@ -12,6 +12,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/whole.h"
 
 #define KEY_PREFIX  "outbox/"
 #define TIME_DIGITS 8
@@ -225,11 +226,11 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
 {
     struct store_txn *store = sm_read(sm);
     const int64_t restored_us = restores_find_latest_us(store);
-    struct assent_bytes ns, branch;
+    struct assent_bytes ns;
     struct txn t;
     if (restored_us == 0 || !txn_load(store, xid, &t) || t.callback || t.created_us > restored_us)
         return false;
-    const struct assent_bytes resource = outbox_load_origin(store, xid, &branch);
+    const struct assent_bytes resource = txn_callback_load(store, xid).row_resource;
     (void)scoped_name(xid, &ns);
     return resource.size > 0 && load_outbox(store, ns, resource, out);
 }
@@ -262,8 +263,7 @@ bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes bytes, struct s
         const struct assent_bytes xid = arg_bytes(&command, MESSAGE_REQUEUE_XID);
         if (!txn_load(store, xid, &t) || !t.outbox || txn_stands(&t) != TXN_ACTIVE)
             return false;
-        struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
-        resource = database_of(row_take_bytes(&row));
+        resource = database_of(txn_callback_load(store, xid).url);
     }
     if (t.ordering_key.size == 0 || resource.size == 0)
         return false;

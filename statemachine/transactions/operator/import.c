@@ -63,7 +63,7 @@ static void store_outcome(struct apply *a, struct assent_bytes xid, const struct
     if (t.mode == TXN_MODE_SAGA)
         t.saga.on_failure = SAGA_COMPENSATE;
     if (t.mode == TXN_MODE_WORKFLOW) /* every workflow has this row */
-        txn_callback_put(a->txn, xid, nothing, nothing, nothing);
+        txn_callback_put(a->txn, xid, &(struct txn_callback){.name = nothing});
     t.result = t.mode == TXN_MODE_WORKFLOW && result.size > 0;
     if (t.result)
         txn_row_put(a->txn, xid, TXN_ROW_RESULT, result);
