@@ -18,6 +18,7 @@
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/result.h"
 #include "statemachine/transactions/saga/saga.h"
@@ -411,6 +412,8 @@ static int branch_report_one(struct apply *a, const struct report *r)
     bool saved = a->level >= LEVEL_FEWER_ROWS && t.mode == TXN_MODE_SAGA && r->outcome == SM_OUTCOME_SUCCESS;
     if (!saved && (changed || t.status != before || t.pending != pending))
         txn_save(a, xid, &t);
+    if (r->outcome == SM_OUTCOME_SUCCESS)
+        ordering_flag_restored(a, xid, &t);
     return ASSENT_OK;
 }
 

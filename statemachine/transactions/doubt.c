@@ -2,6 +2,7 @@
 #include "statemachine/transactions/doubt.h"
 
 #include "statemachine/transactions/fate.h"
+#include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/suspend.h"
@@ -125,6 +126,8 @@ static void mark_at_once(struct apply *a, bool all)
 void doubt_after_restore(struct apply *a, uint32_t state_level)
 {
     const bool all = state_level >= LEVEL_IN_DOUBT;
+    if (state_level >= LEVEL_RESTORED_ORDER)
+        ordering_note_restore(a);
     if (a->level >= LEVEL_DOUBT_IN_PARTS)
         mark_part(a, all, &(struct store_key){.size = 0});
     else

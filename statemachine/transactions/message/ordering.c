@@ -3,6 +3,7 @@
 
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
 
 #define LIST_LIMIT_DEFAULT 100u
 
@@ -164,6 +165,28 @@ void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn 
         remove_entry(a, xid, t);
     else if (!ordering_is_behind(a->txn, xid, t))
         set_blocked(a->txn, find_queue(xid, t), is_blocking(t));
+}
+
+/* ---- restores ---- */
+
+static const char restored_key[] = "ordering_restored";
+
+void ordering_note_restore(struct apply *a)
+{
+    struct store_key row = {.size = 0};
+    key_u64(&row, (uint64_t)a->now_us);
+    store_put(a->txn, STORE_META, bytes_of(restored_key), key_bytes(&row));
+}
+
+void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    struct assent_bytes row;
+    if (t->ordering_key.size == 0 || t->outcome != TXN_OUTCOME_NONE ||
+        !store_get(a->txn, STORE_META, bytes_of(restored_key), &row) ||
+        t->created_us > (int64_t)row_take_u64(&row) || txn_callback_load(a->txn, xid).row_resource.size > 0)
+        return;
+    txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
+             bytes_of("delivered after a restore, perhaps again and behind later messages of its key"));
 }
 
 /* ---- views ---- */

@@ -6,6 +6,11 @@
  *
  * A key is blocked while its first message has failed, is suspended, or has been queried without a result.
  *
+ * After a restore, the lost cluster may have delivered a message of the backup and later ones of its key.
+ * Only a row of an outbox table can prove that (node/executor/executor_restored.c).  Any other message is
+ * delivered again, and flagged.  A state from below LEVEL_RESTORED_ORDER keeps the released behaviour.
+ *
+ *   META       "ordering_restored"         -> the time of the latest restore
  *   TXN_INDEX  QUEUE ns 0 key 0 position   -> xid
  *   TXN_INDEX  KEY ns 0 key 0              -> the length of the queue
  *   TXN_INDEX  BLOCKED ns 0 key 0          -> nothing
@@ -15,6 +20,8 @@
 
 #include "statemachine/transactions/txn.h"
 
+#define LEVEL_RESTORED_ORDER 16
+
 /* Append a message with a key to its queue, or move it to the end.  Does not save it. */
 void ordering_append(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Is an earlier message of its key unfinished?  False for a transaction without a key. */
@@ -23,6 +30,10 @@ bool ordering_is_behind(struct store_txn *store, struct assent_bytes xid, const 
 bool ordering_start(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* For txn_save(), after the head of a message with a key is written. */
 void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* The first command of a restored or recovered cluster. */
+void ordering_note_restore(struct apply *a);
+/* After a successful delivery: flag a message that may have arrived behind later ones.  Saves it then. */
+void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t);
 
 /* Copy the stored xid of the first message of its key, if that is another one. */
 bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

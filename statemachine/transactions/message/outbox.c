@@ -120,7 +120,8 @@ bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t
 {
     const struct txn_callback c = txn_callback_load(a->txn, xid);
     struct report waiting = *r;
-    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, c.parent, c.parent_branch) : SM_PARENT_COMMITTED) {
+    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, c.parent, c.parent_branch)
+                              : SM_PARENT_COMMITTED) {
     case SM_PARENT_COMMITTED:
         return false;
     case SM_PARENT_LOST:
