@@ -241,6 +241,7 @@ add_library(assent_node STATIC
     leader/outbox/lookup.c
     leader/outbox/order.c
     leader/outbox/relay.c
+    leader/outbox/removal.c
     leader/outbox/round.c
     leader/resources/prepared_row.c
     leader/reads/read_gate.c

@@ -9,38 +9,79 @@
 /* AT mode must not undo a row or report it: the row waits for its `parent` instead. */
 #define COMMENT "'assent:no-rollback'"
 
-/* The deferred trigger gives a row with a key its position when the transaction holds all its locks.  It
- * fires twice, because setting `pass` queues it again, behind the transaction's other deferred triggers:
+/* ---- PostgreSQL ----
  *
- *   pass = wave       It takes a position.
- *   pass = wave + 1   It takes another one, unless the sequence has stood still since.
+ * A row with a key gets its final position when the transaction holds all its locks.  Updating the row would
+ * make the commit much slower, so a deferred trigger records that position in the narrow table STAMPS, under
+ * the position that the INSERT has taken.  The leader moves it into the row (OUTBOX_PEEK).
  *
- * `wave` is 0 unless SET CONSTRAINTS ALL IMMEDIATE fires the trigger before the commit.  Then the second pass
- * is nested in the first, so it defers itself by name and starts a new wave.  Rows of older waves, which the
- * same statement is about to fire, only join the new one.
+ * That insert queues the stamp's own trigger, behind the transaction's other deferred triggers:
  *
- * Rows are found by ctid, which takes no predicate lock in a serializable transaction. */
-#define POSTGRESQL_STAMP                                                                                     \
-    "create function %1$I.assent_stamp_{table}() returns trigger language plpgsql security definer "         \
+ *   pass = wave       It takes a position, and queues itself again.
+ *   pass = wave + 1   It takes another one, unless the sequence has stood still since.  A stamp begins here.
+ *
+ * `wave` is 0 unless SET CONSTRAINTS ALL IMMEDIATE fires the triggers before the commit.  Then the stamp's is
+ * nested in another, so it defers both by their name and starts a new wave.  Stamps of older waves only join
+ * the new one.
+ *
+ * Setting a search path would slow every commit too, so the two trigger functions qualify each name instead,
+ * also those of operators.  Stamps are found by ctid, which takes no predicate lock in a serializable
+ * transaction. */
+#define STAMPS "assent_stamps_{table}"
+
+#define POSTGRESQL_SCHEMA "(select relnamespace::regnamespace from pg_class where oid = '{table}'::regclass)"
+/* In `text`, %1$s is the table's schema and %2$L its sequence. */
+#define DEFINE_FUNCTION(text)                                                                                \
+    "execute format($function$create or replace function %1$s." text "$function$, " POSTGRESQL_SCHEMA        \
+    ", pg_get_serial_sequence('{table}', 'position')); "
+#define DEFINE_TRIGGER_FUNCTION(name, statement)                                                             \
+    DEFINE_FUNCTION(name "() returns trigger language plpgsql security definer as $body$ begin\n" statement  \
+                         "    return null;\nend $body$")
+
+/* clang-format off */
+#define DEFINE_STAMP DEFINE_TRIGGER_FUNCTION("assent_stamp_{table}",                                         \
+    "    if new.ordering_key is not null then\n"                                                             \
+    "        insert into %1$s." STAMPS " values (new.position, pg_catalog.nextval(%2$L), 1, new.xid);\n"     \
+    "    end if;\n")
+
+#define DEFINE_RECHECK DEFINE_TRIGGER_FUNCTION("assent_recheck_{table}",                                     \
+    "    if new.position operator(pg_catalog.<>) pg_catalog.pg_sequence_last_value(%2$L)\n"                  \
+    "        or pg_catalog.pg_trigger_depth() operator(pg_catalog.>) 1\n"                                    \
+    "        or pg_catalog.current_setting('assent.outbox_wave', true) operator(pg_catalog.<>) '' then\n"    \
+    "        perform %1$s.assent_restamp_{table}(new.ctid, new.pass);\n"                                     \
+    "    end if;\n")
+
+#define DEFINE_RESTAMP DEFINE_FUNCTION(                                                                      \
+    "assent_restamp_{table}(stamp tid, its_pass int) returns void language plpgsql "                         \
     "set search_path = pg_catalog, pg_temp set enable_seqscan = off as $body$\n"                             \
     "declare\n"                                                                                              \
     "    wave int := concat('0', current_setting('assent.outbox_wave', true))::int;\n"                       \
     "begin\n"                                                                                                \
-    "    if new.pass = wave and pg_trigger_depth() = 1 then\n"                                               \
-    "        update %1$I.{table} set position = default, pass = wave + 1\n"                                  \
-    "            where ctid = new.ctid and ordering_key is not null;\n"                                      \
-    "    elsif new.pass < wave or pg_trigger_depth() > 1 then\n"                                             \
-    "        if new.pass >= wave then\n"                                                                     \
+    "    if its_pass < wave or pg_trigger_depth() > 1 then\n"                                                \
+    "        if its_pass >= wave then\n"                                                                     \
     "            wave := set_config('assent.outbox_wave', (wave + 2)::text, true);\n"                        \
-    "            set constraints %1$I.assent_outbox_stamp deferred;\n"                                       \
+    "            set constraints %1$s.assent_outbox_stamp deferred;\n"                                       \
     "        end if;\n"                                                                                      \
-    "        update %1$I.{table} set pass = wave where ctid = new.ctid;\n"                                   \
-    "    elsif new.position <> pg_sequence_last_value(%2$L) then\n"                                          \
-    "        update %1$I.{table} set position = default where ctid = new.ctid;\n"                            \
+    "        update %1$s." STAMPS " set pass = wave where ctid = stamp;\n"                                   \
+    "    elsif its_pass = wave then\n"                                                                       \
+    "        update %1$s." STAMPS " set position = nextval(%2$L), pass = wave + 1 where ctid = stamp;\n"     \
+    "    else\n"                                                                                             \
+    "        update %1$s." STAMPS " set position = nextval(%2$L) where ctid = stamp;\n"                      \
     "    end if;\n"                                                                                          \
-    "    return null;\n"                                                                                     \
-    "end $body$"
+    "end $body$")
 
+/* A retired table has this in place of DEFINE_STAMP.  Replacing a function needs no lock on the table, which
+ * a sender may hold while it asks for the table again. */
+#define DEFINE_REFUSAL DEFINE_TRIGGER_FUNCTION("assent_stamp_{table}",                                       \
+    "    raise exception 'the outbox table {table} is retired, so its rows would not be delivered'\n"        \
+    "        using errcode = 'check_violation', hint = 'Run assentctl outbox create to use it again.';\n")
+/* clang-format on */
+
+#define POSTGRESQL_IS_RETIRED                                                                                \
+    "exists (select 1 from pg_trigger join pg_proc p on p.oid = tgfoid "                                     \
+    "where tgrelid = '{table}'::regclass and tgname = 'assent_outbox_stamp' and prosrc ~ 'raise exception')"
+
+#define POSTGRESQL_OPTIONS "with (autovacuum_vacuum_scale_factor = 0.02, vacuum_truncate = false); "
 #define POSTGRESQL_CREATE                                                                                    \
     "select pg_advisory_xact_lock(hashtext('assent guard')); do $do$ begin "                                 \
     "if to_regclass('" OWNERS "') is null then "                                                             \
@@ -55,21 +96,32 @@
     "url text not null, ordering_key varchar(128) collate \"C\", payload text, payload_bytes bytea, "        \
     "headers text, options text, step_options text, parent varchar(128), "                                   \
     "parent_branch varchar(128), "                                                                           \
-    "position bigint generated always as identity (sequence name assent_position_{table} cache 1), "         \
-    "pass int not null default 0, created_at timestamptz not null default clock_timestamp(), "               \
+    "position bigint generated by default as identity (sequence name assent_position_{table} cache 1), "     \
+    "created_at timestamptz not null default clock_timestamp(), "                                            \
     "state varchar(9) collate \"C\" not null default 'ready', "                                              \
-    "owner varchar(16), error text) "                                                                        \
-    "with (autovacuum_vacuum_scale_factor = 0.02, vacuum_truncate = false); "                                \
-    "comment on table {table} is " COMMENT "; "                                                              \
+    "owner varchar(16), error text) " POSTGRESQL_OPTIONS "comment on table {table} is " COMMENT "; "         \
     "create index assent_next_{table} on {table} (state, position); "                                        \
     "create index assent_held_{table} on {table} (ordering_key, state, position) "                           \
     "where state in ('held', 'parked', 'waiting'); "                                                         \
-    "execute format($function$" POSTGRESQL_STAMP "$function$, current_schema(), "                            \
-    "format('%I.assent_position_{table}', current_schema())); "                                              \
-    "create constraint trigger assent_outbox_stamp after insert or update of pass on {table} "               \
-    "deferrable initially deferred for each row "                                                            \
-    "execute function assent_stamp_{table}(); "                                                              \
-    "revoke all on function assent_stamp_{table}() from public; end if; end $do$"
+    "drop table if exists " STAMPS "; "                                                                      \
+    "create table " STAMPS " (inserted bigint constraint assent_inserted_{table} primary key, "              \
+    "position bigint, pass int, xid varchar(128) collate \"C\") " POSTGRESQL_OPTIONS                         \
+    "comment on table " STAMPS " is " COMMENT "; " DEFINE_STAMP DEFINE_RECHECK DEFINE_RESTAMP                \
+    "revoke all on function assent_stamp_{table}, assent_recheck_{table}, assent_restamp_{table} "           \
+    "from public; "                                                                                          \
+    "create constraint trigger assent_outbox_stamp after insert on {table} "                                 \
+    "deferrable initially deferred for each row execute function assent_stamp_{table}(); "                   \
+    "create constraint trigger assent_outbox_stamp after insert or update of pass on " STAMPS " "            \
+    "deferrable initially deferred for each row execute function assent_recheck_{table}(); "                 \
+    "end if; end $do$"
+
+/* ---- MariaDB and MySQL ---- */
+
+/* A retired table has this check, which no row passes. */
+#define MARIADB_REFUSAL "{table}_is_retired"
+#define MARIADB_IS_RETIRED                                                                                   \
+    "exists (select 1 from information_schema.table_constraints where table_schema = database() "            \
+    "and table_name = '{table}' and constraint_name = '" MARIADB_REFUSAL "')"
 
 /* AUTO_INCREMENT is the sequence.  A library takes the position again just before the commit. */
 #define MARIADB_OPTIONS "engine = InnoDB charset = utf8mb4 collate = utf8mb4_bin comment = " COMMENT

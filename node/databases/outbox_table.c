@@ -62,6 +62,29 @@
     "location = coalesce({0}, location), xid_prefix = {prefix}, owner = {owner}, cluster = {cluster}, "      \
     "restored_us = {restored}" OWN_ROW " and ({#1} or " MAY_CLAIM "); "                                      \
     "select case when owner = {owner} then 1 end, table_name from " OWNERS OWN_ROW
+/* It waits for the transactions that have used the table. */
+#define MARIADB_ALTER_IF(condition, change)                                                                  \
+    "set lock_wait_timeout = 2, innodb_lock_wait_timeout = 2, @assent_change = if(" condition ", "           \
+    "'alter table {table} " change "', 'do 0'); "                                                            \
+    "prepare assent_change from @assent_change; execute assent_change; "
+#define IS_EMPTY       "not exists (select 1 from {table})"
+#define MAY_DRAIN(row) "select 1 from " OWNERS row " and " MAY_CLAIM
+/* A namespace could end the quoting of a DO block. */
+#define NAMED_ROW " where table_name = " QUALIFIED
+#define PEEK(bound)                                                                                          \
+    "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE(                \
+        "headers") " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                  \
+                                                                    "p.state in ('held', 'parked', "         \
+                                                                    "'waiting') and p.position < "           \
+                                                                    "o.position limit 1) "                   \
+                                                                    "from " IN_ORDER "'ready'" bound         \
+                                                                    " order by position limit {#0})"
+#define FIRST_STAMPS(column) " = any (array (select " column " from " STAMPS " order by inserted limit 1000))"
+#define STAMPED_POSITION                                                                                     \
+    "coalesce((select s.position from " STAMPS " s where s.inserted = o.position), o.position)"
+#define FIND_KEY(position)                                                                                   \
+    "select state, " position ", xid from {table} o where state in ('ready', 'held', 'parked', 'waiting') "  \
+    "and ordering_key = {0} and " position " <= {#1} order by 2 desc limit 1"
 #define LOOKUP_ROW                                                                                           \
     "select state, error from " OWNERS " a left join {table} o on xid = {0} and url <> '" OUTBOX_VOID_URL    \
     "'" OWN_ROW " and a.owner = {owner}"
@@ -71,18 +94,30 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_CREATE] = {POSTGRESQL_CREATE, MARIADB_CREATE},
     [OUTBOX_PROBE] = {"select 1 from {table} where false; select case when cluster = {cluster} then 1 end "
                       "from " OWNERS OWN_ROW " and not " MAY_CLAIM},
-    [OUTBOX_CLAIM] = {CLAIM(QUALIFIED, "", "on conflict do nothing"), CLAIM("'{table}'", "ignore", "")},
-    [OUTBOX_RELEASE] = {"delete from " OWNERS OWN_ROW " and " MAY_CLAIM
-                        " and not exists (select 1 from {table}); "
-                        "select 1 from " OWNERS OWN_ROW " and " MAY_CLAIM},
     [OUTBOX_FOREIGN] = {"select xid from " IN_ORDER "'submitted' and coalesce(owner, '') <> {owner} "
                         "order by position limit {#0}"},
     /* clang-format off */
+    [OUTBOX_CLAIM] = {
+        "do $do$ begin if " POSTGRESQL_IS_RETIRED " then " DEFINE_STAMP "end if; end $do$; "
+        CLAIM(QUALIFIED, "", "on conflict do nothing"),
+        MARIADB_ALTER_IF(MARIADB_IS_RETIRED, "drop {check} " MARIADB_REFUSAL)
+        CLAIM("'{table}'", "ignore", "")},
+    [OUTBOX_RELEASE] = {
+        "set local synchronous_commit = on; do $do$ begin "
+        "if exists (" MAY_DRAIN(NAMED_ROW) ") and " IS_EMPTY " then lock table {table} in share mode; "
+        "delete from " OWNERS NAMED_ROW " and " MAY_CLAIM " and " IS_EMPTY "; "
+        "if found then " DEFINE_REFUSAL "end if; end if; end $do$; " MAY_DRAIN(OWN_ROW),
+        MARIADB_ALTER_IF("exists (" MAY_DRAIN(OWN_ROW) ") and " IS_EMPTY " and not " MARIADB_IS_RETIRED,
+                         "add constraint " MARIADB_REFUSAL " check (url is null)")
+        "delete from " OWNERS OWN_ROW " and " MAY_CLAIM " and " MARIADB_IS_RETIRED "; " MAY_DRAIN(OWN_ROW)},
+    /* A stamp only raises a position, so the order is final below the first row that still has one. */
     [OUTBOX_PEEK] = {
-        "select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")
-        " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY
-        "p.state in ('held', 'parked', 'waiting') and p.position < o.position limit 1) "
-        "from " IN_ORDER "'ready' order by position limit {#0}"},
+        "set transaction isolation level repeatable read; set local synchronous_commit = off; "
+        "update {table} o set position = " STAMPED_POSITION " where xid" FIRST_STAMPS("xid") "; "
+        "delete from " STAMPS " where inserted" FIRST_STAMPS("inserted") "; "
+        PEEK(" and position < coalesce((select min(inserted) from " STAMPS "), 9223372036854775807)")
+        " union all (select '', null, null from " STAMPS " order by inserted limit 1)",
+        PEEK("")},
     [OUTBOX_FETCH] = {
         "{pg:set local synchronous_commit = on; |}update {table} "
         "set owner = {pg:owner|left(replace(uuid(), '-', ''), 16)} "
@@ -108,9 +143,7 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
     [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
-    [OUTBOX_FIND_KEY] = {
-        "select state, position, xid from {table} where state in ('ready', 'held', 'parked', 'waiting') "
-        "and ordering_key = {0} and position <= {#1} order by position desc limit 1"},
+    [OUTBOX_FIND_KEY] = {FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
     [OUTBOX_LIST] = {LIST("'parked'") " union all " LIST("'waiting'") " order by position limit {#1}"},
     [OUTBOX_RETRY_ALL] = {COUNTED("update {table} {pg:|force index (next_row) }"
                                   "set state = 'ready', error = null where state = 'parked'")},
@@ -186,6 +219,8 @@ static void put_name(const struct writer *w, struct assent_bytes name)
         text_int(w->out, stored->restored_us);
     else if (is_name(name, "share"))
         text_cstr(w->out, w->kind == DIALECT_MYSQL ? "for share" : "lock in share mode");
+    else if (is_name(name, "check"))
+        text_cstr(w->out, w->kind == DIALECT_MYSQL ? "check" : "constraint");
     else
         assert(0 && "the templates use no other name");
 }
@@ -280,6 +315,7 @@ static void begin_statement(struct databases_request *r, const struct conn_answe
     const struct text *sql = &r->script.text;
     const struct conn_statement statement = {.sql = {(const uint8_t *)sql->base, sql->size},
                                              .rows_max = ROWS_MAX};
+    r->dirty |= bytes_have_prefix(statement.sql, bytes_of("set ")); /* MARIADB_ALTER_IF */
     task_run(r, &statement, 1, on_finished);
 }
 

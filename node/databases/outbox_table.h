@@ -23,11 +23,14 @@ enum outbox_statement {
     OUTBOX_CREATE, /* unless the tables exist */
     /* Fails without the tables.  A row if the cluster may not drain the table: 1 if a restored copy does. */
     OUTBOX_PROBE,
-    /* location or NULL, "true" or "false" to force it -> 1 if the cluster owns it now, the name in SQL */
+    /* location or NULL, "true" or "false" to force it -> 1 if the cluster owns it now, the name in SQL.  A
+     * retired table accepts rows again. */
     OUTBOX_CLAIM,
-    OUTBOX_RELEASE, /* gives it up if it is empty -> a row if it is not */
+    OUTBOX_RELEASE, /* retires it if it is empty, so that it refuses rows -> a row if it is not */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
-    OUTBOX_PEEK,    /* limit -> xid, bytes, 1 if an earlier row holds its key; the first ready rows */
+    /* limit -> xid, bytes, 1 if an earlier row holds its key; the first ready rows.  A last row without bytes
+     * means that more of them are still to be sorted. */
+    OUTBOX_PEEK,
     /* xids -> enum outbox_column; no rows without ownership, or if the first is gone.  It writes to that one,
      * so when it has ended, all that was visible before it is durable and replicated. */
     OUTBOX_FETCH,

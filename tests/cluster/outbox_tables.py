@@ -109,6 +109,14 @@ class World:
 
         until(matches, f"the rows are {counts}")
 
+    def is_retired(self, table: str = "assent_outbox") -> bool:
+        try:
+            self.database.execute(f"insert into {table} (url) values ('void:')")
+        except OSError as error:
+            assert "retired" in str(error), error
+            return True
+        return False
+
     def list_rows(self) -> dict[str, Any]:
         return {row["xid"]: row for row in self.cluster.call("GET", "/resource/shop/outbox/rows")["rows"]}
 
@@ -173,6 +181,36 @@ def check_stamps(w: World) -> None:
         w.database.execute(w.insert("/stamps", "n0", "k"))
     w.cluster.start()
     w.expect("/stamps", *expected, "holder", "waiter", "n0", "n1", "n2", "n3")
+
+
+def check_long_import(w: World) -> None:
+    """More stamps wait than one statement moves.  The import sends first and commits last."""
+    if not w.is_postgresql:
+        return
+    w.cluster.nodes[0].stop()
+    voids = "insert into assent_outbox (url, ordering_key) select 'void:', 'v' from generate_series(1, 1100);"
+    with w.hold(f"{w.insert('/import', 'b', 'k')} {voids} {w.insert('/import', 'c', 'k')}"):
+        w.database.execute(w.insert("/import", "a", "k"))
+    w.database.execute(f"set session_replication_role = replica; {w.insert('/import', 'd', 'k')}")  # without a stamp
+    w.cluster.start()
+    w.expect("/import", *"abcd")
+    w.await_states()
+    assert w.database.execute("select count(*) from assent_stamps_assent_outbox") == "0"
+
+
+def check_search_path(w: World) -> None:
+    """The triggers run with their owner's rights, so a sender's own functions and operators must not replace theirs."""
+    if not w.is_postgresql:
+        return
+    body = "language plpgsql as $$ begin raise 'replaced'; end $$;"
+    w.database.execute("create schema own;" + "".join(f"create function own.{name} {body}" for name in [
+        "nextval(regclass) returns bigint", "pg_sequence_last_value(regclass) returns bigint", "pg_trigger_depth() returns int",
+        "current_setting(text, bool) returns text", *(f"compare({t}, {t}) returns bool" for t in ("bigint", "int", "text"))
+    ]) + "".join(f"create operator own.{sign} (function = own.compare, leftarg = {t}, rightarg = {t});"
+                 for sign in ("<>", ">", "=") for t in ("bigint", "int", "text")))
+    w.run("set search_path = own, pg_catalog, public;", w.insert("/path", 1, "k"),
+          "begin;", w.insert("/path", 2, "k"), w.insert("/path", 3, "k"), "commit;")
+    w.expect("/path", 1, 2, 3)
 
 
 def check_parking(w: World) -> None:
@@ -308,10 +346,38 @@ def check_removal(w: World) -> None:
     w.await_states()
     w.create("second")
     w.cluster.call("DELETE", "/resource/shop")
+    assert w.is_retired() and w.is_retired("assent_outbox_second")
     until(lambda: not w.cluster.call("GET", "/outboxes")["outboxes"], "the empty tables are given up")
     assert w.database.execute("select count(*) from assent_outboxes") == "0"
     w.cluster.call("PUT", "/resource/shop", w.database.resource)
     w.prefix = w.create()["xidPrefix"]
+
+
+def check_retirement(w: World) -> None:
+    """A table refuses rows if and only if no cluster drains it."""
+    with w.hold(w.insert("/retired", "open", "k")):
+        assert w.cluster.ctl("outbox", "remove", "shop").returncode == 1
+    w.expect("/retired", "open")
+    w.await_states()
+    names = w.cluster.call("POST", "/resource/shop/outbox", {})
+    w.cluster.call("POST", "/transaction/message/prepare", {
+        "xid": "user", "steps": [{"actionUrl": w.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
+        "databaseIdentity": w.database.execute("select identity from assent_database"), "timeoutMs": 3600000})
+    status, text = w.cluster.send("DELETE", "/api/v1/resource/shop")
+    assert status == 409 and "uses it" in text, text
+    until(lambda: not w.is_retired(), "the refused removal has no effect")
+    w.cluster.call("POST", "/transaction/message", {"xid": "user"})
+    until(lambda: w.read_status("user") == "ROLLED_BACK", "the message ends")
+    until(lambda: w.cluster.ctl("outbox", "remove", "shop").returncode == 0, "it is removed")
+    assert w.is_retired()
+    w.create()
+    w.run(w.insert("/retired", "again", "k"))
+    w.expect("/retired", "open", "again")
+    w.await_states()
+    w.cluster.ctl("outbox", "remove", "shop", check=True)
+    w.database.execute("drop table assent_outbox")
+    w.prefix = w.create()["xidPrefix"]
+    assert not w.is_retired()
 
 
 def check_namespaces(w: World) -> None:
@@ -349,6 +415,10 @@ def check_other_clusters(w: World) -> None:
     w.receiver.down |= {"/restored", "/overtaken"}
     w.run(w.insert("/restored", 0, "k", options=eager), w.insert("/overtaken", "old", "j", options=eager, xid="old"))
     w.await_states(submitted=2)
+    direct = {"steps": [{"actionUrl": f"{w.receiver.url}/restored/direct"}], **json.loads(eager)}
+    w.receiver.down.add("/restored/direct")
+    w.cluster.call("POST", "/transaction/message", direct | {"xid": "keyed", "orderingKey": "d"})
+    w.cluster.call("POST", "/transaction/message", direct | {"xid": "keyless"})
     w.cluster.ctl("snapshot", "save", str(backup), check=True)
     w.receiver.down.remove("/overtaken")
     w.run(w.insert("/delivered", 1, xid=sent), w.insert("/overtaken", "new", "j"),
@@ -365,6 +435,11 @@ def check_other_clusters(w: World) -> None:
         assert w.read_status(sent) == "TXN_NOT_FOUND"  # and not ROLLED_BACK
         until(lambda: w.read_status("old") == "COMMITTED", "the backup's message ends")
         assert [body for path, _, body in w.receiver.calls if path == "/overtaken"] == [b"old", b"new"]
+        w.cluster.call("POST", "/transaction/message", direct | {"xid": "later", "orderingKey": "d"})
+        until(lambda: w.read_status("later") == w.read_status("keyless") == "COMMITTED", "the direct messages end")
+        flagged = w.cluster.call("GET", "/transactions?outcome=UNVERIFIED")["transactions"]
+        assert [(t["xid"], t["status"]) for t in flagged if t["xid"] != "after-unknown"] == [("keyed", "COMMITTED")], flagged
+        assert "after a restore" in w.cluster.call("GET", "/transaction/keyed")["lastError"]
         w.await_states()
     w.cluster = original
     w.cluster.start()
@@ -380,8 +455,9 @@ def check_other_clusters(w: World) -> None:
     assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
 
 
-CHECKS = [check_content, check_open_senders, check_stamps, check_parking, check_parents, check_prepared_parents,
-          check_long_sweep, check_removal, check_namespaces, check_repeated_rows, check_restart, check_other_clusters]
+CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
+          check_prepared_parents, check_long_sweep, check_removal, check_retirement, check_namespaces, check_repeated_rows,
+          check_restart, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

@@ -38,6 +38,8 @@ static void finish_call(struct call *c, int status, struct codec_writer *result,
 {
     if (!c->node->relay->closed)
         LIST_REMOVE(&c->job, link);
+    if (c->kind == OUTBOX_CALL_REMOVE)
+        relay_end_removal(c->node->relay, c->table.stored.resource);
     c->cb(c->caller, status, result, detail);
     free(c);
 }
@@ -146,7 +148,7 @@ static void claim_table(struct relay_job *job)
         registered = sm_outbox_load(c->node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
         node_sm_leave(c->node);
     }
-    if (!registered) {
+    if (!registered || c->node->relay->removals > 0) {
         finish_call(c, ASSENT_BUSY, NULL, NULL);
         return;
     }
@@ -480,6 +482,7 @@ int outbox_call_start(struct resource_call *call, struct node *node, enum outbox
         free(c);
         return status;
     }
+    node->relay->removals += kind == OUTBOX_CALL_REMOVE;
     LIST_INSERT_HEAD(&node->relay->jobs, &c->job, link);
     relay_schedule(node->relay);
     return ASSENT_OK;

@@ -1,4 +1,4 @@
-/* Reads the tables that a command depends on, then proposes it. */
+/* Reads the rows of a command's key until none is left, then proposes it. */
 #include "node/leader/outbox/order.h"
 
 #include <stdio.h>
@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/codec/bytes.h"
-#include "node/leader/checks/commit_check.h"
 #include "node/leader/outbox/relay_private.h"
+#include "node/leader/outbox/removal.h"
 #include "node/replica/context.h"
 
 #define PAUSE_MS 10u
@@ -40,16 +40,14 @@ static void cancel_check(struct relay_job *job)
 
 static void propose_command(struct order_check *check)
 {
-    const int status = commit_check_propose(check->node, check->req,
-                                            (struct assent_bytes){check->command, check->size}, check->cb);
+    const int status = outbox_removal_propose(check->node, check->req,
+                                              (struct assent_bytes){check->command, check->size}, check->cb);
     node_wake(check->node);
     if (status != ASSENT_OK)
         fail_check(check, status, "");
     else
         free(check);
 }
-
-/* ---- prepared messages ---- */
 
 static void on_key_read(void *data, const struct databases_answer *answer)
 {
@@ -96,59 +94,19 @@ static void resume_check(struct relay_job *job)
     fail_check((struct order_check *)job, ASSENT_NOMEM, "");
 }
 
-/* ---- the removal of a resource ---- */
-
-static void on_released(void *data, const struct databases_answer *answer);
-
-/* After that, the inserts of the libraries fail. */
-static bool release_table(struct order_check *check)
-{
-    check->job.request =
-        outbox_table_run(check->node->databases, &check->table, OUTBOX_RELEASE, NULL, 0, on_released, check);
-    return check->job.request != NULL;
-}
-
-static void on_released(void *data, const struct databases_answer *answer)
-{
-    struct order_check *check = data;
-    struct node *node = check->node;
-    struct sm_outbox next = check->table.stored;
-    char message[2 * OUTBOX_ERROR_BYTES];
-    check->job.request = NULL;
-    LIST_REMOVE(&check->job, link);
-    if (answer->rows > 0 || (answer->outcome != SM_OUTCOME_SUCCESS && !answer->no_table)) {
-        (void)snprintf(message, sizeof message, "its table %s %s%.400s; `force` removes it all the same",
-                       check->table.name, answer->rows > 0 ? "still has rows" : "may still have rows: ",
-                       answer->rows > 0 ? "" : answer->error);
-        fail_check(check, ASSENT_CONFLICT, message);
-    } else if (!node->ready) {
-        fail_check(check, ASSENT_NO_LEADER, "");
-    } else if (!sm_outbox_next_removed(node->sm, (struct assent_bytes){check->command, check->size}, &next)) {
-        propose_command(check);
-    } else {
-        outbox_table_init(&check->table, &next);
-        if (release_table(check))
-            LIST_INSERT_HEAD(&node->relay->jobs, &check->job, link);
-        else
-            fail_check(check, ASSENT_NOMEM, "");
-    }
-}
-
 int outbox_order_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
                          raftlog_propose_cb cb)
 {
     const uint32_t type = command_type(command);
-    const bool removes = type == COMMAND_RESOURCE_REMOVE;
     char key[ASSENT_NAME_BYTES_MAX + 1] = "";
     struct sm_outbox stored = {.cluster = 0};
-    if ((type != COMMAND_MESSAGE_PREPARE && type != COMMAND_MESSAGE_REQUEUE && !removes) ||
+    if ((type != COMMAND_MESSAGE_PREPARE && type != COMMAND_MESSAGE_REQUEUE) ||
         node->role != RAFTLOG_LEADER || node->relay->closed)
-        return commit_check_propose(node, req, command, cb);
+        return outbox_removal_propose(node, req, command, cb);
     if (!node->ready) /* its state may lack the outbox */
         return ASSENT_NO_LEADER;
-    if (removes ? !sm_outbox_next_removed(node->sm, command, &stored)
-                : !sm_outbox_find_overtaken(node->sm, command, &stored, key))
-        return commit_check_propose(node, req, command, cb);
+    if (!sm_outbox_find_overtaken(node->sm, command, &stored, key))
+        return outbox_removal_propose(node, req, command, cb);
     struct order_check *check = malloc(sizeof *check + command.size);
     if (check == NULL)
         return ASSENT_NOMEM;
@@ -162,7 +120,7 @@ int outbox_order_propose(struct node *node, struct raftlog_propose *req, struct 
     outbox_table_init(&check->table, &stored);
     memcpy(check->key, key, sizeof key);
     memcpy(check->command, command.base, command.size);
-    if (removes ? !release_table(check) : !read_key(check)) {
+    if (!read_key(check)) {
         free(check);
         return ASSENT_NOMEM;
     }

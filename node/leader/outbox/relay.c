@@ -147,6 +147,17 @@ void relay_stop_table(struct relay_table *t)
         free_table(t);
 }
 
+void relay_end_removal(struct relay *relay, const char *resource)
+{
+    struct relay_table *t;
+    relay->removals--;
+    LIST_FOREACH (t, &relay->tables, link)
+        if (strcmp(t->table.stored.resource, resource) == 0) {
+            t->claimed = false;
+            relay_wake(t);
+        }
+}
+
 struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored)
 {
     struct relay_table *t;

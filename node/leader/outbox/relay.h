@@ -15,7 +15,8 @@
  *     batch.c    from ready rows to commands
  *     call.c     the leader calls: create, notify, list, correct, skip
  *     lookup.c   the status of a row that is not a message
- *     order.c    commands that wait for rows: prepared messages, and the removal of a resource
+ *     order.c    prepared messages wait for the rows of their key
+ *     removal.c  the removal of a resource retires its tables
  *
  * All on the loop thread. */
 #ifndef NODE_LEADER_OUTBOX_RELAY_H
@@ -51,6 +52,7 @@ struct relay {
     LIST_HEAD(, relay_table) tables;
     LIST_HEAD(, relay_job) jobs;
     uint64_t submitted;
+    uint32_t removals; /* under way; a claim meanwhile could leave an unregistered table open for rows */
 };
 
 void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);

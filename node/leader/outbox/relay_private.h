@@ -64,6 +64,8 @@ void relay_reload(struct relay *relay);
 struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored);
 /* The table is not registered any more.  It may be freed. */
 void relay_stop_table(struct relay_table *t);
+/* One of `removals` has ended.  It may have retired tables of the resource that are still registered. */
+void relay_end_removal(struct relay *relay, const char *resource);
 /* Rows have come: read them soon, and poll often for a while. */
 void relay_wake(struct relay_table *t);
 /* The round has ended.  `error` is NULL after a success. */

@@ -130,7 +130,9 @@ static void on_peeked(void *data, const struct databases_answer *answer)
     uint32_t n = 0, row = 0;
     if (!take_response(t, answer))
         return;
-    for (uint64_t bytes = 0; row < answer->rows && row < RELAY_BATCH_ROWS; row++) {
+    const bool is_sorting = answer->rows > 0 && *outbox_get_text(answer, answer->rows - 1, 1) == 0;
+    const uint32_t rows = answer->rows - is_sorting;
+    for (uint64_t bytes = 0; row < rows && row < RELAY_BATCH_ROWS; row++) {
         const char *xid = outbox_get_text(answer, row, 0);
         if (*outbox_get_text(answer, row, 2) != 0) {
             (void)round_add_change(t, xid, OUTBOX_READY, OUTBOX_HELD);
@@ -143,9 +145,10 @@ static void on_peeked(void *data, const struct databases_answer *answer)
             break;
         xids[n++] = bytes_of(xid);
     }
-    t->more = row < answer->rows || answer->rows == t->peek_rows;
+    t->more = row < rows || rows == t->peek_rows;
     if (t->more) /* MariaDB reads a value to measure it */
         t->peek_rows = MIN(MAX(2 * row, PEEK_ROWS_MIN), RELAY_BATCH_ROWS);
+    t->more |= is_sorting;
     if (n > 0)
         run_statement(t, OUTBOX_FETCH, xids, n, on_fetched);
     else
@@ -397,6 +400,10 @@ void round_start(struct relay_table *t)
     memcpy(known->xid_prefix, stored.xid_prefix, sizeof known->xid_prefix);
     if (t->claimed) {
         sweep_rows(t);
+        return;
+    }
+    if (t->relay->removals > 0) {
+        relay_end_round(t, NULL);
         return;
     }
     const bool located = bound.location[0] != 0 && strcmp(bound.identity, known->identity) == 0;
