@@ -18,7 +18,16 @@
 #define NO_TARGET     NAN
 #define AVERAGE_RATE  1200 /* up to which the latency has a stricter target */
 
-enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_STATE, PART_HISTORY, PART_EVENTS, PART_NR };
+enum part {
+    PART_LOAD,
+    PART_CPU,
+    PART_LOOKUPS,
+    PART_STATE,
+    PART_HISTORY,
+    PART_EVENTS,
+    PART_OVERLOAD,
+    PART_NR
+};
 
 /* ---- the table ---- */
 
@@ -246,7 +255,7 @@ static void measure_lookups(struct bench_cluster *c, uint64_t sagas, uint64_t wa
     add_row("lookups that failed", (double)(by_xid.errors + by_key.errors), "", 0);
 }
 
-/* ---- history, events ---- */
+/* ---- history, overload, events ---- */
 
 static void add_rate_rows(const char *what, struct steady_rate rate)
 {
@@ -278,6 +287,20 @@ static void measure_history(const struct bench_options *o)
             100 * (1 - 2 * h.cold.per_second / (h.empty.per_second + h.empty_again.per_second)), "%", 10);
 }
 
+static void measure_overload(const struct bench_options *o)
+{
+    const struct steady_overload r = steady_measure_overload(o);
+    add_rate_rows("512 clients that wait for their sagas", r.saturated);
+    add_row("  requests that failed", r.saturated.failed, "", 0);
+    add_rate_rows("twice that rate offered: accepted", r.accepted);
+    add_row("  requests refused", r.accepted.failed, "", NO_TARGET);
+    add_row("  sagas completed", r.completed_per_second, "/s", NO_TARGET);
+    add_row("  rate lost against the waiting clients",
+            100 * (1 - r.completed_per_second / r.saturated.per_second), "%", 10);
+    add_row("  sagas open at the end", r.open, "", NO_TARGET);
+    add_row("  elections", r.elections, "", 0);
+}
+
 /* ---- state ---- */
 
 /* Without an archive every saga keeps its full size until the retention ends. */
@@ -304,7 +327,8 @@ static void measure_state(const struct bench_options *o)
 
 static void parse_parts(const char *list, bool parts[PART_NR])
 {
-    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "state", "history", "events"};
+    static const char *const names[PART_NR] = {"load",    "cpu",    "lookups", "state",
+                                               "history", "events", "overload"};
     for (int i = 0; i < PART_NR; i++)
         parts[i] = list == NULL && i < PART_STATE;
     while (list != NULL) {
@@ -313,8 +337,8 @@ static void parse_parts(const char *list, bool parts[PART_NR])
         while (i < PART_NR && (strlen(names[i]) != size || strncmp(names[i], list, size) != 0))
             i++;
         if (i == PART_NR)
-            bench_die("--part takes load, cpu, lookups, state, history and events, not '%.*s'", (int)size,
-                      list);
+            bench_die("--part takes load, cpu, lookups, state, history, events and overload, not '%.*s'",
+                      (int)size, list);
         parts[i] = true;
         list = list[size] == ',' ? list + size + 1 : NULL;
     }
@@ -335,7 +359,8 @@ static void check_disk_space(const struct bench_options *o, const bool parts[PAR
     const double state_bytes =
         o->rate * (MIN(o->seconds, o->retention_seconds) * 2 * (500.0 + o->payload_bytes) + o->seconds * 500);
     const double without_archive = parts[PART_STATE] ? BENCH_NODES * (1.5 * state_bytes + 1e8) : 0;
-    const double history_bytes = parts[PART_HISTORY] ? o->transactions * (1000 + 1.5 * o->payload_bytes) : 0;
+    const bool fills = parts[PART_HISTORY] || parts[PART_OVERLOAD];
+    const double history_bytes = fills ? o->transactions * (1000 + 1.5 * o->payload_bytes) : 0;
     const double needed = MAX(MAX(with_archive, without_archive), BENCH_NODES * history_bytes);
     struct statvfs disk;
     if (statvfs(dir, &disk) != 0)
@@ -408,6 +433,8 @@ bool bench_steady(const struct bench_options *options)
         measure_state(o);
     if (parts[PART_HISTORY])
         measure_history(o);
+    if (parts[PART_OVERLOAD])
+        measure_overload(o);
     if (parts[PART_EVENTS])
         add_rate_rows("timestamp events with keys", steady_measure_events(o));
     return !table.missed;

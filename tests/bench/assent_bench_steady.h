@@ -25,6 +25,8 @@ struct steady_load_options {
     uint64_t first, count;   /* the numbers of its sagas */
     uint32_t rate;           /* per second, regardless of responses; 0: as fast as the cluster responds */
     uint32_t payload_bytes;  /* of each step; a payload has at least an account and an amount */
+    uint32_t clients;        /* 0: 900 with a rate, else 256 */
+    bool detached;           /* a saga is submitted once, and nobody waits for its end */
     bool keys;               /* each saga has a random Idempotency-Key */
     bool events;             /* timestamp events with one payload take the place of sagas */
 };
@@ -101,6 +103,7 @@ void steady_report_progress(const char *format, ...) __attribute__((format(print
 struct steady_rate {
     double per_second, p99_ms;
     double memory_bytes; /* the most of any node, without mapped files */
+    double failed;       /* requests */
 };
 struct steady_rate steady_measure_events(const struct bench_options *o);
 
@@ -112,5 +115,13 @@ struct steady_history {
     double stored, file_bytes, restart_s;
 };
 void steady_measure_history(const struct bench_options *o, struct steady_history *out);
+
+/* One cluster with o->transactions stored sagas: first many clients that wait for their sagas, then twice
+ * their rate from clients that do not. */
+struct steady_overload {
+    struct steady_rate saturated, accepted;
+    double completed_per_second, open, elections; /* of the second run; `open`: sagas at its end */
+};
+struct steady_overload steady_measure_overload(const struct bench_options *o);
 
 #endif /* TESTS_ASSENT_BENCH_STEADY_H */

@@ -12,6 +12,7 @@
 #define WINDOW_S   60 /* of a rate that is compared */
 #define COUNT_MAX  (UINT64_C(1) << 40)
 #define START_MS   600000
+#define CROWD      512 /* of waiting clients */
 
 static double measure_seconds_since(uint64_t start_ns)
 {
@@ -61,7 +62,8 @@ static struct steady_rate run_closed_loop(struct bench_cluster *c, struct steady
     }
     result.per_second = (double)load->acknowledged / measure_seconds_since(start_ns);
     result.p99_ms = (double)histogram_at(&load->all, 0.99) / 1e6;
-    options->first += load->acknowledged;
+    result.failed = (double)load->retries;
+    options->first += load->acknowledged + (options->detached ? load->retries : 0);
     steady_load_free(load);
     return result;
 }
@@ -127,4 +129,38 @@ void steady_measure_history(const struct bench_options *o, struct steady_history
     out->empty_again = run_closed_loop(c, &load, window_s);
     bench_cluster_stop(c);
     participant_free(p);
+}
+
+static double read_leader_metric(struct bench_cluster *c, const char *name)
+{
+    return bench_find_metric(bench_fetch_metrics(find_leader_address(c)), name);
+}
+
+struct steady_overload steady_measure_overload(const struct bench_options *o)
+{
+    struct steady_overload out;
+    struct participant *p = participant_new();
+    participant_up(p);
+    struct steady_load_options load = {.participant = participant_address(p),
+                                       .count = o->transactions,
+                                       .payload_bytes = o->payload_bytes,
+                                       .keys = true};
+    struct bench_cluster *c = bench_cluster_start(o);
+    (void)run_closed_loop(c, &load, INFINITY);
+    load.count = COUNT_MAX;
+    load.clients = CROWD;
+    out.saturated = run_closed_loop(c, &load, o->seconds);
+    const double stored = (double)load.first, term = read_leader_metric(c, "assent_raft_term");
+    const uint64_t start_ns = bench_now();
+    load.clients = 0;
+    load.detached = true;
+    load.rate = (uint32_t)MAX(1, 2 * out.saturated.per_second);
+    out.accepted = run_closed_loop(c, &load, o->seconds);
+    const double completed = read_leader_metric(c, STEADY_STORED_METRIC) - stored;
+    out.completed_per_second = completed / measure_seconds_since(start_ns);
+    out.open = MAX(0, (double)load.first - stored - out.accepted.failed - completed);
+    out.elections = read_leader_metric(c, "assent_raft_term") - term;
+    bench_cluster_stop(c);
+    participant_free(p);
+    return out;
 }

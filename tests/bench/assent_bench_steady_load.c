@@ -144,11 +144,13 @@ static void submit_saga(struct generator *g, struct client *c)
     if (g->options.keys) /* random, and unrelated to the xid */
         snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~number).xid);
     write_saga(body, &g->options, number);
+    const char *path = g->options.events     ? "timestamp/event"
+                       : g->options.detached ? "transaction/saga"
+                                             : "transaction/saga?waitMs=60000";
     const int size = snprintf(request, sizeof request,
                               "POST /api/v1/%s HTTP/1.1\r\nHost: 127.0.0.1\r\n"
                               "%sContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
-                              g->options.events ? "timestamp/event" : "transaction/saga?waitMs=60000", key,
-                              strlen(body), body);
+                              path, key, strlen(body), body);
     c->have = 0;
     c->retry_ns = 0;
     if (c->fd < 0) {
@@ -174,15 +176,20 @@ static void read_response(struct generator *g, struct client *c)
         return;
     if (strncmp(c->response, "HTTP/1.1 4", 10) == 0 && strncmp(c->response, "HTTP/1.1 429", 12) != 0)
         bench_die("a saga was refused: %s", strstr(c->response, "\r\n\r\n") + 4);
-    if (strncmp(c->response, "HTTP/1.1 200", 12) != 0 ||
-        (!g->options.events && strstr(c->response, "\"COMMITTED\"") == NULL)) {
+    const bool accepted = strncmp(c->response, "HTTP/1.1 2", 10) == 0;
+    if (!g->options.detached &&
+        !(accepted && (g->options.events || strstr(c->response, "\"COMMITTED\"") != NULL))) {
         disconnect_client(g, c);
         return;
     }
-    const uint64_t latency_ns = bench_now() - c->scheduled_ns;
-    histogram_add(&g->load->all, latency_ns);
-    histogram_add(&g->load->tenths[c->saga * STEADY_TENTHS / g->options.count], latency_ns);
-    g->load->acknowledged++;
+    if (accepted) {
+        const uint64_t latency_ns = bench_now() - c->scheduled_ns;
+        histogram_add(&g->load->all, latency_ns);
+        histogram_add(&g->load->tenths[c->saga * STEADY_TENTHS / g->options.count], latency_ns);
+        g->load->acknowledged++;
+    } else {
+        g->load->retries++;
+    }
     c->busy = false;
     c->have = 0;
     g->idle[g->idle_n++] = c;
@@ -205,11 +212,14 @@ static void generate_load(struct generator *g)
     const uint64_t start = bench_now();
     uint64_t submitted = 0, retry_ns = 0;
     g->epoll = epoll_create1(EPOLL_CLOEXEC);
-    for (; g->idle_n < (o->rate > 0 ? CLIENTS_OPEN_LOOP : CLIENTS_CLOSED_LOOP); g->idle_n++) {
+    const uint32_t clients = o->clients > 0 ? o->clients
+                             : o->rate > 0  ? CLIENTS_OPEN_LOOP
+                                            : CLIENTS_CLOSED_LOOP;
+    for (; g->idle_n < clients; g->idle_n++) {
         g->idle[g->idle_n] = &g->clients[g->idle_n];
         g->idle[g->idle_n]->fd = -1;
     }
-    while (g->load->acknowledged < (g->load->stop ? submitted : o->count) && !bench_stopped()) {
+    while ((g->idle_n < clients || (submitted < o->count && !g->load->stop)) && !bench_stopped()) {
         struct epoll_event events[EVENTS_MAX];
         const uint64_t now = bench_now();
         while (submitted < o->count && g->idle_n > 0 && !g->load->stop) {
@@ -219,7 +229,7 @@ static void generate_load(struct generator *g)
             struct client *c = g->idle[--g->idle_n];
             c->busy = true;
             c->saga = submitted++;
-            c->scheduled_ns = due;
+            c->scheduled_ns = o->detached ? now : due;
             submit_saga(g, c);
         }
         if (now >= retry_ns) {
