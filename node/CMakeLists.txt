@@ -246,6 +246,7 @@ add_library(assent_node STATIC
     leader/resources/prepared_row.c
     leader/reads/read_gate.c
     leader/checks/repeat_check.c
+    leader/checks/throttle.c
     leader/resources/resource_call.c
     leader/reads/tso_service.c
     replica/backup.c

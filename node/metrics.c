@@ -21,6 +21,7 @@
 #include "node/databases/databases.h"
 #include "node/executor/executor.h"
 #include "node/executor/simulate.h"
+#include "node/leader/checks/throttle.h"
 #include "node/leader/forward.h"
 #include "node/leader/orphans.h"
 #include "node/leader/outbox/relay.h"
@@ -168,6 +169,13 @@ static void put_log(struct node *node, struct text *out)
     head(out, "apply_paused_seconds_total", "counter",
          "Time in which the store was behind and nothing was applied.");
     text_printf(out, "assent_apply_paused_seconds_total %.3f\n", (double)m->apply_paused_ms / 1000);
+    gauge(out, "admission_waiting", "New transactions that wait because the leader is overloaded.",
+          node->throttle->waiting);
+    head(out, "admission_wait_seconds_total", "counter",
+         "Time that new transactions have waited for admission.");
+    text_printf(out, "assent_admission_wait_seconds_total %.3f\n", (double)node->throttle->waited_ms / 1000);
+    counter(out, "admission_refused_total", "New transactions refused because the leader was overloaded.",
+            node->throttle->refused);
     counter(out, "log_commands_proposed_total", "Commands proposed here.", m->commands_proposed);
     counter(out, "log_commands_applied_total", "Commands applied here.", m->commands_applied);
     counter(out, "log_reads_total", "Linearizable reads.", m->reads);

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -34,6 +33,7 @@
 #include "node/executor/executor.h"
 #include "node/executor/simulate.h"
 #include "node/executor/transport/networks.h"
+#include "node/leader/checks/throttle.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -57,8 +57,6 @@
 
 #define MIB (1024ull * 1024)
 #define GIB (1024ull * MIB)
-/* Flushes and compactions get what the loop leaves of the processors, but always some of it. */
-#define STORE_NICE 10
 
 /* What node.h points to, in one piece of memory. */
 struct parts {
@@ -76,6 +74,7 @@ struct parts {
     struct archive_writer archive_writer;
     struct outcomes outcomes;
     struct comparison comparison;
+    struct throttle throttle;
 };
 
 static void make_parts(struct node *node)
@@ -97,6 +96,7 @@ static void make_parts(struct node *node)
     node->archive_writer = &parts->archive_writer;
     node->outcomes = &parts->outcomes;
     node->comparison = &parts->comparison;
+    node->throttle = &parts->throttle;
 }
 
 /* ---- adverts ---- */
@@ -228,21 +228,10 @@ static int report_rebuild_error(const struct node *node, int error, char *err, s
     return ASSENT_IO;
 }
 
-/* A THREAD OF ITS OWN, because it could not take its priority back. */
-static void *start_store_threads(void *data)
-{
-    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + STORE_NICE);
-    sm_start_threads();
-    return data;
-}
-
 static int open_state(struct node *node, char *err, size_t err_size)
 {
     char dir[1024];
-    pthread_t thread;
     sm_on_broken(node_app_state_broken, node);
-    if (pthread_create(&thread, NULL, start_store_threads, NULL) == 0)
-        (void)pthread_join(thread, NULL);
     snprintf(dir, sizeof dir, "%s/state", node->config->data);
     if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
         snprintf(err, err_size, "cannot make %.300s: %s", dir, strerror(errno));
@@ -394,6 +383,7 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     streams_init(node->streams, node);
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
+    throttle_init(node->throttle, node);
     orphans_init(node->orphans, node);
     relay_init(node->relay, node, outbox_message_encode);
     archive_writer_init(node->archive_writer, node);

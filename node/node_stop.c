@@ -17,6 +17,7 @@
 #include "node/executor/transport/networks.h"
 #include "node/leader/checks/archive_check.h"
 #include "node/leader/checks/commit_check.h"
+#include "node/leader/checks/throttle.h"
 #include "node/leader/forward.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -139,9 +140,10 @@ static void forget(void *data)
     (void)data;
 }
 
-/* Fail the requests that wait for a database or a broker, and close the connections. */
+/* Fail the requests that wait for admission, a database or a broker, and close the connections. */
 static void close_databases(struct node *node)
 {
+    throttle_close(node->throttle);
     orphans_close(node->orphans);
     relay_close(node->relay);
     archive_writer_close(node->archive_writer);

@@ -13,6 +13,8 @@ const char *quota_kind_name(enum quota_kind kind); /* "openTransactions", ... */
 
 /* Would the newest state refuse this command at `now_us`?  OK, or QUOTA_EXCEEDED with a message in `why`. */
 int sm_check_quota(struct sm *sm, struct assent_bytes command, int64_t now_us, char *why, size_t why_size);
+/* Could a command of this type create a transaction? */
+bool sm_may_begin_transaction(struct assent_bytes command);
 /* Would the command create a transaction that is not nested in another one? */
 bool sm_begins_transaction(struct sm *sm, struct assent_bytes command);
 /* The part of the state that is charged to the command's namespace, from 0 to SM_SHARE_ALL.  While that is

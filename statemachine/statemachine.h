@@ -29,9 +29,6 @@ struct sm_config {
  */
 void sm_on_broken(void (*callback)(void *data, const char *sentence), void *data);
 
-/* Create the store's background threads, which inherit the caller's priority.  Optional; before sm_open(). */
-void sm_start_threads(void);
-
 /* Open.  After an unclean stop sm_applied_index() may be lower than it was. */
 int sm_open(struct sm **sm, const struct sm_config *config, char *err, size_t err_size);
 /* Why sm_open() began with an empty store although there was one, as a sentence; NULL: it

@@ -15,7 +15,7 @@
 #include "node/executor/simulate.h"
 #include "node/leader/admission.h"
 #include "node/leader/checks/business_check.h"
-#include "node/leader/checks/repeat_check.h"
+#include "node/leader/checks/throttle.h"
 #include "node/leader/fault_call.h"
 #include "node/leader/manager_call.h"
 #include "node/leader/orphans.h"
@@ -187,7 +187,7 @@ static int propose_execution(struct leader_call *call)
     memset(&call->wait, 0, sizeof call->wait);
     call->wait.propose.data = call;
     if (status == ASSENT_OK)
-        status = repeat_check_propose(
+        status = throttle_propose(
             node, &call->wait.propose,
             codec_written(&checked).size > 0 ? codec_written(&checked) : call->execution, on_executed);
     codec_writer_close(&checked);

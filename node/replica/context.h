@@ -61,6 +61,7 @@ struct rpc;
 struct seal;
 struct seata;
 struct streams;
+struct throttle;
 struct tso_service;
 
 /*   RUNNING ---> HANDING_OVER ---> DRAINING ---> CLOSING ---> CLOSED
@@ -116,7 +117,7 @@ struct node {
     LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
     LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these fourteen are never NULL */
+    struct requests *requests; /* these fifteen are never NULL */
     struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
@@ -130,6 +131,7 @@ struct node {
     struct archive_writer *archive_writer;
     struct outcomes *outcomes;
     struct comparison *comparison;
+    struct throttle *throttle;
     bool can_link_state; /* into the directory of snapshots */
     struct upgrade upgrade;
     struct cluster_identity cluster; /* empty until it is known; read it with cluster_get_identity() */

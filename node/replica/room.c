@@ -88,11 +88,6 @@ int room_check(struct node *node, struct assent_bytes command, const char **why)
     }
     if (!node->ready || !node_sm_enter(node)) /* its state may be behind; apply checks again */
         return ASSENT_OK;
-    if (sm_is_behind(node->sm) && sm_begins_transaction(node->sm, command)) {
-        node_sm_leave(node);
-        *why = "the state store is behind with its writes to the disk";
-        return ASSENT_BUSY;
-    }
     const int status = sm_check_quota(node->sm, command, node_elapsed_us(node), room->why, sizeof room->why);
     node_sm_leave(node);
     if (status == ASSENT_OK)

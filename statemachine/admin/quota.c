@@ -248,6 +248,11 @@ int sm_check_quota(struct sm *sm, struct assent_bytes bytes, int64_t now_us, cha
     return rv;
 }
 
+bool sm_may_begin_transaction(struct assent_bytes bytes)
+{
+    return classify_type(command_type(bytes)) == DEMAND_TRANSACTION;
+}
+
 bool sm_begins_transaction(struct sm *sm, struct assent_bytes bytes)
 {
     struct command command;

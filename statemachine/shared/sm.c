@@ -90,11 +90,6 @@ const char *sm_explain_fault(void)
     return store_explain_fault();
 }
 
-void sm_start_threads(void)
-{
-    store_start_threads();
-}
-
 void sm_remove_predecessor(struct sm *sm)
 {
     store_remove_predecessor(sm->store);

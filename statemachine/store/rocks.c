@@ -271,14 +271,6 @@ static rocksdb_readoptions_t *create_read_options(const rocksdb_snapshot_t *snap
     return options;
 }
 
-void rocks_start_threads(void)
-{
-    rocksdb_env_t *env = rocksdb_create_default_env();
-    rocksdb_env_set_background_threads(env, 1);
-    rocksdb_env_set_high_priority_background_threads(env, 1);
-    rocksdb_env_destroy(env);
-}
-
 /* RocksDB checks the sizes of its tables when it opens, but not those of its blob files.  A compaction that
  * ends meanwhile changes the expected size. */
 static bool lacks_blobs(const struct rocks *rocks, const char *dir)

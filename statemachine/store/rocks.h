@@ -13,8 +13,6 @@ struct rocks;
 struct rocks_snapshot;
 struct rocks_iterator;
 
-/* Create the threads that flush and compact; otherwise the first open does. */
-void rocks_start_threads(void);
 /* Open or create.  CORRUPT: remove it and try again.  NO_SPACE, IO. */
 int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char *err, size_t err_size);
 /* What was not flushed is lost. */

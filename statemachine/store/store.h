@@ -69,8 +69,6 @@ struct store_config {
     uint64_t memory_bytes; /* for caches and write buffers; 0: the default */
 };
 
-/* See sm_start_threads(). */
-void store_start_threads(void);
 /* Open or create. */
 int store_open(struct store **store, const struct store_config *config, char *err, size_t err_size);
 enum store_found store_found(const struct store *store);

@@ -202,11 +202,6 @@ static int open_empty(struct store *s, char *err, size_t err_size)
     return code == ASSENT_OK && found != STORE_FOUND_NOTHING ? ASSENT_IO : code;
 }
 
-void store_start_threads(void)
-{
-    rocks_start_threads();
-}
-
 int store_open(struct store **store, const struct store_config *config, char *err, size_t err_size)
 {
     struct store *s = store_require_memory(calloc(1, sizeof *s));

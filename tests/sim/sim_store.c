@@ -342,10 +342,6 @@ struct rocks_iterator {
     struct assent_bytes lower, upper;
 };
 
-void rocks_start_threads(void)
-{
-}
-
 int rocks_open(struct rocks **out, const char *dir, uint64_t memory_bytes, char *err, size_t err_size)
 {
     (void)memory_bytes, (void)err, (void)err_size;

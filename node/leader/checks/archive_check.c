@@ -11,7 +11,7 @@
 #include "common/codec/prepared.h"
 #include "node/archive/decisions.h"
 #include "node/leader/checks/decision_check.h"
-#include "node/leader/checks/repeat_check.h"
+#include "node/leader/checks/throttle.h"
 #include "node/replica/context.h"
 
 struct archive_check {
@@ -299,7 +299,7 @@ int archive_check_propose(struct node *node, struct raftlog_propose *req, struct
     struct sm_archive archive;
     if (node->role != RAFTLOG_LEADER || (type != COMMAND_TXN_RESOLVE && type != COMMAND_TXN_ACT &&
                                          type != COMMAND_TXN_ACT_MANY && type != COMMAND_TXN_RESUME))
-        return repeat_check_propose(node, req, command, cb);
+        return throttle_propose(node, req, command, cb);
     if (!node->ready ||
         upgrade_holds_calls(&node->upgrade)) /* its state does not show yet what is in doubt */
         return ASSENT_NO_LEADER;
