@@ -174,10 +174,26 @@ def test_a_session_that_discards_its_work(run_test, stack, caplog):
 def test_a_session_that_is_never_committed(run_test, stack, caplog):
     async def test(layer, caller):
         for is_strict, report in (True, "refused"), (False, "logged"):
-            async with caller.expect(report, "has uncommitted changes", caplog, 0):
-                async with enter(caller.client.transaction(strict=is_strict)):
-                    await layer.add(caller.account, 1)
+            for has_begun in False, True:
+                if has_begun:
+                    await layer.execute("select 1")
+                async with caller.expect(report, "has uncommitted changes", caplog, 0):
+                    async with enter(caller.client.transaction(strict=is_strict)):
+                        await layer.add(caller.account, 1)
+                await layer.end("rollback")
+            async with caller.expect(report, "a session that has not joined", caplog, 1):
+                with contextlib.suppress(KeyError):
+                    async with enter(caller.client.transaction(strict=is_strict)):
+                        await layer.add(caller.account, 1)
+                        raise KeyError
+                await layer.end("commit")
             await layer.end("rollback")
+            for write in lambda: layer.execute(caller.update), lambda: layer.handle.add(Account(id="added", balance=0)):
+                await resolve(write())
+                async with caller.expect(report, "begins inside a transaction", caplog, 0):
+                    async with enter(caller.client.transaction(strict=is_strict)):
+                        pass
+                await layer.end("rollback")
         async with enter(layer.engine.connect()) as connection, enter(caller.client.transaction(strict=True)) as tx:
             await resolve(tx.join(stack.server, connection))
             (AsyncSession if caller.is_async else orm.Session)(connection).add(Account(id=caller.account + "+", balance=5))

@@ -16,12 +16,11 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
 from django.db.utils import ConnectionRouter
 
-from ._blocking import run
-from ._errors import Error
+from ._blocking import is_blocking, run
 from ._foreign import SERVERS, Server, Watch, has_written, query
 from ._handler import current_handler
 from ._savepoints import Effect, find_scope, open_span, record_effect
-from ._scope import Block, current, find_watching_scope, members, warn_once
+from ._scope import current, find_watching_scope, members, report_enclosing, warn_once
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
@@ -202,24 +201,16 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
-def check_enclosing_atomics(is_strict: bool) -> None:
-    """A transaction() is about to begin.  What an atomic() around it has written commits later, or never."""
-    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
-        return
-    for wrapper in connections.all(initialized_only=True) if settings.configured else ():
+def check_enclosing(is_strict: bool) -> None:
+    for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
         if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
         # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
         is_written = vars(wrapper).get(HAS_WRITTEN)
         if is_written or ((is_exact or is_written is None) and create_server(wrapper).count().writes):
-            message = (
-                f"a transaction() begins inside an atomic() of {wrapper.alias!r}, whose writes do not share its "
-                "outcome: leave atomic() or ATOMIC_REQUESTS and join that database, or begin it in assent.outside()"
-            )
-            if is_strict and (is_written or is_exact):
-                raise Error("CONFLICT", message)
-            warn_once(message)
+            refuses = is_strict and (bool(is_written) or is_exact)
+            report_enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", refuses)
 
 
 def watch_enclosing_atomics() -> None:

@@ -20,6 +20,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 from ._errors import Error
@@ -46,8 +47,16 @@ def warn_once(message: str) -> None:
 
 
 @functools.cache
-def install_hooks(module: str) -> None:
-    importlib.import_module(module, __package__)
+def install_hooks(module: str) -> ModuleType:
+    return importlib.import_module(module, __package__)
+
+
+def install_framework_hooks() -> list[ModuleType]:
+    """For the frameworks that the application has imported."""
+    modules = [install_hooks("._django_hooks")] if "django.db" in sys.modules else []
+    if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
+        modules.append(install_hooks("._sqlalchemy_rollbacks"))  # which imports the other hooks
+    return modules
 
 
 class Scope:
@@ -114,7 +123,7 @@ class Block(Scope):
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
         self.effects, self.markers = (*self.effects, []), (*self.markers, [])
-        self.final_checks: dict[object, Callable[[], None]] = {}  # they may call `suspect()`
+        self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
         self._suspicions: dict[str, bool] = {}
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
@@ -131,10 +140,7 @@ class Block(Scope):
 
     def __enter__(self) -> None:
         install_hooks("._threads")
-        if "django.db" in sys.modules:
-            install_hooks("._django_hooks")
-        if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
-            install_hooks("._sqlalchemy_rollbacks")  # which imports the other hooks
+        install_framework_hooks()
         current.set(self)
 
     def __exit__(self, *exception: object) -> None:
@@ -143,6 +149,8 @@ class Block(Scope):
         for thread, callback in list(self._callbacks.values()):
             if thread == threading.get_ident():
                 callback()
+        for check in list(self.final_checks.values()):
+            check()
         self.is_open = False
 
     @contextlib.contextmanager
@@ -160,8 +168,6 @@ class Block(Scope):
 
     def check_suspicions(self) -> None:
         """Call it before the commit."""
-        for check in list(self.final_checks.values()):
-            check()
         for loss, is_certain in list(self._suspicions.items()):
             if is_certain or self.refuses_suspicions:
                 raise Error("CONFLICT", loss)
@@ -344,6 +350,24 @@ def check_inner_block(name: str) -> Callable[[], None]:
         return lambda: None
     scope.check_write(name)
     return functools.partial(scope.record_write, name)
+
+
+def report_enclosing(name: str, remedy: str, refuses: bool) -> None:
+    """A transaction() is about to begin.  What the local transaction `name` has written commits later, or never."""
+    message = (
+        f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
+        "database, or begin the block in assent.outside()"
+    )
+    if refuses:
+        raise Error("CONFLICT", message)
+    warn_once(message)
+
+
+def check_enclosing_transactions(is_strict: bool) -> None:
+    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
+        return
+    for module in install_framework_hooks():
+        module.check_enclosing(is_strict)
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

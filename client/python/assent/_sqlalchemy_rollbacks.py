@@ -1,5 +1,7 @@
 """Notices what SQLAlchemy's sessions and savepoints discard.  This module adds hooks when it is imported."""
 
+import contextlib
+import contextvars
 import functools
 import sys
 import weakref
@@ -8,15 +10,17 @@ from typing import Any
 
 from sqlalchemy import Connection, Engine, NestedTransaction, event
 from sqlalchemy.engine import ExceptionContext
-from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+from sqlalchemy.orm import ORMExecuteState, Session, SessionTransaction, SessionTransactionOrigin
 
 from ._foreign import has_written
+from ._handler import identify_caller
 from ._local import enlisted
 from ._savepoints import Effect, Markers, Span, find_scope, record_effect
-from ._scope import Block, Scope, members
+from ._scope import Block, Scope, current, members, report_enclosing
 from ._sqlalchemy_hooks import describe_engine, is_autocommit
 
 WATCH = "_assent_watch"  # of a SessionTransaction
+WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
@@ -25,6 +29,29 @@ UNCOMMITTED = (
 
 # What to call before a connection rolls back a transaction or a savepoint, the last entry first.
 rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], None]]] = weakref.WeakKeyDictionary()
+# The sessions that were passed to a block.  Adding listeners to each of them would be slower.
+joined_sessions: dict[Session, Any] = {}
+# The transactions of connections, and the sessions, that have got changes outside any block, each with its caller's id.
+writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
+    "assent_writers", default=()
+)
+
+
+def is_uncommitted(writer: object) -> bool:
+    return has_pending_changes(writer) if isinstance(writer, Session) else getattr(writer, "is_active", False)
+
+
+def record_writer(writer: object) -> None:
+    """The caller is recorded because its tasks inherit the variable."""
+    entry, scope = (weakref.ref(writer), hash(identify_caller())), current.get()
+    if entry not in writers.get() and not (scope is not None and scope.is_deliberate):
+        writers.set((*writers.get()[-WRITERS_MAX:], entry))
+
+
+def check_enclosing(is_strict: bool) -> None:
+    for writer, caller in writers.get():
+        if caller == hash(identify_caller()) and is_uncommitted(writer()):
+            report_enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", is_strict)
 
 
 def has_pending_changes(session: Session) -> bool:
@@ -47,6 +74,7 @@ class SessionWatch:
         self.is_open = True
         self.is_failing = False  # an exception is about to close the session
         self.has_hidden_write: Callable[[Connection], bool] = lambda _: False  # by the server's account
+        self._has_outlived_block = False  # with changes that it had not flushed
         self._has_lost_write = False
         self._has_failed_statement = False
         self._exception = id(sys.exception())
@@ -61,8 +89,15 @@ class SessionWatch:
             self._block.final_checks.pop(self, None)
 
     def _check_at_end(self) -> None:
-        if self._block is not None and (session := self._session()) is not None and has_pending_changes(session):
-            self._block.suspect(UNCOMMITTED)
+        with contextlib.suppress(RuntimeError):  # another thread is changing the session
+            if self._block is not None and (session := self._session()) is not None and has_pending_changes(session):
+                self._has_outlived_block = True
+                self._block.suspect(UNCOMMITTED)
+
+    def check_flush(self) -> None:
+        if self._has_outlived_block and self._block is not None and self._block.has_failed:
+            self._block.check_write(name := "the database of a session that has not joined")
+            self._block.note_open_write(name)
 
     def note_connection_rollback(self, connection: Connection) -> None:
         if not self.is_open or connection.invalidated:
@@ -97,6 +132,33 @@ def watch_transaction(session: Session, transaction: SessionTransaction) -> None
         vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
         if "sqlalchemy.ext.asyncio" in sys.modules:  # the import needs greenlet
             watch_async_sessions()
+
+
+def adopt_session(session: Session) -> None:
+    """Its transaction may have begun before the block, for example with the query for the user."""
+    transaction, scope = session.get_transaction(), find_scope()
+    if scope is None or transaction is None or find_watch(transaction) or session in joined_sessions:
+        return
+    if not has_pending_changes(session):
+        vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
+
+
+@event.listens_for(Session, "do_orm_execute")
+def note_query(state: ORMExecuteState) -> None:
+    adopt_session(state.session)
+
+
+@event.listens_for(Session, "before_attach")
+def note_addition(session: Session, instance: object) -> None:
+    if find_scope() is None:
+        record_writer(session)
+    adopt_session(session)
+
+
+@event.listens_for(Session, "before_flush")
+def check_flush(session: Session, *details: object) -> None:
+    if watch := find_watch(session.get_transaction()):
+        watch.check_flush()
 
 
 @event.listens_for(Session, "after_begin")
@@ -166,14 +228,16 @@ def watch_async_sessions() -> None:
 
 @event.listens_for(Engine, "after_cursor_execute")
 def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
-    if (scope := find_scope()) is None:
+    if not has_written(cursor, sql) and not (context is not None and context.is_crud and cursor.rowcount != 0):
         return
-    if has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0):
+    scope, is_member = find_scope(), id(connection.connection.driver_connection) in members
+    if not is_member and (not connection.in_transaction() or is_autocommit(connection)):
+        return
+    if scope is not None:
         description = f"a write to {describe_engine(connection.engine)}"
-        if id(connection.connection.driver_connection) in members:
-            record_effect(scope, Effect("write", description, connection))
-        elif not is_autocommit(connection):
-            record_effect(scope, Effect("foreign write", description, connection))
+        record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
+    elif not is_member:
+        record_writer(connection.get_transaction())
 
 
 @event.listens_for(Engine, "handle_error")

@@ -7,6 +7,7 @@ a queue carries only its items.
 
 import asyncio
 import concurrent.futures
+import contextlib
 import functools
 import multiprocessing.pool
 import queue
@@ -96,5 +97,6 @@ threading.Thread.start = start  # type: ignore[method-assign,assignment]
 watch_pool(concurrent.futures.ThreadPoolExecutor, "submit")
 for method_name in "apply_async", "map", "map_async", "imap", "imap_unordered", "starmap", "starmap_async":
     watch_pool(multiprocessing.pool.ThreadPool, method_name)
-watch_queue(queue.Queue, "get")
+with contextlib.suppress(AttributeError, TypeError):  # gevent has replaced it with a compiled class
+    watch_queue(queue.Queue, "get")
 watch_queue(asyncio.Queue, "get_nowait")

@@ -25,7 +25,7 @@ from ._local import Local, is_connector, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses
-from ._scope import Block, check_inner_block, current, log, outside, warn_once
+from ._scope import Block, check_enclosing_transactions, check_inner_block, current, log, outside, warn_once
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
@@ -438,10 +438,8 @@ async def run_global(
         await outer._ensure_begun()
         fields["parent"] = outer.xid
     record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
-    if record_commit is not None and is_blocking.get() and "django.db" in sys.modules:
-        from ._django_hooks import check_enclosing_atomics
-
-        check_enclosing_atomics(is_strict)
+    if record_commit is not None:
+        check_enclosing_transactions(is_strict)
     role = Role(is_strict, is_joined or outer is not None, outer)
     tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
