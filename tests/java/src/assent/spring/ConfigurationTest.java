@@ -8,11 +8,15 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.jta.AssentJta;
+import assent.spring.StarterTest.Account;
 import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
@@ -28,6 +32,8 @@ import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.env.StandardEnvironment;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -153,11 +159,40 @@ class ConfigurationTest {
     void aPersistenceUnitThatWouldNotJoinIsRefused() throws Exception {
         try (AssentJta jta = new AssentJta(World.CLIENT)) {
             DataSource pool = jta.dataSource("bank-a", World.xa(POSTGRESQL), 2);
-            assertRefused("resource-local", () -> Transfers.createUnit(unit -> unit.setDataSource(pool), Map.of()));
             assertRefused("AtomikosJtaPlatform", () -> Transfers.createUnit(unit -> unit.setJtaDataSource(pool),
                     Map.of("hibernate.transaction.jta.platform", "Atomikos")));
             Transfers.createUnit(unit -> unit.setDataSource(World.plain(POSTGRESQL)), Map.of()).close();
         }
+    }
+
+    @Test
+    void aResourceLocalUnitWorksUnlessACommitWouldLoseItsChanges() throws Exception {
+        try (ConfigurableApplicationContext context = describe("spring.datasource.password=" + World.PASSWORD).run();
+                EntityManagerFactory unit =
+                        Transfers.createUnit(factory -> factory.setDataSource(context.getBean(DataSource.class)), Map.of());
+                EntityManager older = unit.createEntityManager()) {
+            EntityManager shared = SharedEntityManagerCreator.createSharedEntityManager(unit);
+            TransactionTemplate jta = createTemplate(context);
+            Consumer<Runnable> run = work -> jta.executeWithoutResult(status -> {
+                World.add(context.getBean("bank-b", DataSource.class), account, 1);
+                work.run();
+            });
+            new TransactionTemplate(new JpaTransactionManager(unit))
+                    .executeWithoutResult(status -> shared.find(Account.class, account).balance += 5);
+            run.accept(() -> assertEquals(5, shared.find(Account.class, account).balance));
+            Account loaded = older.find(Account.class, account);
+            Account added = new Account();
+            added.id = -account;
+            for (Runnable change : List.<Runnable>of(() -> shared.find(Account.class, account).balance++,
+                    () -> shared.persist(added), () -> shared.remove(shared.getReference(Account.class, account)),
+                    () -> loaded.balance++)) {
+                assertRefused("resource-local", () -> run.accept(change));
+            }
+            run.accept(() -> { }); // the older session was changed before this one
+            jta.setReadOnly(true);
+            jta.executeWithoutResult(status -> shared.find(Account.class, account).balance++);
+        }
+        assertEquals(List.of(5L, 2L), World.balances(account));
     }
 
     @Test

@@ -24,8 +24,10 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
@@ -66,6 +68,7 @@ public final class AssentJta
     private final Statistics statistics = new Statistics();
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
+    private final Set<Consumer<AssentJta>> beginListeners = new CopyOnWriteArraySet<>();
     private volatile Framework framework = Framework.NONE;
     private volatile Supplier<String> callerCheck = () -> null;
     private volatile boolean hasSteps;
@@ -181,6 +184,11 @@ public final class AssentJta
         return isStrict() || completion.step() != null || completion.isNested() && completion.nesting().defers;
     }
 
+    /** Not part of the API. It is called once in each new transaction, and must not throw. */
+    public void addBeginListener(Consumer<AssentJta> listener) {
+        beginListeners.add(listener);
+    }
+
     /** Not part of the API. Whether the application declares a step. */
     public boolean hasSteps() {
         return hasSteps;
@@ -264,6 +272,7 @@ public final class AssentJta
         TransactionImpl delegate = (TransactionImpl) geronimo.begin(
                 guarded != null ? Long.MAX_VALUE / 2 : timeout.toMillis() + GERONIMO_SLACK_MS);
         delegate.putResource(GlobalTransaction.class, new GlobalTransaction(this, delegate, timeout, nesting, guarded));
+        beginListeners.forEach(listener -> listener.accept(this));
     }
 
     @Override

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.jta.hibernate.HibernateSupport;
 import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -53,7 +54,8 @@ public final class EntityManagers {
     static boolean isJta(EntityManagerFactoryInfo unit) {
         return unit.getPersistenceUnitInfo() != null
                 && "JTA".equals(String.valueOf(unit.getPersistenceUnitInfo().getTransactionType()))
-                || unit.getDataSource() != null && OpenManagers.findOwner(unit.getDataSource()) != null;
+                || unit.getDataSource() != null && OpenManagers.findOwner(unit.getDataSource()) != null
+                && !(BootClasses.HAS_HIBERNATE && HibernateSupport.isResourceLocal(unit.getNativeEntityManagerFactory()));
     }
 
     /** Flushes as the commit would, and throws what it would throw. */

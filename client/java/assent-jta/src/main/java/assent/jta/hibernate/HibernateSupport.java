@@ -24,8 +24,8 @@ import org.hibernate.service.spi.ServiceRegistryImplementor;
 import org.hibernate.service.spi.SessionFactoryServiceRegistry;
 
 /**
- * Not part of the API; Hibernate loads it as a service. It supplies the JTA platform, and refuses a persistence unit that
- * would not join the transactions: Hibernate would never flush it, and its changes would be lost without an error.
+ * Not part of the API; Hibernate loads it as a service. It supplies the JTA platform, and refuses a persistence unit with
+ * another one: Hibernate would never flush it, and its changes would be lost without an error.
  */
 public final class HibernateSupport implements ServiceContributor, Integrator {
     private static final String PLATFORM = "hibernate.transaction.jta.platform";
@@ -47,9 +47,8 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
             return;
         }
         if (!services.getService(TransactionCoordinatorBuilder.class).isJta()) {
-            throw new HibernateException("a persistence unit on an assent pool must have the transaction type JTA, but this one "
-                    + "is resource-local. Use setJtaDataSource(), EntityManagerFactoryBuilder's jta(true), "
-                    + "transaction-type=\"JTA\" or hibernate.transaction.coordinator_class=jta");
+            LocalSession.install(jta, factory.getEventEngine().getListenerRegistry());
+            return;
         }
         JtaPlatform platform = services.getService(JtaPlatform.class);
         if (!isAssent(platform, jta)) {
@@ -61,6 +60,12 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
 
     @Override
     public void disintegrate(SessionFactoryImplementor factory, SessionFactoryServiceRegistry services) {
+    }
+
+    /** Whether it is a factory of Hibernate whose sessions have transactions of their own. */
+    public static boolean isResourceLocal(Object factory) {
+        return factory instanceof SessionFactoryImplementor hibernate
+                && !hibernate.getServiceRegistry().getService(TransactionCoordinatorBuilder.class).isJta();
     }
 
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
