@@ -189,6 +189,8 @@ class EscapeTest {
                     (connection, c) -> CompletableFuture.runAsync(() -> World.add(source, account, 1), workers).join());
             if (listed.equals("none")) {
                 assertRefused("thread 'worker-1' changes data", call);
+                assertRefused("thread 'worker-1' changes data", () -> CompletableFuture.runAsync(() -> new JdbcTemplate(source)
+                        .queryForList("select id from account where id = ? for update", account), workers).join());
             } else {
                 assertDoesNotThrow(call);
             }

@@ -213,12 +213,16 @@ class StepsTest {
                     (s, a, b) -> createPlainStock(s).pay(a, store(() -> s.stock.take(a, 1, Way.JDBC)))),
             fails("such an object around a request", "without Spring's proxy", "",
                     (s, a, b) -> createPlainStock(s).pay(a, store(() -> s.call(s, () -> { })))),
-            works("a task that reads", -1, "", "undo", (s, a, b) -> s.stock.runScripted(a,
-                    store(() -> runTask(s, () -> s.jdbc().queryForList("select * from account where id = ?", b))), 0)),
+            works("a task that reads", -1, "", "undo", (s, a, b) -> s.stock.runScripted(a, store(() -> runTask(s, () -> {
+                s.jdbc().queryForList("select * from account where id = ?", b);
+                s.stock.load(b);
+            })), 0)),
             fails("a task that writes", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.stock.add(b, 5, Way.JPA))),
             fails("a task that writes by a function", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.jdbc().queryForList("select credit(?)", b))),
+            fails("such a task in a transaction", "changes data|has failed", "",
+                    (s, a, b) -> hideRefusedTask(s, a, () -> s.run(true, () -> s.jdbc().queryForList("select credit(?)", b)))),
             fails("a task that sends a request", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.call(s, () -> s.stock.add(b, 5, Way.JDBC)))),
             fails("a task with steps of its own", "changes data|has failed", "",

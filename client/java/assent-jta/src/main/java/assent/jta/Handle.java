@@ -44,7 +44,7 @@ final class Handle implements InvocationHandler {
             return self;
         } else if (name.equals("isWrapperFor") && args[0] == Framework.Tracked.class) {
             return true;
-        } else if (name.equals("setSavepoint") && lease.hasSavepoints()) {
+        } else if (name.equals("setSavepoint") && lease.isKnownProduct()) {
             return execute("savepoint", new SqlSavepoint(SAVEPOINTS.incrementAndGet(), args == null ? null : (String) args[0]));
         } else if (args != null && args[0] instanceof SqlSavepoint savepoint) {
             return execute(name.equals("rollback") ? "rollback to savepoint" : "release savepoint", savepoint);

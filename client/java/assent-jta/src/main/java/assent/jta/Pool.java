@@ -128,6 +128,8 @@ final class Pool {
         private Savepoints savepoints;
         /** Null unless the branch is at MariaDB or MySQL and cannot be prepared. */
         private WriteWatch writeWatch;
+        /** The session's earlier writes, if the thread is a worker that must not write by itself; otherwise -1. */
+        private long workerBaseline = -1;
         private String role;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
@@ -157,6 +159,9 @@ final class Pool {
             writeWatch = session.isMysql() && branch.id.isLocal() ? new WriteWatch(session) : null;
             if (isolation != null && session.isPostgresql()) {
                 session.execute(composeIsolationSql(isolation));
+            }
+            if (isKnownProduct() && transaction.completion.step() == null && jta.framework().workerWrites().refusesThread()) {
+                workerBaseline = session.isPostgresql() ? 0 : new WriteWatch(session).countWrites();
             }
         }
 
@@ -308,8 +313,8 @@ final class Pool {
             return transaction == other;
         }
 
-        /** Whether the SQL for savepoints is known. */
-        boolean hasSavepoints() {
+        /** Whether the library knows the database's SQL. */
+        boolean isKnownProduct() {
             return session.isPostgresql() || session.isMysql();
         }
 
@@ -335,6 +340,10 @@ final class Pool {
             voting = true;
             if (session.hasUnsentBatch()) {
                 noteUnsentBatch();
+            }
+            if (workerBaseline >= 0 && !transaction.completion.spansServices()
+                    && new WriteWatch(session).countWrites() > workerBaseline) {
+                throw jta.framework().workerWrites().refuseWrite();
             }
             boolean onlyRead = writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();

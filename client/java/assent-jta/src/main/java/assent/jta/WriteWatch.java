@@ -46,10 +46,12 @@ final class WriteWatch {
         return !wrote && !session.isOpaque() && (baseline < 0 || countWrites() == baseline);
     }
 
-    private long countWrites() throws SQLException {
+    /** The session's total. PostgreSQL only says whether the transaction has written, by 1 or 0. */
+    long countWrites() throws SQLException {
+        String sql = session.isPostgresql() ? "select 0, (pg_current_xact_id_if_assigned() is not null)::int" : COUNT;
         long sum = 0;
         try (Statement statement = session.driver.createStatement()) {
-            for (ResultSet rows = session.run(statement, () -> statement.executeQuery(COUNT)); rows.next();) {
+            for (ResultSet rows = session.run(statement, () -> statement.executeQuery(sql)); rows.next();) {
                 sum += rows.getLong(2);
             }
         }

@@ -10,6 +10,7 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
@@ -84,6 +85,9 @@ final class ForeignConnection implements InvocationHandler {
 
     private Object execute(Object statement, Method method, Object[] args, String prepared) throws Throwable {
         pools.workerWrites().check(method, Jdbc.findSql(prepared, args));
+        if (pools.workerWrites().refusesThread() && canRunReadOnly()) {
+            return executeReadOnly(statement, method, args, e -> pools.workerWrites().refuseWrite());
+        }
         if (!outside || !pools.isInScope()) {
             if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
                 LocalScope.find().noteOwnStatement();
@@ -94,10 +98,10 @@ final class ForeignConnection implements InvocationHandler {
         if (refuses && !Jdbc.mayQuery(method)) {
             throw new SQLException(ForeignPools.explain(name), "25000");
         }
-        boolean autoCommit = target.getAutoCommit();
-        if (refuses && autoCommit && target.getMetaData().getDatabaseProductName().matches("PostgreSQL|MariaDB|MySQL")) {
-            return executeReadOnly(statement, method, args);
+        if (refuses && canRunReadOnly()) {
+            return executeReadOnly(statement, method, args, e -> new SQLException(ForeignPools.explain(name), "25000", e));
         }
+        boolean autoCommit = target.getAutoCommit();
         Object result = Jdbc.forward(statement, method, args);
         if (Jdbc.seemsToWrite(Jdbc.findSql(prepared, args), result)) {
             if (autoCommit) {
@@ -113,14 +117,19 @@ final class ForeignConnection implements InvocationHandler {
         return result;
     }
 
+    private boolean canRunReadOnly() throws SQLException {
+        return target.getAutoCommit() && target.getMetaData().getDatabaseProductName().matches("PostgreSQL|MariaDB|MySQL");
+    }
+
     /** The server decides whether the statement writes. */
-    private Object executeReadOnly(Object statement, Method method, Object[] args) throws Throwable {
+    private Object executeReadOnly(Object statement, Method method, Object[] args, UnaryOperator<SQLException> refusal)
+            throws Throwable {
         try (Statement control = target.createStatement()) {
             control.execute("start transaction read only");
             try {
                 return Jdbc.forward(statement, method, args);
             } catch (SQLException e) {
-                throw "25006".equals(e.getSQLState()) ? new SQLException(ForeignPools.explain(name), "25000", e) : e;
+                throw "25006".equals(e.getSQLState()) ? refusal.apply(e) : e;
             } finally {
                 if (!target.isClosed()) {
                     control.execute("commit");

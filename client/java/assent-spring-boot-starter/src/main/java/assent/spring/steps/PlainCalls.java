@@ -48,7 +48,7 @@ final class PlainCalls {
                 found.removeIf(each -> each.getMethodName().equals(step.getMethodName())
                         && each.getDeclaringClass().isAssignableFrom(step.getDeclaringClass()));
             }
-            if (type == Execution.class || type == StepRunner.class) {
+            if (type == Execution.class || type == StepScope.class) {
                 break;
             }
             Set<String> steps = STEPS.get(type);
