@@ -65,6 +65,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.client.RestTemplate;
 
 /** Whatever an application does with its steps, the rows match the outcome that it sees. */
 class StepsTest {
@@ -550,11 +551,25 @@ class StepsTest {
     }
 
     @Test
-    void aWriteByATaskOfAJoinedRequestFlagsTheRollback() {
+    void onlyWhatATaskHasDoneFlagsTheRollback() {
         int account = openAccount(POSTGRESQL);
         Service service = SERVICES.get(0);
+        Code step = () -> service.stock.take(account, 1, Way.JDBC);
+        String refused = service.run(false, () -> {
+            step.run();
+            assertRefused("400", () -> runTask(service, () -> service.call(service, step)));
+            assertRefused("missing", () -> runTask(service, () -> service.jdbc().update("delete from missing")));
+        });
+        assertEquals("", CLIENT.status(refused).outcome());
         String xid = service.run(false,
                 () -> service.call(service, () -> runTask(service, () -> service.stock.add(account, 5, Way.JDBC))));
+        assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
+        Service other = SERVICES.get(1); // the cluster gets one report a minute from each
+        xid = other.run(false, () -> {
+            other.call(other, () -> { });
+            RestTemplate http = other.context.getBean(RestTemplate.class);
+            assertRefused("404", () -> runTask(other, () -> http.postForEntity(other.url + "2", null, String.class)));
+        });
         assertEquals("HEURISTIC", CLIENT.status(xid).outcome());
     }
 

@@ -84,6 +84,11 @@ public final class AssentPropagation {
         }
     }
 
+    /** Not part of the API. Such a request has been sent, and the service has not refused it for lack of a transaction. */
+    public void noteSentOutsideCall() {
+        jta.framework().workerWrites().noteWrite();
+    }
+
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
     public boolean isCalling(String header) {
         GlobalTransaction transaction = jta.callingTransaction();
@@ -108,6 +113,7 @@ public final class AssentPropagation {
         try {
             if (!isSafe(method)) {
                 jta.framework().workerWrites().checkWrite();
+                jta.framework().workerWrites().noteWrite();
             }
             return new Call(transaction, method, URI.create(uri.toASCIIString()));
         } catch (SQLException e) {

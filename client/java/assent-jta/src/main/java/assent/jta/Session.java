@@ -5,6 +5,7 @@ import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.WorkerWrites;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
@@ -350,9 +351,14 @@ final class Session implements InvocationHandler {
         }
         used = true;
         Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
-        if (branch == null || !branch.isVoting()) {
+        WorkerWrites workers = jta.framework().workerWrites();
+        boolean byApplication = branch == null || !branch.isVoting();
+        boolean byWorker = byApplication && workers.watches(method, text);
+        if (byApplication) {
             jta.checkCaller();
-            jta.framework().workerWrites().check(method, text);
+        }
+        if (byWorker) {
+            workers.checkWrite();
         }
         boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
@@ -361,6 +367,9 @@ final class Session implements InvocationHandler {
         }
         Object result = branch != null ? branch.execute(text, execution)
                 : executeAlone(text, execution, refuses ? OTHER_TRANSACTION : jta.framework().explainForbiddenAutoCommit());
+        if (byWorker && Jdbc.seemsToWrite(text, result)) {
+            workers.noteWrite();
+        }
         if (outside && Jdbc.seemsToWrite(text, result)) {
             if (refuses && branch != null) {
                 throw branch.fail(new SQLException(OTHER_TRANSACTION, "25000"));

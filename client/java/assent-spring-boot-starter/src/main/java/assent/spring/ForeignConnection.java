@@ -3,6 +3,7 @@ package assent.spring;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
+import assent.jta.internal.WorkerWrites;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -84,10 +85,22 @@ final class ForeignConnection implements InvocationHandler {
     }
 
     private Object execute(Object statement, Method method, Object[] args, String prepared) throws Throwable {
-        pools.workerWrites().check(method, Jdbc.findSql(prepared, args));
-        if (pools.workerWrites().refusesThread() && canRunReadOnly()) {
-            return executeReadOnly(statement, method, args, e -> pools.workerWrites().refuseWrite());
+        WorkerWrites workers = pools.workerWrites();
+        String sql = Jdbc.findSql(prepared, args);
+        boolean byWorker = workers.watches(method, sql);
+        if (byWorker) {
+            workers.checkWrite();
         }
+        Object result = workers.refusesThread() && canRunReadOnly()
+                ? executeReadOnly(statement, method, args, e -> workers.refuseWrite())
+                : executeInScope(statement, method, args, sql);
+        if (byWorker && Jdbc.seemsToWrite(sql, result)) {
+            workers.noteWrite();
+        }
+        return result;
+    }
+
+    private Object executeInScope(Object statement, Method method, Object[] args, String sql) throws Throwable {
         if (!outside || !pools.isInScope()) {
             if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
                 LocalScope.find().noteOwnStatement();
@@ -103,7 +116,7 @@ final class ForeignConnection implements InvocationHandler {
         }
         boolean autoCommit = target.getAutoCommit();
         Object result = Jdbc.forward(statement, method, args);
-        if (Jdbc.seemsToWrite(Jdbc.findSql(prepared, args), result)) {
+        if (Jdbc.seemsToWrite(sql, result)) {
             if (autoCommit) {
                 pools.noteCommittedWrite(name);
             }

@@ -29,8 +29,9 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     private final boolean isStep;
     /** In the end, one of Spring's {@code STATUS_} constants. */
     private int status = OPEN;
-    /** Why a worker has written or tried to, or null. */
+    /** These describe a worker's write that has happened, and one that was refused; or they are null. */
     private String write;
+    private String refusal;
     private boolean reported;
 
     private Handover(AssentJta jta, EscapeLog escapes) {
@@ -90,29 +91,29 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
 
     @Override
     public synchronized boolean refusesWrites() {
-        return isStep && (status == OPEN || status == STATUS_ROLLED_BACK || reported);
+        return isStep && (status == OPEN || status == STATUS_ROLLED_BACK || refusal != null);
     }
 
     @Override
-    public synchronized boolean admitWrite(String reason) {
-        boolean refuses = refusesWrites();
-        if (!refuses || status == OPEN) {
-            write = reason;
-            reportRollback();
-        }
-        return !refuses;
+    public synchronized boolean refuseWrite(String reason) {
+        refusal = refusesWrites() ? reason : null;
+        return refusal != null;
+    }
+
+    @Override
+    public synchronized void noteWrite(String reason) {
+        write = reason;
+        reportRollback();
     }
 
     @Override
     public synchronized void beforeCompletion() {
         status = ENDING;
-        if (write != null && jta != null && jta.isActive()) {
+        if (jta != null && jta.isActive() && refusal != null) {
+            jta.markForRollback(new AssentException("CONFLICT", refusal, null));
+        } else if (jta != null && jta.isActive() && write != null) {
+            jta.noteOutsideWrite(write);
             reported = true;
-            if (isStep) {
-                jta.markForRollback(new AssentException("CONFLICT", write, null));
-            } else {
-                jta.noteOutsideWrite(write);
-            }
         }
     }
 

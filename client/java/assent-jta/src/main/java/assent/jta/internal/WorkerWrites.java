@@ -53,9 +53,12 @@ public final class WorkerWrites {
             return false;
         }
 
-        /** A worker is about to write. Returns whether it may. */
-        default boolean admitWrite(String reason) {
-            return true;
+        /** A worker is about to write. Returns whether it must not. */
+        default boolean refuseWrite(String reason) {
+            return false;
+        }
+
+        default void noteWrite(String reason) {
         }
     }
 
@@ -116,31 +119,36 @@ public final class WorkerWrites {
         return origin != INDEPENDENT && (!prefixes.isEmpty() || (origin != null ? origin.refusesWrites() : calls.hasSteps()));
     }
 
-    /** Call it before an {@code execute} method of a statement. {@code sql} is null if it is unknown. */
-    public void check(Method method, String sql) throws SQLException {
-        if (watchesThread() && Jdbc.isWrite(method, sql)) {
-            checkWrite();
-        }
+    /** Whether an {@code execute} method needs the two checks below. {@code sql} is null if it is unknown. */
+    public boolean watches(Method method, String sql) {
+        return watchesThread() && Jdbc.isWrite(method, sql);
     }
 
     /** The thread is about to change data. A worker whose own transaction calls steps or services is a caller itself. */
     public void checkWrite() throws SQLException {
-        if (!watchesThread()) {
-            return;
-        }
-        Origin origin = findOrigin();
-        if (!prefixes.isEmpty() || (origin != null ? !origin.admitWrite(explain(""))
-                : calls.hasSteps() && !calls.requireCall(this::refuseWrite))) {
+        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
+        if (origin != INDEPENDENT && (!prefixes.isEmpty() || (origin != null ? origin.refuseWrite(explain(""))
+                : calls.hasSteps() && !calls.requireCall(this::refuseWrite)))) {
             throw refuseWrite();
         }
-        log(Level.WARNING, "This may be a mistake");
+    }
+
+    /** The thread may have changed data. */
+    public void noteWrite() {
+        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
+        if (origin != INDEPENDENT) {
+            log(Level.WARNING, "This may be a mistake");
+            if (origin != null) {
+                origin.noteWrite(explain(""));
+            }
+        }
     }
 
     /** It is logged too, because an executor keeps the exception in a future that nobody may read. */
     public SQLException refuseWrite() {
         Origin origin = findOrigin();
-        if (origin != null && origin.refusesWrites()) {
-            origin.admitWrite(explain(""));
+        if (origin != null) {
+            origin.refuseWrite(explain(""));
         }
         log(Level.ERROR, "A write is refused");
         return new SQLException(explain(""), "25000");

@@ -34,10 +34,22 @@ public final class AssentFeignCapability implements Capability {
     }
 
     private Response execute(Client client, Request request, Request.Options options) throws IOException {
-        AssentPropagation.Call call = !interceptor.mayJoin() ? null : interceptor.beginCall(
-                request.httpMethod().name(), parse(request.url()), find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
-        if (call == null) {
+        if (!interceptor.mayJoin()) {
             return client.execute(request, options);
+        }
+        String method = request.httpMethod().name();
+        URI uri = parse(request.url());
+        AssentPropagation.Call call =
+                interceptor.beginCall(method, uri, find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
+        if (call == null) {
+            String refusal = null;
+            try {
+                Response response = client.execute(request, options);
+                refusal = find(response.headers(), AssentPropagation.REFUSAL_HEADER);
+                return response;
+            } finally {
+                interceptor.noteSent(method, uri, refusal);
+            }
         }
         Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
         headers.putAll(request.headers());

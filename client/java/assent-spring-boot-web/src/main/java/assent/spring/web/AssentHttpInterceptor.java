@@ -35,7 +35,14 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         AssentPropagation.Call call = beginCall(request.getMethod().name(), request.getURI(),
                 request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
-            return execution.execute(request, body);
+            String refusal = null;
+            try {
+                ClientHttpResponse response = execution.execute(request, body);
+                refusal = response.getHeaders().getFirst(AssentPropagation.REFUSAL_HEADER);
+                return response;
+            } finally {
+                noteSent(request.getMethod().name(), request.getURI(), refusal);
+            }
         }
         call.headers().forEach(request.getHeaders()::set);
         ClientHttpResponse response = null;
@@ -69,7 +76,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
             return false;
         }
         String origin = formatOrigin(uri);
-        boolean listed = services.stream().anyMatch((origin + uri.getPath() + "/")::startsWith);
+        boolean listed = isListed(uri);
         if (!propagation.hasTransaction()) {
             if (listed && !AssentPropagation.isSafe(method)) {
                 propagation.noteOutsideCall(origin);
@@ -84,6 +91,18 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
                     + "assent.propagation.services", origin);
         }
         return false;
+    }
+
+    /** Call it after a request that has not joined. {@code refusal} is the header of its response, or null. */
+    void noteSent(String method, URI uri, String refusal) {
+        if (refusal == null && !AssentPropagation.isSafe(method) && !propagation.hasTransaction() && uri.getScheme() != null
+                && uri.getRawAuthority() != null && isListed(uri)) {
+            propagation.noteSentOutsideCall();
+        }
+    }
+
+    private boolean isListed(URI uri) {
+        return services.stream().anyMatch((formatOrigin(uri) + uri.getPath() + "/")::startsWith);
     }
 
     AssentPropagation propagation() {

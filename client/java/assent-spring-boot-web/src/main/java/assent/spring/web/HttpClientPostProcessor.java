@@ -116,6 +116,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                     throw interceptor.propagation().refuseCall("WebClient cannot carry a transaction to another service: "
                             + "use RestClient or RestTemplate");
                 }
+                interceptor.noteSent(request.method().name(), request.url(), null);
                 return next.exchange(request);
             };
         }
