@@ -24,6 +24,8 @@ import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.sun.net.httpserver.HttpServer;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
 import java.math.BigDecimal;
 import java.net.InetSocketAddress;
 import java.net.URI;
@@ -61,6 +63,7 @@ import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.http.HttpStatus;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
@@ -172,6 +175,8 @@ class StepsTest {
                 s.stock.take(a, 1, Way.JDBC);
             }),
             fails("the caller's entity", "Pass the id|has failed", "", (s, a, b) -> s.stock.change(s.stock.load(a))),
+            fails("a changed result", "got from that step|vote for the commit: IllegalState", "",
+                    (s, a, b) -> s.stock.open(a, true).balance = 9),
             fails("an argument that changes its type", "from java.lang.Long to java.lang.Integer|has failed", "give 1",
                     (s, a, b) -> {
                         s.stock.take(a, 1, Way.JDBC);
@@ -511,6 +516,40 @@ class StepsTest {
         assertEquals(3, warnings.size(), warnings.toString());
         assertTrue(warnings.get(0).matches(".* at \\S*StepsTest.addDirectly.* for \\S*StepsTest.java:.*"), warnings.get(0));
         assertTrue(warnings.get(2).contains("in the transaction of assent.steps.Shop$Stock.add"), warnings.get(2));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aCallerDoesNotOverwriteItsStep() {
+        return Stream.of("bank-a", "bank-b").map(resource -> dynamicTest(resource, () -> {
+            // With snapshot isolation, MariaDB itself refuses the update.
+            String database = resource.equals("bank-a") ? POSTGRESQL
+                    : MARIADB + "&sessionVariables=innodb_snapshot_isolation=OFF";
+            CLIENT.post("/resource/" + resource + "/test", Map.of());
+            try (Service s = new Service(database, new int[] {Service.findFreePort()},
+                    "assent.datasource-resource=" + resource)) {
+                int account = openAccount(database);
+                int other = openAccount(database);
+                for (Way way : Way.values()) {
+                    Code work = () -> {
+                        Shop.Account stale = s.stock.load(account);
+                        s.stock.take(account, 5, way);
+                        stale.balance -= 5;
+                    };
+                    assertRefused("would overwrite", () -> s.run(true, work));
+                    assertRefused("would overwrite|cannot vote", () -> s.run(true, () -> s.call(s, work)));
+                }
+                Service.await("all are compensated", () -> listEvents(account).size() == 4);
+                s.run(true, () -> {
+                    s.stock.load(other).balance += 1;
+                    Shop.Account stale = s.stock.load(account);
+                    s.stock.take(account, 5, Way.JPA);
+                    SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
+                            .refresh(stale, LockModeType.PESSIMISTIC_WRITE);
+                    stale.balance -= 5;
+                });
+                assertEquals(List.of(-10L, 1L), List.of(readBalance(database, account), readBalance(database, other)));
+            }
+        }));
     }
 
     @Test

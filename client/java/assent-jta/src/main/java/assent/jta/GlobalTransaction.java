@@ -30,6 +30,10 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
+    /** Whether a step, or a request with one, was called while it was the thread's transaction. */
+    volatile boolean hasCalledStep;
+    /** While it is set, its prepared queries at MariaDB and MySQL lock their rows, and so bypass the snapshot. */
+    volatile boolean readsLatest;
     private final AssentJta jta;
     private final long beginTime = System.nanoTime();
     private Future<?> timer;
@@ -96,6 +100,7 @@ final class GlobalTransaction implements Transaction {
 
     /** A step or a request is called while it is the thread's transaction. */
     void markCall(Savepoints.Crossing kind) {
+        hasCalledStep |= kind == Savepoints.Crossing.STEP;
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
                 branch.lease.markCall(kind);

@@ -441,6 +441,10 @@ final class Pool {
             return evidence;
         }
 
+        boolean readsLatest() {
+            return transaction.readsLatest;
+        }
+
         boolean isVoting() {
             return voting;
         }

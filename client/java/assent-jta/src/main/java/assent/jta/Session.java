@@ -239,6 +239,9 @@ final class Session implements InvocationHandler {
             restorations.put(method, previous);
         } else if (name.startsWith("prepare")) {
             inspect((String) args[0]);
+            if (branch != null && isMysql() && branch.readsLatest() && ((String) args[0]).matches(LEADING + "select\\b.*")) {
+                args[0] += " for update";
+            }
         } else if (name.equals("unwrap")) {
             expose();
         }

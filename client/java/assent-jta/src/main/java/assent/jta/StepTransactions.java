@@ -62,6 +62,22 @@ public final class StepTransactions {
                 ? source.unwrap(PoolDataSource.class).name() : null;
     }
 
+    /** Whether the thread's transaction, which must exist, has called a step. */
+    public boolean hasCalledStep() {
+        return jta.activeTransaction().hasCalledStep;
+    }
+
+    /** Runs a prepared query in the thread's transaction, and lets it see what steps have committed. */
+    public <T> T readLatest(Supplier<T> query) {
+        GlobalTransaction transaction = jta.activeTransaction();
+        transaction.readsLatest = true;
+        try {
+            return query.get();
+        } finally {
+            transaction.readsLatest = false;
+        }
+    }
+
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
     public Attempt begin(String step) {
         GlobalTransaction transaction = jta.callingTransaction();

@@ -10,9 +10,11 @@ import java.util.Collection;
 import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -46,6 +48,26 @@ final class StepEntities {
 
     /** An entity among the arguments is detached. The result throws if it has changed, but its row has not. */
     static Runnable watchChanges(StepMethod step, Object[] arguments, ListableBeanFactory beans) {
+        List<Value> values = listValues(arguments);
+        return () -> requireSaved(values, "a method of the step " + step.name, "was given", beans);
+    }
+
+    /** So is an entity that a step returns, although the caller may expect that its commit writes it. */
+    static void watchResult(StepMethod step, Object result, ListableBeanFactory beans) {
+        List<Value> values = listValues(new Object[] {result instanceof Optional<?> optional ? optional.orElse(null) : result});
+        if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    if (!readOnly) {
+                        requireSaved(values, "the caller of the step " + step.name, "got from that step", beans);
+                    }
+                }
+            });
+        }
+    }
+
+    private static List<Value> listValues(Object[] arguments) {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments) {
             for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
@@ -56,11 +78,15 @@ final class StepEntities {
                 }
             }
         }
-        return () -> values.stream().filter(value -> !value.isIn(value.entity) && value.isIn(findStored(value.entity, beans)))
+        return values;
+    }
+
+    private static void requireSaved(List<Value> values, String author, String origin, ListableBeanFactory beans) {
+        values.stream().filter(value -> !value.isIn(value.entity) && value.isIn(findStored(value.entity, beans)))
                 .findFirst().ifPresent(value -> {
-                    throw new IllegalStateException("a method of the step " + step.name + " has changed the field "
-                            + value.field.getName() + " of a " + value.entity.getClass().getName() + " that it was given, but "
-                            + "that entity is detached, so the change is lost. Load the entity by its id, or save it");
+                    throw new IllegalStateException(author + " has changed the field " + value.field.getName() + " of a "
+                            + value.entity.getClass().getName() + " that it " + origin + ", but that entity is detached, so the "
+                            + "change is lost. Load the entity by its id, or save it");
                 });
     }
 

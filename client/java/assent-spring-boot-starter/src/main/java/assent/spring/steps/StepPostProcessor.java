@@ -139,6 +139,9 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         }
         started = true;
         verify(steps.values());
+        if (!steps.isEmpty() && StepScope.HAS_JPA && ClassUtils.isPresent("org.hibernate.Session", null)) {
+            StaleEntities.install(runner.obtain(), beans);
+        }
         annotated.clear();
     }
 

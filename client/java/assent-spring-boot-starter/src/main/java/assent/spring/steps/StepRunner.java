@@ -89,6 +89,9 @@ final class StepRunner {
                 }
                 return value;
             });
+            if (StepScope.HAS_JPA) {
+                StepEntities.watchResult(method, result, settings.beans());
+            }
             attempt.succeed();
             return result;
         } catch (Throwable e) {

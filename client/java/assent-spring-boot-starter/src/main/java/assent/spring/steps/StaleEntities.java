@@ -1,0 +1,99 @@
+package assent.spring.steps;
+
+import assent.client.AssentException;
+import assent.jta.AssentJta;
+import assent.jta.StepTransactions;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.Blob;
+import java.sql.Clob;
+import java.time.temporal.Temporal;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Set;
+import java.util.stream.IntStream;
+import org.hibernate.annotations.DynamicUpdate;
+import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.spi.SharedSessionContractImplementor;
+import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.PreUpdateEvent;
+import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.Type;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * A caller's entity does not see what a step has committed, so its update would overwrite that. After a step, the row is
+ * therefore compared with what the caller has loaded. This class is loaded only if Hibernate is present.
+ */
+final class StaleEntities {
+    private final AssentJta jta;
+    private final StepTransactions transactions;
+
+    private record Written(Set<Object> entities) {
+    }
+
+    private StaleEntities(StepRunner runner) {
+        this.jta = runner.jta;
+        this.transactions = runner.transactions;
+    }
+
+    static void install(StepRunner runner, ListableBeanFactory beans) {
+        StaleEntities check = new StaleEntities(runner);
+        for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
+            Object unit = factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
+            if (unit instanceof SessionFactoryImplementor hibernate) {
+                EventListenerRegistry events = hibernate.getEventEngine().getListenerRegistry();
+                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(check::checkUpdate);
+                events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> {
+                    check.noteFirstWrite(event.getEntity());
+                    return false;
+                });
+            }
+        }
+    }
+
+    /** No step can change a row after the transaction has written it. */
+    private boolean noteFirstWrite(Object entity) {
+        if (!jta.isActive()) {
+            return false;
+        }
+        if (jta.getResource(Written.class) == null) {
+            jta.putResource(Written.class, new Written(Collections.newSetFromMap(new IdentityHashMap<>())));
+        }
+        return ((Written) jta.getResource(Written.class)).entities.add(entity);
+    }
+
+    /** Returns false, which lets Hibernate proceed. The type of the event's session differs between its versions. */
+    private boolean checkUpdate(PreUpdateEvent event) {
+        Object[] loaded = event.getOldState();
+        if (!noteFirstWrite(event.getEntity()) || loaded == null || !transactions.hasCalledStep()) {
+            return false;
+        }
+        EntityPersister persister = event.getPersister();
+        SharedSessionContractImplementor session = (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(
+                ClassUtils.getMethod(PreUpdateEvent.class, "getSession"), event);
+        Object[] stored = transactions.readLatest(() -> persister.getDatabaseSnapshot(event.getId(), session));
+        int[] written = !event.getEntity().getClass().isAnnotationPresent(DynamicUpdate.class) ? null
+                : persister.findDirty(event.getState(), loaded, event.getEntity(), session);
+        int[] changed = stored == null ? null : persister.findModified(stored, loaded, event.getEntity(), session);
+        for (int index : changed == null ? new int[0] : changed) {
+            if ((written == null || IntStream.of(written).anyMatch(each -> each == index))
+                    && isComparable(persister.getPropertyTypes()[index], stored[index], loaded[index])) {
+                throw new AssentException("CONFLICT", "the field " + persister.getPropertyNames()[index] + " of a "
+                        + persister.getEntityName() + " has changed since the caller of a step loaded it, and the caller's "
+                        + "update would overwrite that. Change the entity within a step, or refresh it after the step with "
+                        + "LockModeType.PESSIMISTIC_WRITE", null);
+            }
+        }
+        return false;
+    }
+
+    /** A mutable class may lack {@code equals}, and the database may have rounded a time that this session wrote earlier. */
+    private static boolean isComparable(Type type, Object stored, Object loaded) {
+        return !type.isCollectionType() && (stored == null || loaded == null || (!type.isMutable() || type.isComponentType())
+                && !(loaded instanceof Temporal || loaded instanceof Blob || loaded instanceof Clob));
+    }
+}
