@@ -9,7 +9,6 @@ import importlib
 import inspect
 import multiprocessing.pool
 import os
-import queue
 import sys
 import threading
 from typing import NamedTuple
@@ -223,31 +222,19 @@ class Django(Driver):
 
 
 class Workers(contextlib.ExitStack):
-    """Threads that, except for the first kind, are running before any block."""
-    WAYS = ("thread", "pool", "pool in a thread", "multiprocessing", "queue")
+    """Each way to give work to another thread that the library watches."""
+    WAYS = ("thread", "pool", "pool in a thread", "multiprocessing")
 
     def __enter__(self):
-        self.pool, self.queue = self.enter_context(concurrent.futures.ThreadPoolExecutor(1)), queue.Queue()
+        self.pool = self.enter_context(concurrent.futures.ThreadPoolExecutor(1))
         self.other_pool = self.enter_context(multiprocessing.pool.ThreadPool(1))
-        threading.Thread(target=self.serve).start()
-        self.callback(self.queue.put, None)
         return self
-
-    def serve(self):
-        for work in iter(self.queue.get, None):
-            try:
-                work()
-            finally:
-                self.queue.task_done()
 
     def run(self, way, work):
         if way == "pool":
             self.pool.submit(work).result()
         elif way == "multiprocessing":
             self.other_pool.map(lambda _: work(), [0])
-        elif way == "queue":
-            self.queue.put(work)
-            self.queue.join()
         else:
             thread = threading.Thread(target=work if way == "thread" else lambda: self.run("pool", work))
             thread.start()

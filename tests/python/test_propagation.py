@@ -356,7 +356,7 @@ def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(calle
                 workers.run(way, credit)
             caller.check_rollback()
         with pytest.raises(KeyError), caller.debit():
-            workers.run("queue", credit)
+            workers.run("pool", credit)
             raise KeyError
     until(lambda: caller.read_balances() == (100, 125), "the request has committed by itself")
     caller.check_rollback(125, "HEURISTIC")

@@ -7,7 +7,6 @@ import contextlib
 import contextvars
 import io
 import logging
-import queue
 import secrets
 import sqlite3
 import threading
@@ -427,22 +426,6 @@ def test_an_atomic_that_has_written_around_a_transaction(run_test, stack, caplog
         assert read_balance() == 2
 
     run_test(test)
-
-
-def test_a_queue_that_lends_its_items_carries_no_block(assent_client, sqlite):
-    def write():
-        lent.get()
-        with engine.begin() as connection:
-            connection.exec_driver_sql("insert into account values ('a', 0)")
-
-    engine, lent = sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool), queue.Queue()
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        other = pool.submit(write)
-        with assent_client.transaction(strict=True):
-            with contextlib.suppress(queue.Empty):
-                lent.get_nowait()
-            lent.put("a new connection")
-            other.result()
 
 
 def test_a_transaction_that_its_handler_cannot_see_is_reported(assent_client, caplog):

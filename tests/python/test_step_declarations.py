@@ -119,6 +119,11 @@ class Order(pydantic.BaseModel):
     extra: typing.Any = None
 
 
+class Patch(pydantic.BaseModel, extra="forbid"):
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+    orders: dict[str, list[Order]] = {}
+
+
 class SecretOrder(pydantic.BaseModel):
     card: pydantic.SecretStr
 
@@ -132,7 +137,8 @@ class Row(typing.TypedDict):
 
 
 ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
-FAITHFUL = [(None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
+FAITHFUL = [(Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
+            (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
             (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
             (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),

@@ -586,7 +586,7 @@ def test_a_savepoint_in_a_steps_own_transaction(shop, client):
 
 
 @for_kinds(MAIN)
-def test_a_workers_write_fails_its_step(shop, client):
+def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
     def write():
         with contextlib.suppress(assent.Error):
             if shop.is_django:
@@ -602,7 +602,14 @@ def test_a_workers_write_fails_its_step(shop, client):
             with pytest.raises(assent.Error, match="a thread's write"), client.transaction() as tx:
                 shop.send((shop.saga, 10))
             shop.check(tx, "ROLLED_BACK", 100)
-    assert not shop.server.run("select 1 from account where id = %s", [shop.account + "+"])
+        assert not shop.server.run("select 1 from account where id = %s", [shop.account + "+"])
+        if not shop.is_async:  # one that was waiting for work cannot be told from an independent job
+            engine, requested = getattr(shop, "engine", None), threading.Event()
+            waiting = workers.pool.submit(lambda: requested.wait(120) and write())
+            shop.inside["saga"] = lambda _: requested.set() or waiting.exception()
+            monkeypatch.setattr(assent._scope.background, "_reported", set())
+            with stacks.expect_report("logged", "a thread without a request", caplog), client.transaction():
+                shop.send((shop.saga, 10))
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])

@@ -261,13 +261,13 @@ class Spawned(Scope):
 
     def is_watching(self) -> bool:
         origin = self._origin
-        return self.get_origin() is not None and origin._watches and (self.is_strict or not origin.outside_write)
+        return origin.is_revocable() and origin._watches and (self.is_strict or not origin.outside_write)
 
     def get_origin(self) -> Block | None:
         return self._origin.get_origin()
 
     def check_write(self, name: str) -> None:
-        if self.is_strict and self.get_origin() is not None:
+        if self.is_strict and self._origin.is_revocable():
             message = f"a thread's write to {name} would commit outside the block: {THREAD_REMEDY}"
             if not self._origin.is_open:
                 warn_once(message)  # nobody may read the future's exception
@@ -275,7 +275,7 @@ class Spawned(Scope):
 
     def check_request(self, name: str) -> None:
         """The thread is about to send a request that may change data, and that would join in the block itself."""
-        if self.get_origin() is not None and self._origin.tx is not None:
+        if self._origin.is_revocable() and self._origin.tx is not None:
             self.check_write(name)
             self.record_write(name)
 
@@ -286,19 +286,8 @@ class Spawned(Scope):
             self._origin.fail(self._origin.outside_write)
 
 
-class Queued(Spawned):
-    """Of a worker that has taken an item which a block has put into a queue.  Its work may last until the next one."""
-
-    def __init__(self, origin: Block, queue: object, previous: Scope | None) -> None:
-        super().__init__(origin)
-        self.queue, self.previous = queue, previous
-
-    def get_origin(self) -> Block | None:
-        return self._origin if self._origin.is_open else None
-
-
 class Background(Scope):
-    """Of other threads without a request.  One may work for a joined request or a step, by means that are not seen."""
+    """Of other threads without a request.  One may work for a joined request or a step, as through a queue."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,25 +1,18 @@
 """Lets a thread know the block that has started it.  This module replaces methods when it is imported.
 
 The thread does not become part of the block, because it may be meant to work independently.  Its writes are watched.
-Python has no hook for these events: a thread knows nothing of its creator, a pool runs work in an empty context, and
-a queue carries only its items.
+Python has no hook for these events: a thread knows nothing of its creator, and a pool runs work in an empty context.
 """
 
-import asyncio
 import concurrent.futures
-import contextlib
 import functools
 import multiprocessing.pool
-import queue
 import threading
 from collections.abc import Callable
 from typing import Any
 
 from ._handler import current_handler
-from ._scope import Queued, Spawned, current
-
-ORIGINS = "_assent_origins"  # of a queue: by the id of an item, the block that has put it
-LENDS = "_assent_lends"  # of a queue: requests or blocks take its items, so these are not work
+from ._scope import Spawned, current
 
 start_thread = threading.Thread.start
 
@@ -64,39 +57,7 @@ def watch_pool(kind: type, name: str) -> None:
     setattr(kind, name, submit)
 
 
-def watch_queue(kind: Any, name: str) -> None:
-    """Every attempt to take an item calls the method `name`.  Subclasses with another order are not watched."""
-    put_item, get_item, request_item = kind._put, kind._get, getattr(kind, name)
-
-    def put(self: Any, item: object) -> None:
-        origin = None if (scope := current.get()) is None else scope.get_origin()
-        if origin is not None and LENDS not in vars(self) and not type(item).__module__.startswith("sqlalchemy.pool"):
-            vars(self).setdefault(ORIGINS, {})[id(item)] = origin
-        put_item(self, item)
-
-    def get(self: Any) -> object:
-        item, scope = get_item(self), current.get()
-        if isinstance(scope, Queued) and scope.queue is self:
-            current.set(scope := scope.previous)
-        origin = vars(self).get(ORIGINS, {}).pop(id(item), None)
-        if origin is not None and (scope is None or isinstance(scope, Spawned)):
-            current.set(Queued(origin, self, scope.previous if isinstance(scope, Queued) else scope))
-        return item
-
-    @functools.wraps(request_item)
-    def request(self: Any, /, *args: Any, **options: Any) -> Any:
-        if (scope := current.get()) is not None and not isinstance(scope, Spawned):
-            vars(self)[LENDS] = True
-        return request_item(self, *args, **options)
-
-    kind._put, kind._get = put, get
-    setattr(kind, name, request)
-
-
 threading.Thread.start = start  # type: ignore[method-assign,assignment]
 watch_pool(concurrent.futures.ThreadPoolExecutor, "submit")
 for method_name in "apply_async", "map", "map_async", "imap", "imap_unordered", "starmap", "starmap_async":
     watch_pool(multiprocessing.pool.ThreadPool, method_name)
-with contextlib.suppress(AttributeError, TypeError):  # gevent has replaced it with a compiled class
-    watch_queue(queue.Queue, "get")
-watch_queue(asyncio.Queue, "get_nowait")

@@ -21,6 +21,8 @@ LISTS: dict[object, type] = {
     collections.abc.Iterable: list,
 }
 MAPPINGS = (dict, collections.abc.Mapping)
+# The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
+MODEL, UNSET = "assent.model", "assent.unset"
 
 
 class Mismatch(ValueError):
@@ -33,6 +35,40 @@ def describe_type(kind: object) -> str:
 
 def list_fields(value: Any) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+
+
+def find_models(value: Any, path: str = "") -> collections.abc.Iterator[tuple[str, Any]]:
+    """The pydantic models within a value, each with its path."""
+    members: collections.abc.Iterable[tuple[object, object]] = ()
+    if hasattr(value, "model_fields_set") and not isinstance(value, type):
+        yield path, value
+        members = vars(value).items()
+    elif isinstance(value, collections.abc.Mapping):
+        members = value.items()
+    elif isinstance(value, list | tuple):
+        members = enumerate(value)
+    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
+        members = list_fields(value).items()
+    for key, member in members:
+        yield from find_models(member, f"{path}/{key}")
+
+
+def dump_model(value: Any) -> Any:
+    data = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
+    unset = {
+        path: names
+        for path, model in find_models(value)
+        if (names := sorted(type(model).model_fields.keys() - model.model_fields_set))
+    }
+    return {MODEL: data, UNSET: unset} if unset else data
+
+
+def load_model(data: Any, kind: Any) -> Any:
+    data, unset = (data[MODEL], data[UNSET]) if isinstance(data, dict) and data.keys() == {MODEL, UNSET} else (data, {})
+    value = kind.model_validate_json(json.dumps(data))
+    for path, model in find_models(value) if unset else ():
+        model.model_fields_set.difference_update(unset.get(path, ()))
+    return value
 
 
 def dump(value: Any) -> Any:
@@ -52,7 +88,7 @@ def dump(value: Any) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return dump(list_fields(value))
     if hasattr(value, "model_dump_json") and not isinstance(value, type):  # pydantic
-        return json.loads(value.model_dump_json(by_alias=True, round_trip=True))
+        return dump_model(value)
     raise Mismatch(f"{describe_type(type(value))} has no form in JSON: use its id, a dataclass or a pydantic model")
 
 
@@ -91,7 +127,7 @@ def _load(data: Any, kind: Any) -> Any:
     elif isinstance(kind, enum.EnumType):
         return next((one for one in list[Any](kind) if dump(one) == data), None) or kind(data)
     elif hasattr(kind, "model_validate_json"):
-        return kind.model_validate_json(json.dumps(data))
+        return load_model(data, kind)
     elif isinstance(data, list):
         if origin in LISTS or (origin is tuple and members[1:] in ((), (...,)) and len(members) != 1):
             return LISTS.get(origin, tuple)(load(one, members[0] if members else Any) for one in data)
@@ -130,7 +166,10 @@ def is_same(given: Any, loaded: Any) -> bool:
         names = [field.name for field in dataclasses.fields(given)]
         return all(is_same(getattr(given, name), getattr(loaded, name)) for name in names)
     if hasattr(given, "model_dump_json"):
-        return is_same(dict(given), dict(loaded))
+        has_same_state = given.__pydantic_private__ == loaded.__pydantic_private__
+        return (
+            has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
+        )
     return bool(given == loaded)
 
 
