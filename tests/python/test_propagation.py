@@ -66,10 +66,10 @@ class Service:
     @contextlib.contextmanager
     def serve_fastapi(self, driver):
         self.engine = stacks.Connection(driver, self.server).create_engine()
-        self.engine = (stacks.create_async_engine if driver == "asyncpg" else sqlalchemy.create_engine)(
+        self.engine = (stacks.create_async_engine if stacks.is_async(driver) else sqlalchemy.create_engine)(
             self.engine.url, poolclass=sqlalchemy.NullPool, connect_args={"ssl_disabled": True} if driver == "pymysql" else {})
         app = fastapi.FastAPI()
-        client = assent.AsyncClient(self.nodes, namespace="shop") if driver == "asyncpg" else self.client
+        client = assent.AsyncClient(self.nodes, namespace="shop") if stacks.is_async(driver) else self.client
         app.add_middleware(assent.fastapi.JoinMiddleware, engines={self.server.name: self.engine}, client=client,
                            key=["o" * 32, KEY], required=REQUIRED)
 
@@ -93,7 +93,7 @@ class Service:
                 session.commit()
 
         for path in "/credit", "/required/credit":
-            app.post(path)(credit_async if driver == "asyncpg" else credit)
+            app.post(path)(credit_async if stacks.is_async(driver) else credit)
 
         @app.post("/add")
         def add_without_reading(id: str, session=fastapi.Depends(open_session)):
@@ -143,7 +143,7 @@ def client(assent_node):
 @pytest.fixture
 def service(request, assent_node, client, resources):
     framework, variant = request.param.split("-")
-    service = Service(request.param, client, *(resources[::-1] if variant in ("pymysql", "wsgi") else resources))
+    service = Service(request.param, client, *(resources[::-1] if variant in ("pymysql", "aiomysql", "wsgi") else resources))
     service.nodes = assent_node.url
     with getattr(service, f"serve_{framework}")(variant) as service.url:
         yield service
@@ -429,6 +429,18 @@ def test_a_session_keeps_its_commits_and_rollbacks(caller, service):
     service.then = lambda _: asyncio.wait([asyncio.create_task(AsyncSession(service.engine).connection()) for _ in range(2)])
     with pytest.raises(assent.Error, match="two sessions"), caller.debit():
         caller.credit()
+
+
+@for_services("fastapi-asyncpg", "fastapi-aiomysql")
+def test_sessions_that_overlap_in_a_gather_fail_the_request(caller, service):
+    """The first task is still using the connection when the request rolls back."""
+    async def add():
+        async with AsyncSession(service.engine) as session, session.begin():
+            session.add(Account(id=secrets.token_hex(8), balance=0))
+
+    service.then = lambda _: asyncio.gather(add(), add())
+    for _ in range(2):
+        caller.check_refusal("two sessions")
 
 
 @for_services("django-asgi")

@@ -174,12 +174,12 @@ def test_a_session_that_discards_its_work(run_test, stack, caplog):
 def test_a_session_that_is_never_committed(run_test, stack, caplog):
     async def test(layer, caller):
         for is_strict, report in (True, "refused"), (False, "logged"):
-            for has_begun in False, True:
-                if has_begun:
-                    await layer.execute("select 1")
+            for way in "query", "change", "delete":
+                row = way == "query" or await resolve(layer.handle.get(Account, caller.account))
                 async with caller.expect(report, "has uncommitted changes", caplog, 0):
                     async with enter(caller.client.transaction(strict=is_strict)):
-                        await layer.add(caller.account, 1)
+                        await resolve(layer.add(caller.account, 1) if way == "query" else
+                                      layer.handle.delete(row) if way == "delete" else setattr(row, "balance", -1))
                 await layer.end("rollback")
             async with caller.expect(report, "a session that has not joined", caplog, 1):
                 with contextlib.suppress(KeyError):

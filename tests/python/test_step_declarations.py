@@ -11,6 +11,7 @@ import secrets
 import sqlite3
 import typing
 import uuid
+import zoneinfo
 from decimal import Decimal
 
 import django.conf
@@ -122,6 +123,11 @@ class Order(pydantic.BaseModel):
 class Patch(pydantic.BaseModel, extra="forbid"):
     id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
     orders: dict[str, list[Order]] = {}
+    due: datetime.datetime | None = None
+
+
+class Private(pydantic.BaseModel):
+    _id: uuid.UUID = pydantic.PrivateAttr(default_factory=uuid.uuid4)
 
 
 class SecretOrder(pydantic.BaseModel):
@@ -137,7 +143,9 @@ class Row(typing.TypedDict):
 
 
 ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
-FAITHFUL = [(Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
+BERLIN = NOW.astimezone(zoneinfo.ZoneInfo("Europe/Berlin"))
+FAITHFUL = [(BERLIN, datetime.datetime),
+            (Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
             (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
             (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
             (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
@@ -146,7 +154,7 @@ FAITHFUL = [(Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID))]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
             ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
-            (object(), typing.Any),
+            (object(), typing.Any), (Private(), Private), (Patch(due=BERLIN), Patch),
             (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
             (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]
 

@@ -613,6 +613,29 @@ def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_step_that_changes_another_session_fails_before_its_commit(shop, client):
+    with orm.Session(shop.engine) as other:
+        row = other.get(Account, shop.account)
+        shop.inside["saga"] = lambda _: setattr(row, "balance", row.balance + 1)
+        for _ in range(2):  # the session keeps its transaction
+            with pytest.raises(assent.Error, match="has uncommitted changes"), client.transaction() as tx:
+                shop.send((shop.saga, 10))
+            shop.check(tx, "ROLLED_BACK", 100)
+    assert ("undo", 10) not in shop.events
+
+
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_write_by_a_steps_hook_is_logged(shop, client, caplog):
+    def write():
+        DjangoAccount.objects.using("steps").create(id=secrets.token_hex(8), balance=0)
+
+    for hook, report in (write, "logged"), (assent.outside()(write), ""), (DjangoAccount.objects.using("steps").count, ""):
+        shop.inside["saga"] = lambda _: transaction.on_commit(hook, "steps")
+        with stacks.expect_report(report, "a hook has written", caplog), client.transaction():
+            shop.send((shop.saga, 10))
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
 def test_a_step_cannot_change_an_argument_of_its_compensation(shop):
     def refund(session, amounts: list[int]):
         finish(shop.add(session, -sum(amounts)))

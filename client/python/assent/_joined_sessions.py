@@ -7,6 +7,7 @@ Each engine has one connection for the request.  A session's transaction is a sa
 import contextlib
 import functools
 import threading
+import weakref
 from collections.abc import Mapping
 from typing import Any
 
@@ -35,6 +36,7 @@ LEFT_OPEN = (
     "JoinMiddleware after the middleware that does so"
 )
 OVERLAP = "two sessions of a joined request have open transactions: commit or close the first before using the second"
+STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
 
 
@@ -96,18 +98,27 @@ class Binding:
         """A session that is still open is closed.  Its changes would be lost if something committed it later."""
         del bindings[self.tx]
         is_async = any(connection.dialect.is_async for connection in self.connections.values())
-        for session, used in list(self._sessions.items()) if kind is None else ():
+        in_use = [one for one in self.connections.values() if is_async and (one in busy or one in self._connecting)]
+        for connection in in_use:  # a statement of ours would take the other task's response
+            if kind is None:
+                self.tx._fail(STILL_RUNNING)
+            for member in self.tx._members:
+                if member.local.handle.sync_connection is connection:
+                    await member.local.database.discard()
+        for session, used in list(self._sessions.items()) if kind is None and not in_use else ():
             if await call(is_async, functools.partial(self._has_uncommitted_changes, session, used)):
                 self.tx._fail(LEFT_OPEN)
+                await call(is_async, session.close)  # the thread's next request may get the same one
         while self.connections:
             _, connection = self.connections.popitem()
-            for session in sessions.get(connection, []):
+            for session in sessions.get(connection, []) if connection not in in_use else ():
                 if watch := find_watch(session.get_transaction()):
                     watch.end()
                 await call(is_async, session.close)
 
 
 bindings: dict[BaseTransaction, Binding] = {}
+busy: weakref.WeakSet[Connection] = weakref.WeakSet()  # those of blocks for asyncio that are running a statement
 
 
 def find_binding() -> Binding | None:
@@ -129,19 +140,23 @@ def refuse_hooks(session: Session) -> None:
 
 @event.listens_for(Engine, "before_cursor_execute")
 def record_statement(connection: Connection, *details: object) -> None:
+    if connection.dialect.is_async and connection in sessions:
+        busy.add(connection)
     if not connection.dialect.is_async and (binding := find_binding()) and is_in_event_loop():
         statement_scopes[threading.get_ident()] = binding.tx._scope
 
 
 @event.listens_for(Engine, "after_cursor_execute")
-def forget_statement(*details: object) -> None:
+def forget_statement(connection: Connection | None, *details: object) -> None:
+    if connection is not None:
+        busy.discard(connection)
     statement_scopes.pop(threading.get_ident(), None)
 
 
 @event.listens_for(Engine, "handle_error")
 def explain_lock_timeout(context: ExceptionContext) -> None:
     """The application may handle the error.  It only explains an unsuccessful response."""
-    forget_statement()
+    forget_statement(context.connection)
     binding = find_binding()
     if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
         binding.tx._scope.explain(BLOCKED_LOOP)

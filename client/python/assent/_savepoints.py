@@ -64,8 +64,8 @@ async def record_call(scope: Scope, kind: Kind, description: str) -> None:
 class Span:
     """The effects since the begin of a savepoint or a local transaction."""
 
-    def __init__(self, scope: Scope, name: str) -> None:
-        self._effects, self._name = scope.effects[-1], name
+    def __init__(self, effects: list[Effect], name: str) -> None:
+        self._effects, self._name = effects, name
         self._start = len(self._effects)
 
     def list_effects(self, connection: object) -> list[Effect]:
@@ -86,7 +86,7 @@ class Span:
 
 
 def open_span(name: str) -> Span | None:
-    return None if (scope := find_scope()) is None else Span(scope, name)
+    return None if (scope := find_scope()) is None else Span(scope.effects[-1], name)
 
 
 def report_loss(block: Block, kind: str, savepoint: str, description: str) -> None:

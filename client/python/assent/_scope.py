@@ -235,11 +235,22 @@ class Block(Scope):
 class StepScope(Scope):
     """Surrounds the block of a step, whose sessions are not those of a joined request."""
 
+    runs_hooks = False  # its function has returned, and it may be compensated
+
     def __init__(self, outer: Scope | None, call: "Call") -> None:
         super().__init__(outer)
         self.step = call
         if outer is not None:
             self.tx, self.is_joined = outer.tx, outer.is_joined
+
+    def is_watching(self) -> bool:
+        return self.runs_hooks
+
+    def record_write(self, name: str) -> None:
+        warn_once(
+            f"a hook has written to {name} after its step's commit, so the compensation may not undo that: write in "
+            f"the step itself, {REMEDY}"
+        )
 
 
 class Spawned(Scope):

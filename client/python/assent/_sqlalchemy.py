@@ -20,7 +20,7 @@ from ._local import HAS_TRANSACTION, Local
 from ._scope import check_abandoned
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
-from ._sqlalchemy_rollbacks import has_pending_changes, joined_sessions
+from ._sqlalchemy_rollbacks import has_pending_changes
 
 T = TypeVar("T")
 
@@ -28,18 +28,20 @@ SECOND_DATABASE = "the session uses a second database: for XA or AT, see assent.
 
 # For each connection that is in a block, the sessions that have used it there.
 sessions: weakref.WeakKeyDictionary[Connection, list[Session]] = weakref.WeakKeyDictionary()
+# The sessions that were passed to a block.  Adding listeners to each of them would be slower.
+blocks: dict[Session, "SessionLocal"] = {}
 
 
 @event.listens_for(Session, "before_commit")
 def check_commit(session: Session) -> None:
     check_abandoned(lambda: session)
-    if local := joined_sessions.get(session):
+    if local := blocks.get(session):
         local.check_commit()
 
 
 @event.listens_for(Session, "after_transaction_create")
 def check_transaction(session: Session, transaction: SessionTransaction) -> None:
-    if local := joined_sessions.get(session):
+    if local := blocks.get(session):
         local.check_transaction()
     if isinstance(bind := session.bind, Connection) and bind in sessions and session not in sessions[bind]:
         sessions[bind].append(session)  # it may have changes without having run a statement
@@ -50,7 +52,7 @@ def record_session(session: Session, transaction: SessionTransaction, connection
     check_abandoned(lambda: session)
     if connection in sessions and session not in sessions[connection]:
         sessions[connection].append(session)
-    if local := joined_sessions.get(session):
+    if local := blocks.get(session):
         local.check_connection(connection)
 
 
@@ -202,8 +204,8 @@ class SessionLocal(ConnectionLocal):
     def _join(self) -> None:
         session, mode = self._session, self._session.join_transaction_mode
         self._listeners.enter_context(mute_after_commit(session))
-        joined_sessions[session] = self
-        self._listeners.callback(joined_sessions.pop, session)
+        blocks[session] = self
+        self._listeners.callback(blocks.pop, session)
         self._transaction = session.begin()
         session.join_transaction_mode = "rollback_only"
         try:

@@ -1,13 +1,14 @@
 """Every use of SQLAlchemy's private members.  They are checked when this module is imported."""
 
 import contextlib
+import functools
 import inspect
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import sqlalchemy
 from sqlalchemy import Connection
-from sqlalchemy.orm import Session, SessionTransaction
+from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
 
@@ -24,6 +25,24 @@ def prepare_commit(transaction: SessionTransaction) -> None:
     The session then refuses statements.  The public `prepare()` demands SQLAlchemy's own two-phase transactions.
     """
     transaction._prepare_impl()
+
+
+def listen_to_changes(listener: Callable[[Session], None]) -> None:
+    """No event of a session reports that one of its objects is changed or deleted."""
+
+    def wrap(owner: type, name: str, find_session: Callable[[Any], Session | None]) -> None:
+        original = getattr(owner, name)
+
+        @functools.wraps(original)
+        def method(self: Any, /, *args: Any, **options: Any) -> None:
+            original(self, *args, **options)
+            if (session := find_session(self)) is not None:
+                listener(session)
+
+        setattr(owner, name, method)
+
+    wrap(InstanceState, "_modified_event", lambda state: state.session)
+    wrap(Session, "_delete_impl", lambda session: session)
 
 
 def autoflush(session: Session) -> None:
@@ -77,6 +96,8 @@ def check_methods() -> None:
         (SessionTransaction, "_connection_for_bind", 3),
         (SessionTransaction, "_prepare_impl", 1),
         (Session, "_autoflush", 1),
+        (Session, "_delete_impl", 4),
+        (InstanceState, "_modified_event", 4),
         (Connection, "_is_autocommit_isolation", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)

@@ -10,7 +10,7 @@ from typing import Any
 
 from sqlalchemy import Connection, Engine, NestedTransaction, event
 from sqlalchemy.engine import ExceptionContext
-from sqlalchemy.orm import ORMExecuteState, Session, SessionTransaction, SessionTransactionOrigin
+from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from ._foreign import has_written
 from ._handler import identify_caller
@@ -18,6 +18,7 @@ from ._local import enlisted
 from ._savepoints import Effect, Markers, Span, find_scope, record_effect
 from ._scope import Block, Scope, current, members, report_enclosing
 from ._sqlalchemy_hooks import describe_engine, is_autocommit
+from ._sqlalchemy_internals import listen_to_changes
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -29,8 +30,6 @@ UNCOMMITTED = (
 
 # What to call before a connection rolls back a transaction or a savepoint, the last entry first.
 rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], None]]] = weakref.WeakKeyDictionary()
-# The sessions that were passed to a block.  Adding listeners to each of them would be slower.
-joined_sessions: dict[Session, Any] = {}
 # The transactions of connections, and the sessions, that have got changes outside any block, each with its caller's id.
 writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
     "assent_writers", default=()
@@ -69,35 +68,43 @@ class SessionWatch:
     def __init__(self, scope: Scope, session: Session, transaction: SessionTransaction) -> None:
         # One that began by itself is also rolled back to release the connection after a read.
         self.is_explicit = transaction.nested or transaction.origin is SessionTransactionOrigin.BEGIN
-        self.span = Span(scope, "a begin_nested()" if transaction.nested else "a session's transaction")
+        self.span = Span(scope.effects[-1], "a begin_nested()" if transaction.nested else "a session's transaction")
         self.is_committing = False
         self.is_open = True
         self.is_failing = False  # an exception is about to close the session
         self.has_hidden_write: Callable[[Connection], bool] = lambda _: False  # by the server's account
-        self._has_outlived_block = False  # with changes that it had not flushed
+        self._outlived: Block | None = None  # at whose end it had unflushed changes
         self._has_lost_write = False
         self._has_failed_statement = False
         self._exception = id(sys.exception())
         self._session = weakref.ref(session)  # the pool reclaims the connection of a session that is lost
-        self._block = scope if isinstance(scope, Block) and scope._watches and not transaction.nested else None
-        if self._block is not None:
-            self._block.final_checks[self] = self._check_at_end
+        self._blocks: list[Block] = []  # in which it has been used
+        if not transaction.nested:
+            self.enter(scope)
+
+    def enter(self, scope: Scope) -> None:
+        """Except in a step, the session may belong to a block around this one."""
+        while isinstance(scope, Block) and isinstance(scope._outer, Block):
+            scope = scope._outer
+        if isinstance(scope, Block) and scope._watches and scope.is_open and self not in scope.final_checks:
+            scope.final_checks[self] = functools.partial(self._check_at_end, scope)
+            self._blocks = [*(block for block in self._blocks if block.is_open), scope]
 
     def end(self) -> None:
         self.is_open = False
-        if self._block is not None:
-            self._block.final_checks.pop(self, None)
+        for block in self._blocks:
+            block.final_checks.pop(self, None)
 
-    def _check_at_end(self) -> None:
+    def _check_at_end(self, block: Block) -> None:
         with contextlib.suppress(RuntimeError):  # another thread is changing the session
-            if self._block is not None and (session := self._session()) is not None and has_pending_changes(session):
-                self._has_outlived_block = True
-                self._block.suspect(UNCOMMITTED)
+            if (session := self._session()) is not None and has_pending_changes(session):
+                self._outlived = block
+                block.suspect(UNCOMMITTED)
 
     def check_flush(self) -> None:
-        if self._has_outlived_block and self._block is not None and self._block.has_failed:
-            self._block.check_write(name := "the database of a session that has not joined")
-            self._block.note_open_write(name)
+        if self._outlived is not None and self._outlived.has_failed:
+            self._outlived.check_write(name := "the database of a session that has not joined")
+            self._outlived.note_open_write(name)
 
     def note_connection_rollback(self, connection: Connection) -> None:
         if not self.is_open or connection.invalidated:
@@ -118,8 +125,8 @@ class SessionWatch:
     def note_close(self, had_pending_changes: bool) -> None:
         if had_pending_changes or self._has_lost_write or self._has_failed_statement:
             self.span.abandon()
-        if self._block is not None and not self.is_failing and (had_pending_changes or self._has_lost_write):
-            self._block.suspect(CLOSED)
+        for block in self._blocks if not self.is_failing and (had_pending_changes or self._has_lost_write) else ():
+            block.suspect(CLOSED)
 
 
 def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
@@ -134,25 +141,19 @@ def watch_transaction(session: Session, transaction: SessionTransaction) -> None
             watch_async_sessions()
 
 
-def adopt_session(session: Session) -> None:
-    """Its transaction may have begun before the block, for example with the query for the user."""
-    transaction, scope = session.get_transaction(), find_scope()
-    if scope is None or transaction is None or find_watch(transaction) or session in joined_sessions:
-        return
-    if not has_pending_changes(session):
-        vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
-
-
-@event.listens_for(Session, "do_orm_execute")
-def note_query(state: ORMExecuteState) -> None:
-    adopt_session(state.session)
-
-
 @event.listens_for(Session, "before_attach")
-def note_addition(session: Session, instance: object) -> None:
-    if find_scope() is None:
+def note_change(session: Session, *instance: object) -> None:
+    """Its transaction may have begun before the block, for example with the query for the user."""
+    if (scope := find_scope()) is None:
         record_writer(session)
-    adopt_session(session)
+    elif watch := find_watch(transaction := session.get_transaction()):
+        watch.enter(scope)
+    elif transaction is not None:
+        watch = vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
+        watch.span = Span([], "")  # its rollback may be that of a whole branch
+
+
+listen_to_changes(note_change)
 
 
 @event.listens_for(Session, "before_flush")
@@ -269,7 +270,7 @@ def begin_nested(connection: Connection) -> NestedTransaction:
     nested, caller = open_savepoint(connection), sys._getframe().f_back  # in a greenlet, there is no caller
     hooks = rollback_hooks.setdefault(nested, [])
     if (scope := find_scope()) is not None:
-        span = Span(scope, "a begin_nested()")
+        span = Span(scope.effects[-1], "a begin_nested()")
         is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
         hooks.append(span.undo if is_of_session else span.roll_back)
     if (markers := find_markers(connection)) is not None:

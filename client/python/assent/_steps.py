@@ -365,6 +365,7 @@ class Steps:
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result)}
             await tx._finish_step(execution)
+            step_scope.runs_hooks = True
 
         token = object()
         tx._expect_vote(token, f"the step {declaration.name} is still running")

@@ -44,6 +44,10 @@ ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
 )
+HOOKS = (
+    "a joined request or a nested transaction cannot run hooks, such as on_commit(), because it commits after its "
+    "block: send a message through the outbox instead"
+)
 UNSEEN = (
     "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
     "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
@@ -166,6 +170,7 @@ class BaseTransaction:
             del self._unvoted[child]
             if not failure:  # nobody may read the task's exception
                 warn_once("a task calls a step or a service after the end of its transaction: await the task")
+            failure = failure and f"{failure}; only the entire transaction can be repeated"
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
 
     def _expect_child(self, child: object, absence: str) -> None:
@@ -287,7 +292,7 @@ class BaseTransaction:
             if member.local.is_working:
                 await member.local.flush()
             if is_nested and member.local.has_hooks():
-                raise Error("UNSUPPORTED", "a nested transaction cannot run hooks: it commits after its block")
+                raise Error("UNSUPPORTED", HOOKS)
         self._is_open = False
         for member in self._members:  # a hook of one session may have changed another
             member.local.check_flushed()

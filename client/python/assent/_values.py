@@ -8,6 +8,7 @@ import json
 import types
 import typing
 import uuid
+import zoneinfo
 from decimal import Decimal
 from typing import Any
 
@@ -35,6 +36,12 @@ def describe_type(kind: object) -> str:
 
 def list_fields(value: Any) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+
+
+def name_zone(value: object) -> str | None:
+    """An offset alone would change the arithmetic across a change of the clocks."""
+    zone = value.tzinfo if isinstance(value, datetime.datetime) else None
+    return zone.key if isinstance(zone, zoneinfo.ZoneInfo) and zone.key != "UTC" else None
 
 
 def find_models(value: Any, path: str = "") -> collections.abc.Iterator[tuple[str, Any]]:
@@ -80,7 +87,7 @@ def dump(value: Any) -> Any:
     if isinstance(value, Decimal | uuid.UUID):
         return str(value)
     if isinstance(value, TIMES):
-        return value.isoformat()
+        return value.isoformat() + (f"[{zone}]" if (zone := name_zone(value)) else "")
     if isinstance(value, collections.abc.Mapping):
         return {str(dump(key)): dump(member) for key, member in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
@@ -98,7 +105,7 @@ def load(data: Any, kind: Any) -> Any:
         return _load(data, kind)
     except Mismatch:
         raise
-    except (ValueError, TypeError, ArithmeticError, NameError) as error:
+    except (ValueError, TypeError, ArithmeticError, NameError, zoneinfo.ZoneInfoNotFoundError) as error:
         raise Mismatch(f"it is not a valid {describe_type(kind)} ({type(error).__name__})") from error
 
 
@@ -121,6 +128,9 @@ def _load(data: Any, kind: Any) -> Any:
     elif kind in PLAIN:
         if type(data) is kind or (kind is float and type(data) is int):
             return data
+    elif kind is datetime.datetime and isinstance(data, str) and data.endswith("]"):
+        instant, _, zone = data[:-1].partition("[")
+        return datetime.datetime.fromisoformat(instant).astimezone(zoneinfo.ZoneInfo(zone))
     elif kind in (Decimal, uuid.UUID, *TIMES):
         if isinstance(data, str) or (kind is Decimal and type(data) is int):
             return getattr(kind, "fromisoformat", kind)(data)
@@ -170,7 +180,7 @@ def is_same(given: Any, loaded: Any) -> bool:
         return (
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
-    return bool(given == loaded)
+    return bool(given == loaded) and name_zone(given) == name_zone(loaded)
 
 
 def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
