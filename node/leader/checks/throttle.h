@@ -35,8 +35,8 @@ void throttle_close(struct throttle *t);
 
 /* BUSY and a static message if the command would begin a transaction and the queue is too long. */
 int throttle_check(struct node *node, struct assent_bytes command, const char **why);
-/* repeat_check_propose(), at once or later.  A command that has waited too long is not proposed, and `cb` gets
- * BUSY and a message. */
+/* repeat_check_propose(), at once or later.  A command that has waited too long is not proposed, and `cb`
+ * gets BUSY and a message. */
 int throttle_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
                      raftlog_propose_cb cb);
 
