@@ -180,6 +180,7 @@ struct databases_request {
     bool dirty;             /* the session has to be reset before somebody else uses it */
     bool asked;             /* a statement was answered on this connection */
     bool several;           /* a list of statements runs */
+    bool starting;          /* within task_start() */
     bool broken;            /* the connection is lost */
     /* The result of the call is the server's own acknowledgement, or a barrier has followed it.  Otherwise
      * task_end() puts a barrier before a success. */

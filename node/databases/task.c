@@ -61,9 +61,20 @@ static void on_replicated(struct databases_request *r, const struct conn_answer 
         barrier_fail(r, a);
 }
 
+static void on_refused(uv_timer_t *timer)
+{
+    struct databases_request *r = timer->data;
+    task_end(r, r->answer.outcome);
+}
+
 void task_end(struct databases_request *r, enum sm_outcome outcome)
 {
     assert(r->state != TASK_ENDED);
+    if (r->starting) { /* the caller does not have the request yet, and would keep it beyond its callback */
+        r->answer.outcome = outcome;
+        uv_timer_start(&r->timer, on_refused, 0, 0);
+        return;
+    }
     if (outcome == SM_OUTCOME_SUCCESS && r->call.is_branch && r->slot != NULL && !r->replicated) {
         barrier_await(r, on_replicated);
         return;
@@ -199,12 +210,6 @@ struct databases_request *task_new(struct databases *db, struct assent_bytes res
     return r;
 }
 
-static void on_refused(uv_timer_t *timer)
-{
-    struct databases_request *r = timer->data;
-    task_end(r, r->answer.outcome);
-}
-
 void task_refuse(struct databases_request *r, enum sm_outcome outcome, const char *format, ...)
 {
     char text[2 * DATABASES_ERROR_BYTES_MAX];
@@ -227,7 +232,9 @@ void task_start(struct databases_request *r, task_step begin)
         return;
     }
     task_limit(r);
+    r->starting = true;
     pool_enter(r);
+    r->starting = false;
 }
 
 void task_connected(struct databases_request *r, const struct conn_answer *a)

@@ -353,6 +353,24 @@ def check_removal(w: World) -> None:
     w.prefix = w.create()["xidPrefix"]
 
 
+def check_moved_resource(w: World) -> None:
+    """`claim` stops a relay whose rounds fail without a statement, on a connection that is already identified."""
+    def count_failures() -> float:
+        return float(w.cluster.nodes[0].read_metric("database_failures_total"))
+
+    w.database.execute("create database moved")
+    for resource in w.database.resource | {"database": "moved"}, w.database.resource:
+        w.cluster.call("PUT", "/resource/shop", resource)
+        until(lambda: "another database" in w.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], "it is reported")
+        failures = count_failures()
+        until(lambda: count_failures() > failures, "another round fails")
+        until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is claimed")
+    w.prefix = w.create()["xidPrefix"]
+    w.run(w.insert("/moved", 1))
+    w.expect("/moved", 1)
+    w.await_states()
+
+
 def check_retirement(w: World) -> None:
     """A table refuses rows if and only if no cluster drains it."""
     with w.hold(w.insert("/retired", "open", "k")):
@@ -456,8 +474,8 @@ def check_other_clusters(w: World) -> None:
 
 
 CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
-          check_prepared_parents, check_long_sweep, check_removal, check_retirement, check_namespaces, check_repeated_rows,
-          check_restart, check_other_clusters]
+          check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_retirement, check_namespaces,
+          check_repeated_rows, check_restart, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:
