@@ -17,7 +17,6 @@
 #define BUSY_PERCENT 85u
 /* From here on, each file in level 0 halves the limit.  Applying pauses at 24. */
 #define LEVEL0_FILES_FREE 14u
-#define OVERLOADED        "the leader is overloaded, and finishes the transactions that it has accepted first"
 
 struct throttle_ticket {
     STAILQ_ENTRY(throttle_ticket) link;
@@ -108,6 +107,14 @@ static bool has_waited(const struct throttle *t, uint64_t divisor)
                                  t->node->config->request_timeout_ms / divisor;
 }
 
+static const char *count_refusal(struct throttle *t)
+{
+    t->refused++;
+    return sm_is_behind(t->node->sm)
+               ? "the state store is behind with its writes to the disk"
+               : "the leader is overloaded, and finishes the transactions that it has accepted first";
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct throttle *t = timer->data;
@@ -118,8 +125,7 @@ static void on_timer(uv_timer_t *timer)
         if (!node->ready) {
             end_ticket(take_ticket(t), ASSENT_NOT_LEADER, bytes_of(""));
         } else if (has_waited(t, 2)) { /* refuse it before its request ends with an unknown outcome */
-            t->refused++;
-            end_ticket(take_ticket(t), ASSENT_BUSY, bytes_of(OVERLOADED));
+            end_ticket(take_ticket(t), ASSENT_BUSY, bytes_of(count_refusal(t)));
         } else if (has_capacity(t)) {
             struct throttle_ticket *ticket = take_ticket(t);
             const int status = admit_ticket(ticket, (struct assent_bytes){ticket->command, ticket->size});
@@ -141,8 +147,7 @@ int throttle_check(struct node *node, struct assent_bytes command, const char **
     if (!full || !node->ready || !sm_may_begin_transaction(command) ||
         !sm_begins_transaction(node->sm, command))
         return ASSENT_OK;
-    t->refused++;
-    *why = OVERLOADED;
+    *why = count_refusal(t);
     return ASSENT_BUSY;
 }
 

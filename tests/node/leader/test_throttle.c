@@ -9,7 +9,7 @@
 #include "node/leader/checks/throttle.h"
 #include "nodes.h"
 
-#define OVERLOADED "the leader is overloaded"
+#define BEHIND "the state store is behind"
 
 const struct nodes nodes = {.n = 2};
 
@@ -87,9 +87,9 @@ static void a_long_queue_refuses_without_effect(void **state)
     const uint64_t queued_ms = uv_now(&h.loop);
     harness_until(&h, uv_now(&h.loop) - queued_ms >= h.config[0].request_timeout_ms / 4);
     send_begin(&late, 0, "late");
-    expect_reply(&late, 503, OVERLOADED);
+    expect_reply(&late, 503, BEHIND);
     assert_int_equal(h.node[0].throttle->waiting, 1);
-    expect_reply(&first, 503, OVERLOADED);
+    expect_reply(&first, 503, BEHIND);
     behind = false;
     reply_expect(http_call(&h, 0, "GET", "/api/v1/transaction/first", NULL, NULL), 404, NULL);
     reply_expect(http_call(&h, 0, "GET", "/metrics", NULL, NULL), 200,
@@ -111,8 +111,12 @@ static void the_queue_is_bounded_in_bytes(void **state)
     }
     harness_until(&h, h.node[0].throttle->waiting == 18);
     send_begin(&late, 0, "late");
-    expect_reply(&late, 503, OVERLOADED);
+    expect_reply(&late, 503, BEHIND);
     behind = false;
+    h.node[0].throttle->admitted += THROTTLE_LIFTED;
+    send_begin(&late, 0, "late");
+    expect_reply(&late, 503, "the leader is overloaded");
+    h.node[0].throttle->admitted -= THROTTLE_LIFTED;
     for (uint32_t i = 0; i < 18; i++)
         expect_reply(&waiting[i], 200, NULL);
 }
