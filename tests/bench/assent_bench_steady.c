@@ -14,7 +14,7 @@
 #define OUTAGE_S_MAX  60
 #define CPU_WINDOW_S  50
 #define LOOKUP_LOAD_S 10 /* of real sagas, if no other part has left an archive */
-#define ROWS_MAX      64
+#define ROWS_MAX      96
 #define NO_TARGET     NAN
 #define AVERAGE_RATE  1200 /* up to which the latency has a stricter target */
 
