@@ -67,12 +67,17 @@ static void on_refused(uv_timer_t *timer)
     task_end(r, r->answer.outcome);
 }
 
+static void end_later(struct databases_request *r, enum sm_outcome outcome)
+{
+    r->answer.outcome = outcome;
+    uv_timer_start(&r->timer, on_refused, 0, 0);
+}
+
 void task_end(struct databases_request *r, enum sm_outcome outcome)
 {
     assert(r->state != TASK_ENDED);
     if (r->starting) { /* the caller does not have the request yet, and would keep it beyond its callback */
-        r->answer.outcome = outcome;
-        uv_timer_start(&r->timer, on_refused, 0, 0);
+        end_later(r, outcome);
         return;
     }
     if (outcome == SM_OUTCOME_SUCCESS && r->call.is_branch && r->slot != NULL && !r->replicated) {
@@ -219,16 +224,14 @@ void task_refuse(struct databases_request *r, enum sm_outcome outcome, const cha
     va_end(args);
     conn_line(r->error, sizeof r->error, text);
     r->pool = NULL;
-    r->answer.outcome = outcome;
-    uv_timer_start(&r->timer, on_refused, 0, 0);
+    end_later(r, outcome);
 }
 
 void task_start(struct databases_request *r, task_step begin)
 {
     r->begin = begin;
     if (r->pool == NULL) {
-        r->answer.outcome = SM_OUTCOME_ERROR;
-        uv_timer_start(&r->timer, on_refused, 0, 0);
+        end_later(r, SM_OUTCOME_ERROR);
         return;
     }
     task_limit(r);
