@@ -7,12 +7,12 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define POLL_MS    50
-#define PROGRESS_S 30
-#define WINDOW_S   60 /* of a rate that is compared */
-#define COUNT_MAX  (UINT64_C(1) << 40)
-#define START_MS   600000
-#define CROWD      512 /* of waiting clients */
+#define POLL_MS           50
+#define PROGRESS_S        30
+#define WINDOW_S          60 /* of a rate that is compared */
+#define COUNT_MAX         (UINT64_C(1) << 40)
+#define START_MS          600000
+#define CLIENTS_SATURATED 512
 
 static double measure_seconds_since(uint64_t start_ns)
 {
@@ -148,7 +148,7 @@ struct steady_overload steady_measure_overload(const struct bench_options *o)
     struct bench_cluster *c = bench_cluster_start(o);
     (void)run_closed_loop(c, &load, INFINITY);
     load.count = COUNT_MAX;
-    load.clients = CROWD;
+    load.clients = CLIENTS_SATURATED;
     out.saturated = run_closed_loop(c, &load, o->seconds);
     const double stored = (double)load.first, term = read_leader_metric(c, "assent_raft_term");
     const uint64_t start_ns = bench_now();

@@ -11,8 +11,8 @@ import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
 
 /**
- * Finds the method of a step on the stack that was not called as a step, because its object has no proxy. Whoever has created
- * that object, the method passes this check with each statement, transaction, request and further step.
+ * Finds the method of a step on the stack that was not called as a step, because its object has no proxy. The check runs at each
+ * statement, transaction, request and further step, so it does not matter how that object was created.
  */
 final class PlainCalls {
     private static final StackWalker WALKER = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
