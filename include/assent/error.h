@@ -69,7 +69,9 @@ enum assent_retry {
     X(FROZEN, 66, 409, LATER, "another transaction has locked the resource")                                 \
     X(DEADLOCK, 67, 409, NEVER, "deadlock: waiting would create a cycle of waiting transactions")            \
     X(TXN_IN_DOUBT, 68, 409, NEVER, "the decision may have been lost in a restore; an operator settles it")  \
-    X(QUOTA_EXCEEDED, 69, 429, LATER, "the namespace has reached one of its quotas")
+    X(QUOTA_EXCEEDED, 69, 429, LATER, "the namespace has reached one of its quotas")                         \
+    X(NAMESPACE_CLOSED, 70, 503, LATER, "the namespace accepts no new work while it is being moved")         \
+    X(NAMESPACE_MOVED, 71, 410, NEVER, "the namespace has been moved to another cluster")
 
 enum assent_error {
 #define ASSENT_ERROR_ENUM(name, number, http, retry, sentence) ASSENT_##name = number,
