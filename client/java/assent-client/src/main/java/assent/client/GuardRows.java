@@ -222,7 +222,13 @@ final class GuardRows {
         if (postgresql) {
             return execute(INSERT + OR_LOCK, state, token, key, call.branch());
         }
-        execute(INSERT + "on duplicate key update calls = calls + 1", state, token, key, call.branch());
+        try (PreparedStatement statement = prepare(INSERT + "on duplicate key update calls = calls + 1", state, token, key,
+                call.branch())) {
+            run(statement);
+            if (statement.getUpdateCount() == 1) { // to read a new row that begins a page would also lock the gap before it
+                return new Row(state, token, false, null);
+            }
+        }
         return select(key, "calls");
     }
 
@@ -237,14 +243,24 @@ final class GuardRows {
     }
 
     private Row execute(String sql, Object... values) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(SQL_MARK + sql)) {
+        try (PreparedStatement statement = prepare(sql, values)) {
+            ResultSet rows = run(statement) ? statement.getResultSet() : null;
+            return rows != null && rows.next() ? readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null)
+                    : new Row(0, 0, false, null);
+        }
+    }
+
+    private PreparedStatement prepare(String sql, Object... values) throws SQLException {
+        PreparedStatement statement = connection.prepareStatement(SQL_MARK + sql);
+        try {
             statement.setQueryTimeout(timeoutSeconds);
             for (int i = 0; i < values.length; i++) {
                 statement.setObject(i + 1, values[i]);
             }
-            ResultSet rows = run(statement) ? statement.getResultSet() : null;
-            return rows != null && rows.next() ? readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null)
-                    : new Row(0, 0, false, null);
+            return statement;
+        } catch (SQLException e) {
+            statement.close();
+            throw e;
         }
     }
 
