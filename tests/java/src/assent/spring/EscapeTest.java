@@ -47,6 +47,7 @@ import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
+import org.springframework.jdbc.core.StatementCallback;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -232,6 +233,49 @@ class EscapeTest {
             assertFlagged(output);
         }
         assertEquals(3, decorated.size());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, false", "true, true", "false, false", "false, true"})
+    void theServerReportsTheWriteOfAWorkersQuery(boolean postgresql, boolean refuses, CapturedOutput output) throws Exception {
+        String url = postgresql ? POSTGRESQL : MARIADB;
+        String update = "update account set balance = balance + 1 where id = " + account;
+        String call = "select credit" + account + "()";
+        World.sql(url).execute("create function credit" + account + "() returns int " + (postgresql
+                ? "language sql as '" + update + " returning 1'" : "deterministic begin " + update + "; return 1; end"));
+        try (ConfigurableApplicationContext context =
+                start(addHikari(url, false, true), "assent.writing-threads=" + (refuses ? "none" : ""))) {
+            for (String bean : List.of("own", postgresql ? "bank-a" : "bank-b")) {
+                DataSource source = context.getBean(bean, DataSource.class);
+                JdbcTemplate sql = new JdbcTemplate(source);
+                TransactionTemplate local = new TransactionTemplate(new JdbcTransactionManager(source));
+                for (Consumer<String> query : List.<Consumer<String>>of(sql::queryForList,
+                        text -> local.executeWithoutResult(status -> sql.queryForList(text)))) {
+                    for (String text : List.of("select 1", call)) {
+                        int start = output.getOut().length();
+                        runAndFail(context, () -> assertEquals(refuses && text.equals(call), CompletableFuture.runAsync(
+                                () -> query.accept(text), task -> new Thread(task).start())
+                                .handle((none, e) -> e != null).join()));
+                        assertEquals(!refuses && text.equals(call), FLAG.matcher(output.getOut().substring(start)).find(), bean);
+                    }
+                }
+            }
+        }
+        assertEquals(refuses ? 0 : 4, World.balance(url, account));
+    }
+
+    @Test
+    void aWorkersTransactionInSqlIsLeftOpen() {
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, false, true))) {
+            run(context, () -> CompletableFuture.runAsync(() -> new JdbcTemplate(context.getBean("own", DataSource.class))
+                    .execute((StatementCallback<Boolean>) statement -> {
+                        statement.execute("begin");
+                        statement.execute("update account set balance = 1 where id = " + account);
+                        statement.execute("select 1");
+                        return statement.execute("rollback");
+                    }), task -> new Thread(task).start()).join());
+        }
+        assertEquals(0, World.balance(POSTGRESQL, account));
     }
 
     @ParameterizedTest

@@ -229,6 +229,9 @@ class StepsTest {
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.jdbc().queryForList("select credit(?)", b))),
             fails("such a task in a transaction", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.run(true, () -> s.jdbc().queryForList("select credit(?)", b)))),
+            fails("a task that hides the refusal", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a, store(
+                    () -> assertRefused("changes data", () -> runTask(s, () -> s.run(true,
+                            () -> assertRefused("changes data", () -> s.jdbc().queryForList("select credit(?)", b)))))), 0)),
             fails("a task that sends a request", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.call(s, () -> s.stock.add(b, 5, Way.JDBC)))),
             fails("a task with steps of its own", "changes data|has failed", "",
@@ -236,8 +239,6 @@ class StepsTest {
             fails("a new thread that writes", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a, store(
                     () -> CompletableFuture.runAsync(() -> s.stock.add(b, 5, Way.JDBC), task -> new Thread(task).start())
                             .exceptionally(e -> null).join()), 0)),
-            fails("an unknown pool that writes", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a,
-                    store(() -> POOL.submit(() -> s.stock.add(b, 5, Way.JPA)).get()), 0)),
             works("a savepoint without a step", -3, "", "give 1, give 2", (s, a, b) -> {
                 s.stock.take(a, 2, Way.JDBC);
                 try (Connection connection = s.context.getBean(DataSource.class).getConnection()) {
@@ -493,40 +494,125 @@ class StepsTest {
         assertEquals(1, readBalance(POSTGRESQL, account));
     }
 
-    @Test
-    void eachLocationAtWhichAWorkerIsRefusedIsLoggedOnce() {
-        int account = openAccount(POSTGRESQL);
+    /** The first parameter of each warning that starts with this text. */
+    private static List<String> collectWarnings(String logger, String start, Code work) {
         List<String> warnings = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("assent.jta");
+        Logger log = Logger.getLogger(logger);
         Level level = log.getLevel();
         log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !(entry.getMessage().startsWith("A write is") && warnings.add("" + entry.getParameters()[0])));
+        log.setFilter(entry -> !(entry.getMessage().startsWith(start) && warnings.add("" + entry.getParameters()[0])));
         try {
-            for (int i = 0; i < 2; i++) {
-                assertRefused("changes data", () -> POOL.submit(() -> Shop.run(() -> addDirectly(mixed, account, 1))).get());
-                assertRefused("changes data", () -> POOL.submit(() -> mixed.jdbc().update("delete from account where false"))
-                        .get());
-                assertRefused("changes data", () -> POOL.submit(() -> mixed.stock.add(account, 3, Way.JPA)).get());
-            }
+            Shop.run(work);
         } finally {
             log.setFilter(null);
             log.setLevel(level);
         }
-        assertEquals(0, readBalance(POSTGRESQL, account));
+        return warnings;
+    }
+
+    @Test
+    void eachLocationAtWhichAnUnknownPoolWritesCausesOneWarning() {
+        int account = openAccount(POSTGRESQL);
+        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> mixed.run(true, () -> {
+            for (int i = 0; i < 2; i++) {
+                POOL.submit(() -> Shop.run(() -> addDirectly(mixed, account, 1))).get();
+                POOL.submit(() -> mixed.jdbc().queryForList("select credit(?)", account)).get();
+                POOL.submit(() -> mixed.stock.add(account, 3, Way.JPA)).get();
+                POOL.submit(() -> mixed.stock.load(account)).get();
+            }
+        }));
+        assertEquals(10, readBalance(POSTGRESQL, account));
         assertEquals(3, warnings.size(), warnings.toString());
         assertTrue(warnings.get(0).matches(".* at \\S*StepsTest.addDirectly.* for \\S*StepsTest.java:.*"), warnings.get(0));
         assertTrue(warnings.get(2).contains("in the transaction of assent.steps.Shop$Stock.add"), warnings.get(2));
     }
 
     @TestFactory
-    Stream<DynamicTest> aCallerDoesNotOverwriteItsStep() {
+    Stream<DynamicTest> aCaughtErrorCausesOneWarningUnlessTheServerRefusesTheCommit() {
+        return SERVICES.stream().map(s -> dynamicTest(s.database.split(":")[1], () -> {
+            int account = openAccount(s.database);
+            Code fail = () -> assertRefused("missing", () -> s.jdbc().update("delete from missing"));
+            Code work = () -> s.run(true, () -> s.stock.pay(account, store(fail)));
+            assertEquals(List.of(), collectWarnings("assent.spring", "Set assent.steps",
+                    () -> s.run(true, () -> s.stock.pay(account, store(() -> runInSavepoint(s, fail))))));
+            if (s.database.equals(POSTGRESQL)) {
+                assertRefused("aborted", work::run);
+                return;
+            }
+            List<String> warnings = collectWarnings("assent.spring", "Set assent.steps", () -> {
+                work.run();
+                work.run();
+            });
+            assertEquals(1, warnings.size());
+            assertTrue(warnings.get(0).matches("the step Stock.pay .* SQL error with the state 42S02.*"), warnings.get(0));
+        }));
+    }
+
+    /** Only the step "take" of this service is reviewed. PostgreSQL knows each one's tables, and reads no older snapshot. */
+    private static void checkDoubts(Service s, boolean isPostgresql) throws Exception {
+        int account = openAccount(s.database);
+        int fresh = -account;
+        String insert = "insert into account values (" + fresh + ", 20)";
+        Code lookUp = () -> s.stock.pay(account, store(() -> s.jdbc().queryForList("select * from account where id < 0")));
+        Code debit = () -> s.stock.runScripted(account, 0, 0);
+        Code read = () -> s.jdbc().queryForList("select * from account where id = ?", account);
+        String shared = "to which its caller may write";
+        for (Code work : List.<Code>of(() -> {
+            s.jdbc().update(insert);
+            lookUp.run();
+        }, () -> {
+            Shop.Account unflushed = new Shop.Account();
+            unflushed.id = fresh;
+            SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
+                    .persist(unflushed);
+            lookUp.run();
+        }, () -> {
+            read.run();
+            debit.run();
+            s.jdbc().update("update account set balance = -5 where id = ?", account);
+        }, () -> s.stock.runScripted(account, store(lookUp), 0))) {
+            assertRefused(shared, () -> s.run(true, work));
+        }
+        assertRefused(shared, () -> s.run(true, () -> s.call(s, () -> {
+            s.jdbc().update(insert);
+            lookUp.run();
+        })));
+        Service.await("all are compensated", () -> listEvents(account).size() == 5);
+        s.run(true, () -> {
+            debit.run();
+            s.stock.add(account, 1, Way.JDBC);
+        });
+        if (isPostgresql) {
+            Service.connect(s.database).execute("create table entry (id int)");
+            Code work = () -> {
+                read.run();
+                s.jdbc().update("insert into entry values (1)");
+                debit.run();
+                read.run();
+            };
+            s.run(true, work);
+            assertRefused("older snapshot", () -> s.run(true, () -> {
+                s.jta.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
+                work.run();
+            }));
+        } else {
+            assertRefused("caught an SQL error", () -> s.run(true, () -> s.stock.runScripted(account,
+                    store(() -> assertRefused("missing", () -> s.jdbc().update("delete from missing"))), 0)));
+        }
+        Service.await("the rows match", () -> readBalance(s.database, account) == (isPostgresql ? -1 : 0));
+        assertEquals(List.of(), s.jdbc().queryForList("select * from account where id = ?", fresh));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aCallerAndItsStepDoNotMissEachOthersWork() {
         return Stream.of("bank-a", "bank-b").map(resource -> dynamicTest(resource, () -> {
             // With snapshot isolation, MariaDB itself refuses the update.
             String database = resource.equals("bank-a") ? POSTGRESQL
                     : MARIADB + "&sessionVariables=innodb_snapshot_isolation=OFF";
             CLIENT.post("/resource/" + resource + "/test", Map.of());
             try (Service s = new Service(database, new int[] {Service.findFreePort()},
-                    "assent.datasource-resource=" + resource)) {
+                    "assent.datasource-resource=" + resource, "assent.steps.reviewed=take")) {
+                checkDoubts(s, resource.equals("bank-a"));
                 int account = openAccount(database);
                 int other = openAccount(database);
                 for (Way way : Way.values()) {
@@ -557,11 +643,12 @@ class StepsTest {
         int account = openAccount(POSTGRESQL, MARIADB);
         JdbcTemplate xa = new JdbcTemplate(mixed.context.getBean("bank-b", DataSource.class));
         runTask(mixed, () -> mixed.stock.add(account, 5, Way.JPA));
+        POOL.submit(() -> mixed.stock.add(account, 10, Way.JDBC)).get();
         POOL.submit(() -> mixed.run(true, () -> {
             xa.update("update account set balance = 1 where id = ?", account);
             mixed.stock.take(account, 1, Way.JDBC);
         })).get();
-        assertEquals(List.of(4L, 1L), List.of(readBalance(POSTGRESQL, account), readBalance(MARIADB, account)));
+        assertEquals(List.of(14L, 1L), List.of(readBalance(POSTGRESQL, account), readBalance(MARIADB, account)));
     }
 
     @TestFactory

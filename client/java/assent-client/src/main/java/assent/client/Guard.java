@@ -136,7 +136,7 @@ public final class Guard {
         if (connection.getAutoCommit()) {
             throw new IllegalStateException("the guard needs an open transaction");
         }
-        CallThreads.noteCall();
+        CallThreads.noteForeignCall();
         return new GuardRows(connection, call, call.scopedKey(), 0).enter();
     }
 

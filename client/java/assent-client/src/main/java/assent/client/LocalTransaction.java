@@ -22,7 +22,15 @@ final class LocalTransaction {
     /** With Spring, everything that the work does through this data source takes part. */
     static <T> T run(DataSource source, Work<T> work) throws SQLException {
         CallThreads.noteArrival();
-        return HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
+        CallThreads.Opened call = new CallThreads.Opened();
+        boolean committed = false;
+        try {
+            T result = HAS_SPRING ? SpringTransaction.run(source, work) : runOnConnection(source, work);
+            committed = true;
+            return result;
+        } finally {
+            call.end(committed);
+        }
     }
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */

@@ -18,7 +18,6 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
-import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -189,27 +188,10 @@ public final class AssentJta
         beginListeners.add(listener);
     }
 
-    /** Not part of the API. Whether the application declares a step. */
-    public boolean hasSteps() {
-        return hasSteps;
-    }
-
     /** Not part of the API. Whether the thread's transaction is the local one of a step or of its callback. */
     public boolean isInStep() {
         GlobalTransaction transaction = activeTransaction();
         return transaction != null && transaction.completion.step() != null;
-    }
-
-    /**
-     * Not part of the API. Lets the thread's transaction commit only together with a step or a request to another service.
-     * Returns false if the thread has no transaction that could.
-     */
-    public boolean requireCall(Supplier<SQLException> refusal) {
-        GlobalTransaction transaction = callingTransaction();
-        if (transaction != null && transaction.completion.simulation() == null) {
-            transaction.completion.children().requireAny(refusal);
-        }
-        return transaction != null;
     }
 
     /** Not part of the API. Throws if the method of a step is running, but not as a step. */

@@ -4,13 +4,11 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
-import java.sql.SQLException;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
-import java.util.function.Supplier;
 
 /**
  * The steps of a transaction, and the requests that it has sent to other services. The cluster lets a parent commit with a
@@ -31,7 +29,6 @@ final class Children {
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
-    private volatile Supplier<SQLException> refusalIfEmpty;
     private volatile String escape;
     private volatile String outsideWrite;
 
@@ -75,15 +72,7 @@ final class Children {
         unvoted.remove(header);
     }
 
-    /** The transaction can commit only if it has a step or a request by then. */
-    void requireAny(Supplier<SQLException> refusal) {
-        refusalIfEmpty = refusal;
-    }
-
-    void requireVotes() throws SQLException {
-        if (refusalIfEmpty != null && isEmpty()) {
-            throw refusalIfEmpty.get();
-        }
+    void requireVotes() {
         if (!unvoted.isEmpty()) {
             throw new IllegalStateException("a request to another service has not returned a vote, or a step has not ended");
         }

@@ -146,6 +146,16 @@ final class Completion {
         return branches;
     }
 
+    /** Null unless it has a connection to this resource. */
+    Pool.Lease findLease(Resource resource) {
+        for (Branch branch : branches) {
+            if (branch.resource == resource && branch.lease != null && !branch.lease.isReleased()) {
+                return branch.lease;
+            }
+        }
+        return null;
+    }
+
     long remainingNanos() {
         return guarded != null ? timeout.toNanos() : deadline - System.nanoTime();
     }

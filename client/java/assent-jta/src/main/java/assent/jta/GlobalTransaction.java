@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentException;
+import assent.client.internal.CallThreads;
 import assent.jta.Statistics.Outcome;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
@@ -11,6 +12,8 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
@@ -34,7 +37,12 @@ final class GlobalTransaction implements Transaction {
     volatile boolean hasCalledStep;
     /** While it is set, its prepared queries at MariaDB and MySQL lock their rows, and so bypass the snapshot. */
     volatile boolean readsLatest;
+    /** Whether it had entities when it called a step. Their changes may reach any database later. */
+    volatile boolean holdsEntities;
+    /** What its steps have done in the databases that it may use itself. */
+    final List<StepChecks.Use> stepUses = new ArrayList<>();
     private final AssentJta jta;
+    private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();
     private Future<?> timer;
     private Integer isolation;
@@ -243,6 +251,7 @@ final class GlobalTransaction implements Transaction {
 
     private void recordEnd(Outcome outcome) {
         stopTimer();
+        call.end(outcome == Outcome.COMMITTED);
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
     }
 

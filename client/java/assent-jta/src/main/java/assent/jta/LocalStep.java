@@ -1,29 +1,39 @@
 package assent.jta;
 
+import java.util.ArrayList;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
+import java.util.function.Consumer;
 
 /**
  * Marks the local transaction of a step or of its callback, which writes to one database and needs no cluster. For a callback,
- * and for a step without a transaction, all members are null.
+ * and for a step without a transaction, the first three members are null.
  *
  * @param caller the transaction to which further steps and requests belong
  * @param enclosing the transaction that this one has suspended
  * @param owner the xid of the outermost transaction
+ * @param doubt takes the reason why the step's result may be wrong, and throws if that is to be refused
  */
-record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner) {
-    /** The server's ids of the sessions at this resource that cannot proceed until the step has ended. */
+record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner, Consumer<String> doubt) {
+    /** The transactions that cannot proceed until the step has ended. */
+    List<GlobalTransaction> listSuspended() {
+        List<GlobalTransaction> suspended = new ArrayList<>();
+        for (LocalStep step = this; step != null && step.enclosing != null; step = step.enclosing.completion.step()) {
+            suspended.add(step.enclosing);
+        }
+        return suspended;
+    }
+
+    /** The server's ids of their sessions at this resource. */
     Set<Long> listSuspendedSessions(Resource resource) {
         Set<Long> ids = new HashSet<>();
-        for (GlobalTransaction each = enclosing; each != null;) {
-            for (Branch branch : each.completion.branches()) {
-                if (branch.resource == resource && branch.lease != null && !branch.lease.isReleased()) {
-                    ids.add(branch.lease.serverId());
-                }
+        for (GlobalTransaction each : listSuspended()) {
+            Pool.Lease lease = each.completion.findLease(resource);
+            if (lease != null && lease.serverId() != 0) {
+                ids.add(lease.serverId());
             }
-            each = each.completion.step() == null ? null : each.completion.step().enclosing;
         }
-        ids.remove(0L);
         return ids;
     }
 }

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentException;
+import assent.jta.internal.ServerWrites;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
 import jakarta.transaction.SystemException;
@@ -90,14 +91,7 @@ final class Pool {
     }
 
     Lease findLease(GlobalTransaction transaction) {
-        if (transaction != null) {
-            for (Branch branch : transaction.completion.branches()) {
-                if (branch.resource == resource && branch.lease != null && !branch.lease.isReleased()) {
-                    return branch.lease;
-                }
-            }
-        }
-        return null;
+        return transaction == null ? null : transaction.completion.findLease(resource);
     }
 
     /** Closes a connection before Agroal restores auto-commit, which would commit what is still open. */
@@ -123,13 +117,12 @@ final class Pool {
         private final Connection connection;
         private final Session session;
         private final Fence fence;
+        private final StepChecks stepChecks;
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
         private Savepoints savepoints;
         /** Null unless the branch is at MariaDB or MySQL and cannot be prepared. */
         private WriteWatch writeWatch;
-        /** The session's earlier writes, if the thread is a worker that must not write by itself; otherwise -1. */
-        private long workerBaseline = -1;
         private String role;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
@@ -143,6 +136,7 @@ final class Pool {
             this.connection = handler.rawConnection();
             this.session = Session.of(connection);
             this.fence = new Fence(session);
+            this.stepChecks = new StepChecks(session, transaction, resource);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -159,9 +153,6 @@ final class Pool {
             writeWatch = session.isMysql() && branch.id.isLocal() ? new WriteWatch(session) : null;
             if (isolation != null && session.isPostgresql()) {
                 session.execute(composeIsolationSql(isolation));
-            }
-            if (isKnownProduct() && transaction.completion.step() == null && jta.framework().workerWrites().refusesThread()) {
-                workerBaseline = session.isPostgresql() ? 0 : new WriteWatch(session).countWrites();
             }
         }
 
@@ -196,11 +187,13 @@ final class Pool {
                     writeWatch.startCounting();
                 }
                 Object result = execution.run();
+                noteStatement(sql, null);
                 if (writeWatch != null) {
                     writeWatch.noteResult(sql, result);
                 }
                 return result;
             } catch (SQLException e) {
+                noteStatement(sql, e);
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
                             + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));
@@ -211,6 +204,12 @@ final class Pool {
                     fail(e);
                 }
                 throw deadlock != null ? deadlock : e;
+            }
+        }
+
+        private void noteStatement(String sql, SQLException error) {
+            if (!voting) {
+                stepChecks.noteStatement(sql, error);
             }
         }
 
@@ -230,6 +229,10 @@ final class Pool {
         SQLException refuseRollback() {
             return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
                     + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
+        }
+
+        StepChecks stepChecks() {
+            return stepChecks;
         }
 
         Savepoints savepoints() {
@@ -333,6 +336,12 @@ final class Pool {
          * prepare or commit of nothing. With {@code guard}, a writer may write its guard row in the same round trip.
          */
         Vote vote(boolean guard, String xid, String name) throws SQLException {
+            Vote vote = determineVote(guard, xid, name);
+            stepChecks.verify(vote == Vote.WROTE);
+            return vote;
+        }
+
+        private Vote determineVote(boolean guard, String xid, String name) throws SQLException {
             if (released) {
                 throw new SQLException("the connection to " + resource.name() + " has been closed");
             }
@@ -340,10 +349,6 @@ final class Pool {
             voting = true;
             if (session.hasUnsentBatch()) {
                 noteUnsentBatch();
-            }
-            if (workerBaseline >= 0 && !transaction.completion.spansServices()
-                    && new WriteWatch(session).countWrites() > workerBaseline) {
-                throw jta.framework().workerWrites().refuseWrite();
             }
             boolean onlyRead = writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
@@ -367,7 +372,7 @@ final class Pool {
                     }
                     return vote;
                 } catch (SQLException e) {
-                    if (!Session.READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
+                    if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
                         guardCheckDue = System.nanoTime();
                         throw e;
                     }

@@ -5,7 +5,7 @@ import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
 import assent.jta.internal.Jdbc;
-import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.ServerWrites;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
@@ -39,7 +39,6 @@ final class Session implements InvocationHandler {
     static final String OTHER_TRANSACTION = "a connection or statement that was obtained outside the current transaction takes "
             + "no part in it. Obtain it within the transaction";
     static final String INVALID_TRANSACTION_TERMINATION = "2D000";
-    static final String READ_ONLY_TRANSACTION = "25006";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
     private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
@@ -353,26 +352,21 @@ final class Session implements InvocationHandler {
             return forward(statement, method, args);
         }
         used = true;
-        Execution<Object, Throwable> execution = () -> run(statement, () -> forward(statement, method, args));
-        WorkerWrites workers = jta.framework().workerWrites();
-        boolean byApplication = branch == null || !branch.isVoting();
-        boolean byWorker = byApplication && workers.watches(method, text);
-        if (byApplication) {
-            jta.checkCaller();
+        ServerWrites.Execution execution = () -> forward(statement, method, args);
+        if (branch != null && branch.isVoting()) {
+            return branch.execute(text, () -> run(statement, execution::run));
         }
-        if (byWorker) {
-            workers.checkWrite();
-        }
+        jta.checkCaller();
+        ServerWrites.Execution checked = () -> jta.framework().workerWrites().execute(driver,
+                branch == null ? null : branch::fail, statement, method, text, execution);
         boolean outside = isOutside(branch);
         boolean refuses = outside && jta.refusesOutsideWrites();
         if (refuses && Jdbc.isWrite(method, text)) {
             throw new SQLException(OTHER_TRANSACTION, "25000");
         }
-        Object result = branch != null ? branch.execute(text, execution)
-                : executeAlone(text, execution, refuses ? OTHER_TRANSACTION : jta.framework().explainForbiddenAutoCommit());
-        if (byWorker && Jdbc.seemsToWrite(text, result)) {
-            workers.noteWrite();
-        }
+        Object result = branch != null ? branch.execute(text, () -> run(statement, checked::run))
+                : executeAlone(statement, text, checked,
+                        refuses ? OTHER_TRANSACTION : jta.framework().explainForbiddenAutoCommit());
         if (outside && Jdbc.seemsToWrite(text, result)) {
             if (refuses && branch != null) {
                 throw branch.fail(new SQLException(OTHER_TRANSACTION, "25000"));
@@ -385,11 +379,12 @@ final class Session implements InvocationHandler {
     }
 
     /** Outside any branch. {@code forbidden} says why the statement must not write, or is null. */
-    private Object executeAlone(String sql, Execution<Object, Throwable> execution, String forbidden) throws Throwable {
+    private Object executeAlone(Statement statement, String sql, ServerWrites.Execution execution, String forbidden)
+            throws Throwable {
         boolean autoCommit = driver.getAutoCommit();
-        boolean readOnly = autoCommit && (isPostgresql() || isMysql())
-                && (forbidden != null || jta.framework().workerWrites().refusesThread());
-        Object result = readOnly ? executeReadOnly(execution, forbidden) : execution.run();
+        ServerWrites server = autoCommit && forbidden != null ? ServerWrites.find(driver) : null;
+        Object result = run(statement, () -> server == null ? execution.run()
+                : server.runReadOnly(execution, e -> new SQLException(forbidden, "25000", e)));
         if (autoCommit && Jdbc.seemsToWrite(sql, result)) {
             jta.framework().noteAutoCommit();
         }
@@ -408,23 +403,6 @@ final class Session implements InvocationHandler {
             AssentJta.LOG.log(Level.DEBUG, "Cannot read the warnings of a rollback", e);
         }
         return false;
-    }
-
-    /** The server decides whether the statement writes. {@code reason} is null if the thread is a worker that must not. */
-    private Object executeReadOnly(Execution<Object, Throwable> execution, String reason) throws Throwable {
-        execute("start transaction read only");
-        try {
-            return execution.run();
-        } catch (SQLException e) {
-            if (!READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
-                throw e;
-            }
-            throw reason != null ? new SQLException(reason, "25000", e) : jta.framework().workerWrites().refuseWrite();
-        } finally {
-            if (!driver.isClosed()) {
-                execute("commit");
-            }
-        }
     }
 
     /**

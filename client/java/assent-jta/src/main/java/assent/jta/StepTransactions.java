@@ -2,7 +2,6 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
-import assent.client.internal.CallThreads;
 import assent.client.internal.Hmac;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.nio.charset.StandardCharsets;
@@ -13,6 +12,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 
@@ -35,10 +35,9 @@ public final class StepTransactions {
         this.keys = AssentPropagation.parseKeys(keys);
     }
 
-    /** The application has a step, so joined requests may do without a nested transaction, and workers are watched. */
+    /** The application has a step, so joined requests may do without a nested transaction. */
     public void noteStep() {
         jta.noteSteps();
-        CallThreads.noteCall();
     }
 
     /** {@code check} explains why the code that is running must not use assent, or returns null. */
@@ -88,10 +87,15 @@ public final class StepTransactions {
         return transaction == null ? null : new Attempt(transaction, step);
     }
 
-    /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
-    public void enter(Attempt attempt) {
-        jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null)
-                : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner));
+    /**
+     * Makes the thread's new transaction the local one of a step.
+     *
+     * @param attempt null for a callback
+     * @param doubt takes the reason why the step's result may be wrong, and throws if that is to be refused
+     */
+    public void enter(Attempt attempt, Consumer<String> doubt) {
+        jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null, doubt)
+                : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner, doubt));
     }
 
     /** The steps of the thread's transaction send their requests to {@code cluster}, and no other service takes part. */
@@ -122,6 +126,11 @@ public final class StepTransactions {
 
         public String branch() {
             return branch;
+        }
+
+        /** The caller has entities, whose changes the database may not have seen yet. */
+        public void noteEntities() {
+            enclosing.holdsEntities = true;
         }
 
         /** The remaining time of the transaction, rounded up. */

@@ -43,6 +43,13 @@ public final class EntityManagers {
         return views;
     }
 
+    /** Whether one of the thread's entity managers may have entities. */
+    public static boolean holdEntities() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
+                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
+                && !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(holder.getEntityManager().getDelegate())));
+    }
+
     /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */
     static void join(EntityManagerFactory factory) {
         if (factory instanceof EntityManagerFactoryInfo unit && isJta(unit)) {

@@ -3,7 +3,7 @@ package assent.spring;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
-import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.ServerWrites;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -11,7 +11,6 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
@@ -66,7 +65,7 @@ final class ForeignConnection implements InvocationHandler {
         Object statement = createProxy(result, type, (proxy, each, values) -> switch (each.getName()) {
             case "equals" -> proxy == values[0];
             case "getConnection" -> self;
-            default -> each.getName().startsWith("execute") ? execute(result, each, values, prepared)
+            default -> each.getName().startsWith("execute") ? execute((Statement) result, each, values, prepared)
                     : Jdbc.forward(result, each, values);
         });
         return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
@@ -84,38 +83,26 @@ final class ForeignConnection implements InvocationHandler {
         hasUncommittedWrite = false;
     }
 
-    private Object execute(Object statement, Method method, Object[] args, String prepared) throws Throwable {
-        WorkerWrites workers = pools.workerWrites();
+    private Object execute(Statement statement, Method method, Object[] args, String prepared) throws Throwable {
         String sql = Jdbc.findSql(prepared, args);
-        boolean byWorker = workers.watches(method, sql);
-        if (byWorker) {
-            workers.checkWrite();
-        }
-        Object result = workers.refusesThread() && canRunReadOnly()
-                ? executeReadOnly(statement, method, args, e -> workers.refuseWrite())
-                : executeInScope(statement, method, args, sql);
-        if (byWorker && Jdbc.seemsToWrite(sql, result)) {
-            workers.noteWrite();
-        }
-        return result;
-    }
-
-    private Object executeInScope(Object statement, Method method, Object[] args, String sql) throws Throwable {
+        ServerWrites.Execution execution = () -> pools.workerWrites().execute(target, null, statement, method, sql,
+                () -> Jdbc.forward(statement, method, args));
         if (!outside || !pools.isInScope()) {
             if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
                 LocalScope.find().noteOwnStatement();
             }
-            return Jdbc.forward(statement, method, args);
+            return execution.run();
         }
         boolean refuses = pools.refusesWrites();
         if (refuses && !Jdbc.mayQuery(method)) {
             throw new SQLException(ForeignPools.explain(name), "25000");
         }
-        if (refuses && canRunReadOnly()) {
-            return executeReadOnly(statement, method, args, e -> new SQLException(ForeignPools.explain(name), "25000", e));
-        }
         boolean autoCommit = target.getAutoCommit();
-        Object result = Jdbc.forward(statement, method, args);
+        ServerWrites server = refuses && autoCommit ? ServerWrites.find(target) : null;
+        if (server != null) {
+            return server.runReadOnly(execution, e -> new SQLException(ForeignPools.explain(name), "25000", e));
+        }
+        Object result = execution.run();
         if (Jdbc.seemsToWrite(sql, result)) {
             if (autoCommit) {
                 pools.noteCommittedWrite(name);
@@ -128,26 +115,5 @@ final class ForeignConnection implements InvocationHandler {
             pools.noteUncheckedQuery(name);
         }
         return result;
-    }
-
-    private boolean canRunReadOnly() throws SQLException {
-        return target.getAutoCommit() && target.getMetaData().getDatabaseProductName().matches("PostgreSQL|MariaDB|MySQL");
-    }
-
-    /** The server decides whether the statement writes. */
-    private Object executeReadOnly(Object statement, Method method, Object[] args, UnaryOperator<SQLException> refusal)
-            throws Throwable {
-        try (Statement control = target.createStatement()) {
-            control.execute("start transaction read only");
-            try {
-                return Jdbc.forward(statement, method, args);
-            } catch (SQLException e) {
-                throw "25006".equals(e.getSQLState()) ? refusal.apply(e) : e;
-            } finally {
-                if (!target.isClosed()) {
-                    control.execute("commit");
-                }
-            }
-        }
     }
 }

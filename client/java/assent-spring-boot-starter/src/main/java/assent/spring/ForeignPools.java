@@ -14,7 +14,6 @@ import java.sql.SQLException;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
@@ -53,16 +52,6 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         @Override
         public WorkerWrites.Origin findCall(WorkerWrites.Origin otherwise) {
             return escapes != null && isInScope() ? Handover.find(isInJta() ? jta : null, escapes) : otherwise;
-        }
-
-        @Override
-        public boolean hasSteps() {
-            return jta != null && jta.hasSteps();
-        }
-
-        @Override
-        public boolean requireCall(Supplier<SQLException> refusal) {
-            return jta.requireCall(refusal);
         }
     }
 

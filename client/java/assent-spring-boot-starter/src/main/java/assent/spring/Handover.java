@@ -95,9 +95,8 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     }
 
     @Override
-    public synchronized boolean refuseWrite(String reason) {
+    public synchronized void noteRefusal(String reason) {
         refusal = refusesWrites() ? reason : null;
-        return refusal != null;
     }
 
     @Override

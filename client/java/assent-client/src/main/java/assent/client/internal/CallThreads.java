@@ -1,5 +1,6 @@
 package assent.client.internal;
 
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.regex.Pattern;
 
 /** Not part of the API. Distinguishes the threads on which calls arrive from the workers to which a call could hand work. */
@@ -9,12 +10,32 @@ public final class CallThreads {
             + "|io\\.grpc\\.|org\\.quartz\\."
             + "|org\\.springframework\\.(?:(?:kafka|jms|amqp\\.rabbit)\\.listener|scheduling\\.support|boot)\\.");
     private static final ThreadLocal<Boolean> IS_WORKER = ThreadLocal.withInitial(CallThreads::inspectStack);
+    /** The transactions that are open, or that have ended without a commit of which this process knows. */
+    private static final AtomicLong UNCOMMITTED = new AtomicLong();
+    private static final ThreadLocal<AtomicLong> OPEN = ThreadLocal.withInitial(AtomicLong::new);
     private static volatile boolean hasCalls;
+
+    /** A transaction that could hand work to another thread. Any thread may end it, once. */
+    public static final class Opened {
+        private final AtomicLong own = OPEN.get();
+
+        public Opened() {
+            UNCOMMITTED.incrementAndGet();
+            own.incrementAndGet();
+        }
+
+        public void end(boolean committed) {
+            own.decrementAndGet();
+            if (committed) {
+                UNCOMMITTED.decrementAndGet();
+            }
+        }
+    }
 
     private CallThreads() {
     }
 
-    /** A transaction, a guarded call or a joined request begins, or the application declares a step. */
+    /** A transaction, a guarded call or a joined request begins. */
     public static void noteCall() {
         if (!hasCalls) {
             hasCalls = true;
@@ -25,6 +46,19 @@ public final class CallThreads {
     public static void noteArrival() {
         noteCall();
         IS_WORKER.set(false);
+    }
+
+    /** Like {@link #noteCall}, for a transaction that the application manages. Its outcome may never become known. */
+    public static void noteForeignCall() {
+        noteCall();
+        if (OPEN.get().get() == 0) {
+            UNCOMMITTED.incrementAndGet();
+        }
+    }
+
+    /** False if all transactions but this thread's open ones have committed, so that none can have lost work to this thread. */
+    public static boolean hasUncommittedCalls() {
+        return UNCOMMITTED.get() > OPEN.get().get();
     }
 
     public static boolean hasCalls() {

@@ -12,6 +12,7 @@ import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
 import org.hibernate.boot.spi.BootstrapContext;
 import org.hibernate.engine.config.spi.ConfigurationService;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.transaction.jta.platform.internal.NoJtaPlatform;
 import org.hibernate.engine.transaction.jta.platform.internal.StandardJtaPlatformResolver;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
@@ -69,6 +70,12 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     }
 
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
+    /** Not part of the API. Whether this is a session of Hibernate without any entity. The question does not make it join. */
+    public static boolean isEmpty(Object session) {
+        return session instanceof SharedSessionContractImplementor hibernate
+                && hibernate.getPersistenceContextInternal().getNumberOfManagedEntities() == 0;
+    }
+
     private static boolean isAssent(JtaPlatform platform, AssentJta jta) {
         if (platform == null || platform.getClass().getPackage() == NoJtaPlatform.class.getPackage()) {
             return false;

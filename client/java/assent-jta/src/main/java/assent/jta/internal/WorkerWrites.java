@@ -3,18 +3,20 @@ package assent.jta.internal;
 import assent.client.internal.CallThreads;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Supplier;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
  * Not part of the API. Judges the writes of worker threads, which no rollback of a call that has handed them the work undoes.
- * If that call is known, it decides. Otherwise the write cannot be told from independent work, so it causes a warning; in an
- * application with steps it is refused. The application can list the threads that do independent work.
+ * If that call is known, it decides. Otherwise the write cannot be told from independent work, so it causes a warning. The
+ * application can list the threads that do independent work, and then the writes of all others are refused.
  */
 public final class WorkerWrites {
     public static final WorkerWrites UNDECLARED = new WorkerWrites(List.of(), new Calls() { });
@@ -22,7 +24,6 @@ public final class WorkerWrites {
     public static final Origin INDEPENDENT = new Origin() { };
     private static final System.Logger LOG = System.getLogger("assent.jta");
     private static final int WARNINGS_MAX = 100;
-    private static final int WALKS_PER_SECOND = 200;
     private static final int FRAMES_MAX = 500;
     /** The classes that are not the application's own code. */
     private static final Pattern LIBRARIES = Pattern.compile("(?:javax?|jakarta|jdk|sun|kotlinx?|com\\.(?:sun|zaxxer)"
@@ -40,8 +41,27 @@ public final class WorkerWrites {
         }
     };
     private final Set<String> reported = ConcurrentHashMap.newKeySet();
-    private long second;
-    private int walks;
+    private final Budget walks = new Budget(200);
+    /** For the queries of workers that no open call is known to own. */
+    private final Budget observations = new Budget(20);
+
+    /** Limits expensive work that only serves a warning. */
+    private static final class Budget {
+        private final int perSecond;
+        private long second;
+        private int used;
+
+        Budget(int perSecond) {
+            this.perSecond = perSecond;
+        }
+
+        synchronized boolean admit() {
+            long now = TimeUnit.NANOSECONDS.toSeconds(System.nanoTime());
+            used = now == second ? used + 1 : 1;
+            second = now;
+            return used <= perSecond;
+        }
+    }
 
     /** The call that has handed work to another thread. */
     public interface Origin {
@@ -53,9 +73,7 @@ public final class WorkerWrites {
             return false;
         }
 
-        /** A worker is about to write. Returns whether it must not. */
-        default boolean refuseWrite(String reason) {
-            return false;
+        default void noteRefusal(String reason) {
         }
 
         default void noteWrite(String reason) {
@@ -72,15 +90,6 @@ public final class WorkerWrites {
         /** Its call, or {@code otherwise} if it has none. */
         default Origin findCall(Origin otherwise) {
             return otherwise;
-        }
-
-        default boolean hasSteps() {
-            return false;
-        }
-
-        /** See {@code AssentJta.requireCall()}. */
-        default boolean requireCall(Supplier<SQLException> refusal) {
-            return false;
         }
     }
 
@@ -110,33 +119,66 @@ public final class WorkerWrites {
     }
 
     public boolean watchesThread() {
-        return (!prefixes.isEmpty() || CallThreads.hasCalls()) && findOrigin() != INDEPENDENT;
+        return findWatchedOrigin() != INDEPENDENT;
     }
 
-    /** Whether a write of this thread outside a transaction would be refused. */
-    public boolean refusesThread() {
-        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
-        return origin != INDEPENDENT && (!prefixes.isEmpty() || (origin != null ? origin.refusesWrites() : calls.hasSteps()));
+    /**
+     * Every statement of the application passes here, whatever its pool.
+     *
+     * @param connection the one on which further statements reach the server unobserved
+     * @param failBranch makes the statement's JTA transaction rollback-only; null if it has none
+     */
+    public Object execute(Connection connection, Consumer<SQLException> failBranch, Statement statement, Method method,
+            String sql, ServerWrites.Execution execution) throws Throwable {
+        Origin origin = findWatchedOrigin();
+        if (origin == INDEPENDENT) {
+            return execution.run();
+        }
+        if (Jdbc.isWrite(method, sql)) {
+            checkWrite();
+            Object result = execution.run();
+            if (Jdbc.seemsToWrite(sql, result)) {
+                noteWrite();
+            }
+            return result;
+        }
+        boolean refuses = !prefixes.isEmpty() || origin != null && origin.refusesWrites();
+        ServerWrites server = refuses || origin != null && origin.isOpen() || isSuspect(origin) && observations.admit()
+                ? ServerWrites.find(connection) : null;
+        if (server == null || sql == null) {
+            return execution.run();
+        }
+        boolean autoCommit = failBranch == null && connection.getAutoCommit();
+        if (refuses && autoCommit) {
+            return server.runReadOnly(execution, e -> refuseWrite());
+        }
+        ServerWrites.Observed observed = server.observe(statement, sql, autoCommit, execution);
+        if (observed.wrote() && refuses) {
+            SQLException refusal = refuseWrite();
+            if (failBranch != null) {
+                failBranch.accept(refusal);
+            } else {
+                connection.rollback();
+            }
+            throw refusal;
+        } else if (observed.wrote()) {
+            noteWrite();
+        }
+        return observed.result();
     }
 
-    /** Whether an {@code execute} method needs the two checks below. {@code sql} is null if it is unknown. */
-    public boolean watches(Method method, String sql) {
-        return watchesThread() && Jdbc.isWrite(method, sql);
-    }
-
-    /** The thread is about to change data. A worker whose own transaction calls steps or services is a caller itself. */
+    /** The thread is about to change data. */
     public void checkWrite() throws SQLException {
-        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
-        if (origin != INDEPENDENT && (!prefixes.isEmpty() || (origin != null ? origin.refuseWrite(explain(""))
-                : calls.hasSteps() && !calls.requireCall(this::refuseWrite)))) {
+        Origin origin = findWatchedOrigin();
+        if (origin != INDEPENDENT && (!prefixes.isEmpty() || origin != null && origin.refusesWrites())) {
             throw refuseWrite();
         }
     }
 
     /** The thread may have changed data. */
     public void noteWrite() {
-        Origin origin = watchesThread() ? findOrigin() : INDEPENDENT;
-        if (origin != INDEPENDENT) {
+        Origin origin = findWatchedOrigin();
+        if (origin != INDEPENDENT && isSuspect(origin)) {
             log(Level.WARNING, "This may be a mistake");
             if (origin != null) {
                 origin.noteWrite(explain(""));
@@ -145,13 +187,22 @@ public final class WorkerWrites {
     }
 
     /** It is logged too, because an executor keeps the exception in a future that nobody may read. */
-    public SQLException refuseWrite() {
+    private SQLException refuseWrite() {
         Origin origin = findOrigin();
         if (origin != null) {
-            origin.refuseWrite(explain(""));
+            origin.noteRefusal(explain(""));
         }
         log(Level.ERROR, "A write is refused");
         return new SQLException(explain(""), "25000");
+    }
+
+    /** Work of an unknown origin is harmless as long as every call that could have handed it over has committed. */
+    private static boolean isSuspect(Origin origin) {
+        return origin != null || CallThreads.hasUncommittedCalls();
+    }
+
+    private Origin findWatchedOrigin() {
+        return prefixes.isEmpty() && !CallThreads.hasCalls() ? INDEPENDENT : findOrigin();
     }
 
     private Origin findCall(Origin own) {
@@ -173,7 +224,7 @@ public final class WorkerWrites {
     }
 
     private void log(Level level, String summary) {
-        String location = reported.size() < WARNINGS_MAX && admitWalk() ? findLocation() : null;
+        String location = reported.size() < WARNINGS_MAX && walks.admit() ? findLocation() : null;
         if (location != null && reported.add(level + location)) {
             LOG.log(level, summary + ": {0}{1}", explain(location),
                     reported.size() < WARNINGS_MAX ? "" : ". Further locations are not reported");
@@ -185,13 +236,6 @@ public final class WorkerWrites {
                 + "a call that has handed it the work could undo. Do a call's work on the call's own thread. If the work is "
                 + "independent, submit it outside the transaction to a TaskExecutor bean, or list the thread in "
                 + "assent.writing-threads, which refuses such writes of all others";
-    }
-
-    private synchronized boolean admitWalk() {
-        long now = TimeUnit.NANOSECONDS.toSeconds(System.nanoTime());
-        walks = now == second ? walks + 1 : 1;
-        second = now;
-        return walks <= WALKS_PER_SECOND;
     }
 
     /**

@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
@@ -26,15 +27,48 @@ final class PlainCalls {
         }
     };
 
+    /** Null if the JDK no longer has the superclass. */
+    private static final Supplier<Class<?>[]> CLASSES = createClassLister();
+
+    /** It is no security manager of the JVM. Its method lists the stack's classes much faster than a {@link StackWalker}. */
+    @SuppressWarnings("removal")
+    private static final class ClassLister extends SecurityManager implements Supplier<Class<?>[]> {
+        @Override
+        public Class<?>[] get() {
+            return getClassContext();
+        }
+    }
+
     private PlainCalls() {
     }
 
     /** Null if there is none. */
     static String explain() {
-        StackFrame plain = WALKER.walk(frames -> findPlainCall(frames.iterator()));
+        StackFrame plain = CLASSES == null || mayHavePlainCall(CLASSES.get())
+                ? WALKER.walk(frames -> findPlainCall(frames.iterator())) : null;
         return plain == null ? null : "the step " + plain.getClassName() + "." + plain.getMethodName() + "() was called without "
                 + "Spring's proxy, so nothing would confirm or compensate it. Call it on the injected bean, and not on an "
                 + "object that reflection or a library has created";
+    }
+
+    private static Supplier<Class<?>[]> createClassLister() {
+        try {
+            return new ClassLister();
+        } catch (LinkageError | RuntimeException e) {
+            return null;
+        }
+    }
+
+    /** Usually no frame has a class with steps, or only that of the step which an {@link Execution} has called. */
+    private static boolean mayHavePlainCall(Class<?>[] stack) {
+        int count = 0;
+        for (Class<?> type : stack) {
+            if (type == Execution.class || type == StepScope.class) {
+                return count > (type == Execution.class ? 1 : 0);
+            }
+            count += STEPS.get(type).isEmpty() ? 0 : 1;
+        }
+        return count > 0;
     }
 
     /** The frames below the innermost step were checked when it was called. */

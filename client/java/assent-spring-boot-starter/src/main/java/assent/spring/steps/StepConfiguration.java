@@ -1,11 +1,13 @@
 package assent.spring.steps;
 
 import assent.jta.AssentJta;
+import java.util.List;
 import java.util.Objects;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
 import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
@@ -20,7 +22,7 @@ public class StepConfiguration {
     static final String FILTER = "assentStepFilter";
 
     /** The starter binds this too, and refuses a misspelt property. */
-    public record Steps(String url, boolean servedElsewhere) {
+    public record Steps(String url, boolean servedElsewhere, @DefaultValue List<String> reviewed) {
     }
 
     protected StepConfiguration() {

@@ -42,7 +42,7 @@ final class StepRunner {
         this.jta = jta;
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
-        this.scope = new StepScope(jta, transactions, settings.findManager());
+        this.scope = new StepScope(jta, transactions, settings.findManager(), new Doubts(settings.listReviewed()));
         this.json = new StepJson(settings.listModules());
         transactions.setCallerCheck(PlainCalls::explain);
     }
@@ -75,7 +75,7 @@ final class StepRunner {
                 }
             });
             String owner = register(step, attempt, arguments);
-            Object result = scope.run(attempt, method.isolation, () -> {
+            Object result = scope.run(method, attempt, method.isolation, () -> {
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
@@ -123,8 +123,8 @@ final class StepRunner {
                     + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
-        return jta.isActive() ? call.proceed()
-                : scope.run(null, step.method.isolation, () -> runMethod(step.method, StepTransactions.makeBranch(), call));
+        return jta.isActive() ? call.proceed() : scope.run(step.method, null, step.method.isolation,
+                () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
     private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {

@@ -39,6 +39,7 @@ final class StepScope {
     private final AssentJta jta;
     private final StepTransactions transactions;
     private final PlatformTransactionManager manager;
+    private final Doubts doubts;
     /** The databases that are known to have the guard's table, by resource. */
     private final Map<String, Database> ready = new ConcurrentHashMap<>();
 
@@ -51,10 +52,11 @@ final class StepScope {
         T run() throws Throwable;
     }
 
-    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager) {
+    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager, Doubts doubts) {
         this.jta = jta;
         this.transactions = transactions;
         this.manager = manager;
+        this.doubts = doubts;
     }
 
     /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
@@ -73,11 +75,14 @@ final class StepScope {
     }
 
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null for a callback. */
-    <T> T run(StepTransactions.Attempt attempt, int isolation, Work<T> work) throws Throwable {
+    <T> T run(StepMethod step, StepTransactions.Attempt attempt, int isolation, Work<T> work) throws Throwable {
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
+        if (attempt != null && HAS_JPA && EntityManagers.holdEntities()) {
+            attempt.noteEntities();
+        }
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
@@ -85,7 +90,7 @@ final class StepScope {
             TransactionStatus status = manager.getTransaction(definition);
             T result;
             try {
-                transactions.enter(attempt);
+                transactions.enter(attempt, reason -> doubts.report(step, reason));
                 result = work.run();
             } catch (Throwable e) {
                 rollBack(status, e);

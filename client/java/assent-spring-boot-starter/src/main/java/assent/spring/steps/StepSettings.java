@@ -49,6 +49,10 @@ final class StepSettings {
         return Binder.get(environment).bindOrCreate("assent.propagation", Propagation.class).key();
     }
 
+    List<String> listReviewed() {
+        return StepConfiguration.bind(environment).reviewed();
+    }
+
     Map<String, StepContext> contexts() {
         return contexts.obtain();
     }
