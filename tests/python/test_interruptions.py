@@ -67,7 +67,7 @@ class Interrupter:
                 await asyncio.create_task(run_cancellably())
             else:
                 for kind in _database.Psycopg, _database.Psycopg2, _database.MySql, _database.Sqlite:
-                    for name in {"_execute", "_start", "_end"} & set(vars(kind)):
+                    for name in {"_fetch", "_start", "_end"} & set(vars(kind)):
                         patch.setattr(kind, name, follow_with_alarm(vars(kind)[name]))
                 await coroutine
         return self.left < 0

@@ -2,6 +2,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import queue
 import secrets
 import threading
 import wsgiref.simple_server
@@ -34,6 +35,7 @@ import assent.fastapi
 import assent.httpx
 import assent.requests
 from assent import _joined, _lock_waits, _propagation
+from assent._blocking import run
 from assent._scope import warn_once
 
 KEY = "k" * 32
@@ -394,7 +396,8 @@ def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
             connection.cursor().execute(WRITING_QUERY)
             connection.commit()
 
-    def use_second_session(_):
+    def use_second_session(first):
+        first.flush()
         with contextlib.suppress(assent.Error), orm.Session(service.engine) as second:
             second.connection()
 
@@ -448,9 +451,76 @@ def test_what_django_would_commit_by_itself_is_refused(caller, service):
     for service.then, message in [
             (lambda _: DjangoAccount.objects.using("other").create(id="outside", balance=0), "write to 'other'"),
             (lambda alias: transaction.set_rollback(True, alias), "rolled back without an exception"),
-            (lambda alias: transaction.on_commit(print, alias), "cannot run hooks")]:
+            (lambda alias: transaction.atomic(alias, durable=True).__enter__(), "durable=True. must commit")]:
         caller.check_refusal(message)
     assert not service.other.run("select 1 from account where id = 'outside'")
+
+
+@for_services("django-wsgi", "django-asgi")
+def test_on_commit_follows_the_callers_decision(caller, service, caplog):
+    def add_hooks(alias):
+        transaction.on_commit(lambda: 1 / 0, alias, robust=True)
+        transaction.on_commit(lambda: seen.append(DjangoAccount.objects.using(alias).get(id=caller.account).balance), alias)
+
+    def await_hooks():
+        until(lambda: all(thread.name != "assent-hooks" for thread in threading.enumerate()), "the hooks have ended")
+
+    service.then, seen = add_hooks, []
+    with pytest.raises(KeyError), caller.debit():
+        assert caller.credit().status_code == 200
+        raise KeyError
+    await_hooks()
+    caller.check_rollback()
+    with caller.debit():
+        caller.credit()
+        assert seen == []
+    await_hooks()
+    assert seen == [125] and caplog.text.count("hook of a joined request has failed") == 1
+
+
+@for_services("fastapi-asyncpg", "fastapi-aiomysql", "fastapi-pymysql")
+def test_a_session_that_has_only_read_lets_another_write(caller, service, monkeypatch):
+    """As that of a dependency which has looked up the user."""
+    async def use_sessions(earlier):
+        await resolve(earlier.commit())
+        kind = AsyncSession if service.engine.dialect.is_async else orm.Session
+        sessions = {"1": kind(service.engine), "2": kind(service.engine)}
+        for name, action in map(str.split, script.split(", ")):
+            sql = {"reads": READ, "adds": UPDATE}.get(action)
+            session = sessions[name]
+            await resolve(session.execute(sqlalchemy.text(sql.format(caller.account))) if sql else getattr(session, action)())
+
+    create = _joined.JoinedRequest.__init__
+    monkeypatch.setattr(_joined.JoinedRequest, "__init__", lambda *arguments: create(*arguments[:-1], is_strict=True))
+    service.then = use_sessions if service.engine.dialect.is_async else lambda session: run(use_sessions(session))
+    for script in "1 reads, 2 adds, 1 reads", "1 reads, 2 adds, 1 close, 2 close", "1 adds, 2 reads":
+        caller.check_refusal("two sessions")
+    script = "1 reads, 2 adds, 2 commit, 1 adds, 1 close"
+    caller.check_refusal("a session was closed")
+    for script, growth in [("1 reads, 2 adds, 2 commit, 1 close", 1), ("1 reads, 2 adds, 2 commit, 1 adds, 1 rollback", 1),
+                           ("1 reads, 2 adds, 2 rollback, 2 adds, 2 commit, 1 adds, 1 commit", 2), ("1 reads, 2 reads", 0)]:
+        before = service.server.balance(caller.account)
+        with caller.client.transaction(wait=90):
+            caller.credit(0)
+        assert service.server.balance(caller.account) - before == growth, script
+
+
+def test_a_queues_worker_that_calls_a_service_during_a_transaction_is_logged(client, caplog):
+    def work():
+        for context in contextlib.nullcontext, assent.outside, contextlib.nullcontext:
+            requested.get(timeout=120)
+            with context():
+                http.post("/")
+            done.put(caplog.text.count("a thread without a request has written to the service queued"))
+
+    requested, done = queue.Queue(), queue.Queue()
+    with create_http("http://queued", transport=httpx.MockTransport(lambda _: httpx.Response(200))) as http:
+        (worker := threading.Thread(target=work)).start()
+        for block, warnings in (contextlib.nullcontext, 0), (client.transaction, 0), (client.transaction, 1):
+            with block():
+                requested.put(None)
+                assert done.get(timeout=120) == warnings
+        worker.join()
 
 
 @for_services("django-wsgi")

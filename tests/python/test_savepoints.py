@@ -4,17 +4,22 @@ The other service is a stub that votes, so each row shows only what the caller d
 """
 import asyncio
 import contextlib
+import re
 import secrets
+import subprocess
+import sys
 
 import httpx
 import pytest
 import sqlalchemy
 import stacks
 from django.db import connections, transaction
+from psycopg2.extras import RealDictCursor
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, Stack, enter, expect_report, resolve
 from test_propagation import create_http
+from test_scope import ROUTINES
 from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
@@ -38,7 +43,10 @@ class Caller:
         kind = httpx.AsyncClient if self.is_async else httpx.Client
         self.http = create_http("http://other", kind=kind, transport=httpx.MockTransport(vote))
         self.update = f"update account set balance = balance + 1 where id = '{self.account}'"
+        self.credit = f"select credit('{self.account}')"
         server.run("insert into account values (%s, 0)", [self.account])
+        if server.name in ROUTINES:
+            server.run(ROUTINES[server.name][0])
 
     @contextlib.asynccontextmanager
     async def expect(self, report, message, caplog, growth):
@@ -135,10 +143,144 @@ def test_a_savepoint_in_one_of_two_databases(run_test, mariadb, caplog):
     run_test(test)
 
 
+@pytest.mark.parametrize("stack", [stack for stack in STACKS if stack.layer is stacks.Driver or stack.driver in (
+    "asyncpg", "pymysql") or stack.layer is stacks.Django], ids=str)
+def test_a_savepoint_in_sql_beside_a_drivers_connection(run_test, stack, resources, caplog):
+    """`A` is the stack, and `B` a driver's connection to the other kind of database."""
+    other_server = resources[stack.server == "postgresql"]
+    credit = "credit" if stack.server in ROUTINES else "update"
+    rows = [("A savepoint a; B credit; A rollback to savepoint a", "refused", 0),
+            (f"B savepoint b; A {credit}; B /* undo */ ROLLBACK TO b", "refused", 0),
+            ("B savepoint b; A savepoint a; A update; B update; A rollback to savepoint a; B rollback to b; A update", "", 1),
+            (f"A update; B savepoint b; A select 1; B rollback to b; A {credit}; B select '; rollback to b'", "", 2)]
+
+    async def test(layer, caller):
+        other = stacks.Driver("pymysql" if stack.server == "postgresql" else "psycopg", other_server)
+        await other.open()
+        other_server.run("insert into account values (%s, 0)", [caller.account])
+        other_server.run(ROUTINES[other_server.name][0])
+        for script, report, growth in rows:
+            async with caller.expect(report, "covers one database", caplog, growth):
+                async with enter(caller.client.transaction(strict=True)) as tx:
+                    await resolve(tx.join(stack.server, layer.handle))
+                    await resolve(tx.join(other_server.name, other.handle))
+                    for line in re.split("; (?=[AB] )", script):
+                        await (layer if line[0] == "A" else other).execute(vars(caller).get(line[2:], line[2:]))
+        await other.close()
+        assert other_server.balance(caller.account) == 0
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [*SESSIONS, Stack(stacks.Django, "mysqlclient", "mariadb")], ids=str)
+def test_a_savepoint_in_sql_on_a_connection_that_has_not_joined(run_test, stack, caplog):
+    async def test(layer, caller):
+        for verb, report in ("rollback to", "refused"), ("release", ""):
+            async with caller.expect(report, LOST, caplog, 0), enter(caller.client.transaction()):
+                with transaction.atomic("bank") if stack.layer is stacks.Django else contextlib.nullcontext():
+                    await layer.execute("savepoint a")
+                    await resolve(caller.http.post("/step"))
+                    await layer.execute(f"{verb} savepoint a")
+                await layer.end("commit")
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Driver, "psycopg", "postgresql")], ids=str)
+def test_psycopgs_savepoint_around_a_stream_or_another_database(run_test, mariadb, caplog):
+    async def test(layer, caller):
+        mariadb.run("insert into account values (%s, 0)", [caller.account])
+        with contextlib.closing(mariadb.connect()) as other:
+            for work in (lambda: [caller.http.post("/step") for _ in layer.handle.cursor().stream("select 1")],
+                         lambda: other.cursor().execute(caller.update)):
+                with expect_report("refused", LOST, caplog), caller.client.transaction(strict=True) as tx:
+                    tx.join("postgresql", layer.handle)
+                    tx.join("mariadb", other)
+                    with layer.handle.transaction(force_rollback=True):
+                        work()
+        assert mariadb.balance(caller.account) == 0
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
+def test_psycopg2s_other_cursors(run_test, mariadb, caplog):
+    async def test(layer, caller):
+        mariadb.run("insert into account values (%s, 0)", [caller.account])
+        with contextlib.closing(mariadb.connect()) as other:
+            for cursor, work in [
+                    (layer.handle.cursor(cursor_factory=RealDictCursor), lambda: other.cursor().execute(caller.update)),
+                    (layer.handle.cursor(), lambda: caller.http.post("/step")),
+                    (layer.handle.cursor(), lambda: tx.register("", ""))]:
+                with expect_report("refused", LOST, caplog), caller.client.transaction(strict=True) as tx:
+                    tx.join("postgresql", layer.handle)
+                    tx.join("mariadb", other)
+                    cursor.execute("savepoint a")
+                    work()
+                    cursor.execute("rollback to a")
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Driver, "pymysql", "mariadb")], ids=str)
+def test_a_procedures_savepoint_is_found_by_a_marker_that_is_pruned(run_test, mariadb, caplog):
+    markers = "from assent_branch where branch like 'steps-%'"
+
+    async def test(layer, caller):
+        mariadb.run("create or replace procedure undo_item() rollback to savepoint item")
+        for end, report in ("call undo_item()", "refused"), ("release savepoint item", ""):
+            with expect_report(report, LOST, caplog), caller.client.transaction() as tx:
+                tx.join("mariadb", layer.handle)
+                await layer.execute("savepoint item")
+                caller.http.post("/step")
+                await layer.execute(end)
+        old = "now() - interval 400 day"
+        for age, is_kept in ("now()", True), (old, False):
+            mariadb.run(f"update assent_branch set create_time = {age}, update_time = {age} where xid like '%!{tx.xid}%'")
+            caller.client.request("POST", "resource/mariadb/prune", {})
+            assert bool(mariadb.run(f"select 1 {markers} and xid like '%!{tx.xid}%'")) == is_kept
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", SESSIONS, ids=str)
+def test_a_functions_write_in_a_session_that_has_not_joined(run_test, stack, caplog):
+    async def test(layer, caller):
+        for sql, is_strict, report in (caller.credit, True, "refused"), (caller.credit, False, "logged"), ("select 1", True, ""):
+            for message in "a session was closed", "a write to the engine":
+                async with caller.expect(report, message, caplog, 0), enter(caller.client.transaction(strict=is_strict)):
+                    await layer.execute(sql)
+                    if "closed" in message:
+                        await layer.end("close")
+                await layer.end("close")
+
+    run_test(test)
+
+
+FIRST_BLOCK = """
+import sys, assent
+early = assent.Client(sys.argv[1])
+import sqlalchemy
+client = early if sys.argv[2] == "early" else assent.Client(sys.argv[1])
+with sqlalchemy.create_engine("sqlite://").begin() as connection:
+    connection.exec_driver_sql("create table t (n int)")
+    connection.exec_driver_sql("insert into t values (1)")
+    with client.transaction(strict=True):
+        pass
+"""
+
+
+@pytest.mark.parametrize("order, status", [("early", 0), ("late", 1)])
+def test_a_transaction_around_the_first_block_of_a_process(assent_node, order, status):
+    ended = subprocess.run([sys.executable, "-c", FIRST_BLOCK, assent_node.url, order], capture_output=True, text=True)
+    assert ended.returncode == status and "begins inside a transaction of SQLAlchemy" in ended.stderr
+
+
 @pytest.mark.parametrize("stack", SESSIONS, ids=str)
 def test_a_session_that_discards_its_work(run_test, stack, caplog):
     closed = "a session was closed"
     rows = [("change flush close", True, "refused", closed), ("change close", True, "refused", closed),
+            ("credit close", True, "refused", closed), ("credit step rollback", False, "refused", LOST),
             ("change flush close", False, "logged", closed), ("change flush rollback close", True, "", closed),
             ("change flush raise", True, "", closed), ("read step close", True, "", LOST), ("read step rollback", True, "", LOST),
             ("change flush step rollback", False, "refused", LOST), ("change step rollback", False, "refused", LOST),
@@ -147,6 +289,8 @@ def test_a_session_that_discards_its_work(run_test, stack, caplog):
     async def act(session, caller, action):
         if action in ("read", "change"):
             (await resolve(session.get(Account, caller.account))).balance += action == "change"
+        elif action == "credit":
+            await resolve(session.execute(sqlalchemy.text(caller.credit), bind_arguments={"mapper": Account}))
         elif action == "step":
             await resolve(caller.http.post("/step"))
         elif action == "fail":

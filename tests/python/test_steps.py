@@ -580,7 +580,7 @@ def test_a_savepoint_in_a_steps_own_transaction(shop, client):
     http = create_http("http://other", kind=kind, transport=httpx.MockTransport(respond))
     shop.inside["saga"] = use_savepoint
     for end in "rollback to", "release":
-        with expect_loss(end, "a step has run inside"), client.transaction() as tx:
+        with expect_loss(end, "a step of POST .* has run inside"), client.transaction() as tx:
             shop.send((shop.saga, 10))
         shop.check(tx, *(("COMMITTED", 110) if end == "release" else ("ROLLED_BACK", 100)))
 

@@ -20,7 +20,7 @@ from ._handler import FinalResponse
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
-from ._scope import current
+from ._scope import current, enter_scope
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 
 CALLBACK_THREADS = 40
@@ -55,6 +55,22 @@ async def route_request(router: Router, scope: Scope, receive: Receive, send: Se
 
 
 Router.__call__ = route_request  # type: ignore[method-assign,assignment]
+
+
+async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+    """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
+    delayed: list[Message] = []
+
+    async def send_after_blocks(message: Message) -> None:
+        is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
+        delayed.append(message)
+        while delayed and not is_delayed:
+            await send(delayed.pop(0))
+
+    with enter_scope(request_scope := RequestScope()):
+        await app(scope, receive, send_after_blocks)
+    for message in delayed:
+        await send(message)
 
 
 class JoinMiddleware:
@@ -121,7 +137,7 @@ class JoinMiddleware:
                 self._required.record_success(scope["method"], route, TRANSACTION_HEADER in headers)
             await send(message)
 
-        current.set(request_scope := RequestScope())
+        current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
                 await self._serve_callback(scope, receive, send, self._steps, found[1])
@@ -132,7 +148,7 @@ class JoinMiddleware:
                 refusal = RequiredPaths.REFUSAL
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
-                await self._serve_alone(scope, receive, send_and_record, request_scope)
+                await serve_alone(self._app, scope, receive, send_and_record)
         finally:
             current.set(previous)
 
@@ -152,20 +168,6 @@ class JoinMiddleware:
         await Response(content, status, media_type="application/json" if status == 200 else "text/plain")(
             scope, receive, send
         )
-
-    async def _serve_alone(self, scope: Scope, receive: Receive, send: Send, request_scope: RequestScope) -> None:
-        """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
-        delayed: list[Message] = []
-
-        async def send_after_blocks(message: Message) -> None:
-            is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
-            delayed.append(message)
-            while delayed and not is_delayed:
-                await send(delayed.pop(0))
-
-        await self._app(scope, receive, send_after_blocks)
-        for message in delayed:
-            await send(message)
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""

@@ -18,6 +18,7 @@ from ._errors import Error, OutcomeUnknown
 from ._guard import query_outcome, run_guarded
 from ._json import name_fields
 from ._local import is_connector, open_local
+from ._scope import install_early_hooks
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
@@ -96,6 +97,7 @@ class BaseClient:
             trace=trace,
             cluster_identity=cluster_identity,
         )
+        install_early_hooks()
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
         deadline = time.monotonic() + wait

@@ -21,6 +21,7 @@ from typing import Any, ClassVar
 from ._blocking import is_blocking, resolve, run, shield, sleep
 from ._deadlines import alarms
 from ._errors import Error
+from ._psycopg_hooks import Precede, continued, derive_cursor, install_psycopg2_hooks, install_psycopg_hooks, observers
 
 Row = tuple[Any, ...]
 
@@ -116,13 +117,17 @@ class Database:
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
         self._is_ending = False
+        self._is_observed = False
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         """Run a statement with `?` for each value, and return its first row."""
-        async with DiscardOnInterruption(self):
-            return await self._execute(sql, *values)
+        return next(iter(await self.fetch(sql, *values)), None)
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def fetch(self, sql: str, *values: str | int) -> list[Row]:
+        async with DiscardOnInterruption(self):
+            return await self._fetch(sql, *values)
+
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         raise NotImplementedError
 
     def _get_remaining_ms(self) -> int | None:
@@ -149,6 +154,9 @@ class Database:
             vars(owner)[name] = functools.partial(replacement, getattr(owner, name))
 
     def _restore_methods(self) -> None:
+        if self._is_observed:
+            self._is_observed = False
+            observers.pop(id(self.connection), None)
         while self._replaced:
             owner, name, method = self._replaced.pop()
             del vars(owner)[name]  # mysqlclient refuses to delete an attribute
@@ -158,16 +166,13 @@ class Database:
     def is_working(self) -> bool:
         return not self._is_ending and not self.is_closed()
 
-    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
+    def intercept_statements(self, precede: Precede) -> bool:
         """Until `release()`, call `precede` before each statement.  False if the driver does not permit that."""
         return False
 
-    def can_share(self) -> bool:
-        """Whether the caller may run a statement in the open transaction, which another thread or task may be using."""
+    def needs_marker_now(self) -> bool:
+        """Whether statements may escape `intercept_statements()`, and the caller may run one at once."""
         return False
-
-    async def count_in_setting(self, name: str) -> None:
-        raise NotImplementedError
 
     def has_continued(self) -> bool:
         """Without `can_replace_methods()`: whether a statement is known to have followed the transaction's end."""
@@ -340,10 +345,6 @@ class PostgreSql(Database):
     NOW = "now()"
     KINDS = ("postgresql",)
     HAS_SETTINGS = True
-    COUNT = (
-        "select pg_catalog.set_config('{0}', "
-        "(coalesce(nullif(pg_catalog.current_setting('{0}', true), ''), '0')::bigint + 1)::text, true)"
-    )
     # A commit runs the query of a held cursor, and fails with it.
     MARK = f"declare assent_fence cursor with hold for select pg_catalog.current_setting('{NO_COMMIT}')"
     UNMARK = "close assent_fence"
@@ -357,9 +358,6 @@ class PostgreSql(Database):
         wait_ms = self._get_remaining_ms()
         await self.execute(self.MARK + (f"; {self.LIMIT_WAIT.format(min(wait_ms, 2**31 - 1))}" if wait_ms else ""))
         self.watch_deadline()
-
-    async def count_in_setting(self, name: str) -> None:
-        await self.execute(self.COUNT.format(name))
 
     def watch_deadline(self) -> None:
         if self.deadline is not None:  # the server's limit starts anew with each wait
@@ -396,22 +394,25 @@ class Psycopg(PostgreSql):
     # Follows a statement that ends the transaction, if the driver insists on ending one itself.
     REOPEN: ClassVar[str] = ""
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         import psycopg
 
         # Independent of the connection's cursor and row factories; a pooler may not have prepared statements.
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
         await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
-        return await resolve(cursor.fetchone()) if cursor.description else None
+        return await resolve(cursor.fetchall()) if cursor.description else []
 
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
 
-    def can_share(self) -> bool:
-        """The driver has a lock, which the caller may hold while it streams a result."""
-        has_loop = not self.is_async or not is_blocking.get()
-        return has_loop and self.connection.info.transaction_status in (2, 3)  # PQTRANS_INTRANS, PQTRANS_INERROR
+    def intercept_statements(self, precede: Precede) -> bool:
+        observers[id(self.connection)], self._is_observed = precede, True
+        return self._hook_cursors()
+
+    def _hook_cursors(self) -> bool:
+        install_psycopg_hooks()
+        return True
 
     async def has_transaction(self) -> bool:
         return not self.is_idle() and not self.is_closed()
@@ -456,32 +457,6 @@ class Psycopg(PostgreSql):
             await resolve(getattr(self.connection, verb)())
 
 
-# The ids of psycopg2's connections on which a guarded block has begun another transaction.
-continued: set[int] = set()
-
-
-@functools.lru_cache(maxsize=100)
-def derive_cursor(factory: Any) -> type:
-    """The connection takes no attributes, so only its cursors can notice that it has committed or rolled back."""
-    import psycopg2.extensions
-
-    base = factory or psycopg2.extensions.cursor
-    if not isinstance(base, type):
-        raise TypeError("it cannot be derived from")
-
-    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
-        def send(cursor: Any, /, *args: Any, **options: Any) -> Any:
-            connection = cursor.connection
-            if connection.cursor_factory is type(cursor) and connection.info.transaction_status == 0:
-                continued.add(id(connection))
-            return original(cursor, *args, **options)
-
-        return send
-
-    names = "execute", "executemany", "callproc", "copy_from", "copy_expert"
-    return type(base.__name__, (base,), {name: wrap(getattr(base, name)) for name in names})
-
-
 class Psycopg2(Psycopg):
     """It sends BEGIN by its own record of the transaction, which a COMMIT or ROLLBACK in SQL does not change."""
 
@@ -489,12 +464,22 @@ class Psycopg2(Psycopg):
     _read_only: bool | None = None  # the application's setting
     _cursor_factories: tuple[Any, ...] = ()  # the same
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         import psycopg2.extensions
 
         with self.connection.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
             cursor.execute(sql.replace("?", "%s"), values or None)
-            return cursor.fetchone() if cursor.description else None
+            return cursor.fetchall() if cursor.description else []
+
+    def _hook_cursors(self) -> bool:
+        install_psycopg2_hooks()
+        if not self._cursor_factories and isinstance(factory := self.connection.cursor_factory, type | None):
+            self._cursor_factories, self.connection.cursor_factory = (factory,), derive_cursor(factory)
+        return bool(self._cursor_factories)
+
+    def needs_marker_now(self) -> bool:
+        """A cursor may be older than the block, or have a class of its own."""
+        return self.connection.info.transaction_status in (2, 3)  # libpq's PQTRANS_INTRANS, PQTRANS_INERROR
 
     def is_autocommitting(self) -> bool:
         return self.is_idle() and (self.connection.autocommit or self.connection.status != 1)  # STATUS_READY
@@ -511,9 +496,7 @@ class Psycopg2(Psycopg):
             if not self._read_only:
                 await self.execute("set transaction read write")
         else:  # a guarded block may commit and go on
-            self._cursor_factories = (self.connection.cursor_factory,)
-            with contextlib.suppress(TypeError):  # it is a function
-                self.connection.cursor_factory = derive_cursor(self.connection.cursor_factory)
+            self._hook_cursors()
             continued.discard(id(self.connection))
 
     def has_continued(self) -> bool:
@@ -534,13 +517,12 @@ class Asyncpg(PostgreSql):
     # With start(), commit() and rollback().  A transaction() of the application within it is a savepoint.
     transaction: Any = None
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         if not values:
             await self.connection.execute(sql)
-            return None
+            return []
         numbered = sql.replace("?", "${}").format(*range(1, len(values) + 1))
-        row = await self.connection.fetchrow(numbered, *values)
-        return None if row is None else tuple(row)
+        return [tuple(row) for row in await self.connection.fetch(numbered, *values)]
 
     async def has_transaction(self) -> bool:
         return bool(self.connection.is_in_transaction())
@@ -556,24 +538,27 @@ class Asyncpg(PostgreSql):
     async def _close(self) -> None:
         self.connection.terminate()
 
-    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
+    def intercept_statements(self, precede: Precede) -> bool:
         """The connection takes no attributes, and its prepared statements use only its protocol."""
+        section = self.connection._stmt_exclusive_section  # which the application's statement has entered
 
-        async def send(find_sql: Callable[..., str], method: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-            await precede(find_sql(*args, **options))
+        async def send(name: str, method: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+            was_acquired, section._acquired = section._acquired, 0
+            try:
+                await precede(finders[name](*args, **options), name != "prepare")
+            finally:
+                section._acquired = was_acquired
             return await method(*args, **options)
 
         finders: dict[str, Callable[..., str]] = {
             "query": lambda query, *_, **__: query,
-            "prepare": lambda stmt_name, query, *_, **__: query,  # a marker would replace an unnamed statement
-            "bind_execute": lambda state, *_, **__: state.query,
+            "prepare": lambda stmt_name, query, *_, **__: query,  # a later statement would replace an unnamed one
+            **dict.fromkeys(("bind_execute", "bind_execute_many", "bind"), lambda state, *_, **__: state.query),
+            "copy_in": lambda copy_stmt, *_, **__: copy_stmt,
         }
-        for name, find_sql in finders.items():
-            self._replace_method(name, functools.partial(send, find_sql), self.connection._protocol)
+        for name in finders:
+            self._replace_method(name, functools.partial(send, name), self.connection._protocol)
         return True
-
-    async def count_in_setting(self, name: str) -> None:
-        await self.connection._protocol.query(self.COUNT.format(name), None)  # the application's statement has begun
 
     def _cancel_statement(self) -> None:
         """asyncpg cancels a statement only together with the task that waits for it, and has no public method."""
@@ -632,16 +617,17 @@ class MySql(Database):
     _wait_seconds = 0  # the limit that the session has got
     _xid = ""
     _statements: set[str] | None = None  # of an AT branch
+    _precede: Precede | None = None
     _is_checked = False  # no statement has followed check_at()
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         # Hexadecimal literals do not depend on the connection's character set or sql_mode.
         literals = (f"_utf8mb4 X'{value.encode().hex()}'" if isinstance(value, str) else int(value) for value in values)
         cursor = await resolve(self.connection.cursor())
         await resolve(cursor.execute(sql.replace("?", "{}").format(*literals)))
-        row = await resolve(cursor.fetchone()) if cursor.description else None
+        rows = await resolve(cursor.fetchall()) if cursor.description else ()
         await resolve(cursor.close())
-        return tuple(row.values()) if isinstance(row, dict) else row
+        return [tuple(row.values()) if isinstance(row, dict) else row for row in rows]
 
     async def has_transaction(self) -> bool:
         # The drivers do not update their status after an error or a result set, and MySQL has no @@in_transaction.
@@ -662,12 +648,6 @@ class MySql(Database):
 
     def _get_remaining_seconds(self) -> int:
         return math.ceil((self._get_remaining_ms() or 0) / 1000)
-
-    async def _shorten_wait(self, query: Callable[..., Any]) -> None:
-        """The server's limit starts anew with each wait."""
-        if 0 < (seconds := self._get_remaining_seconds()) < self._wait_seconds - 1:
-            self._wait_seconds = seconds
-            await resolve(query(f"set {self.LIMIT_WAIT.format(seconds)}"))
 
     async def end_work(self) -> None:
         self.deadline = None
@@ -700,53 +680,38 @@ class MySql(Database):
             self._xid = f"'local-{secrets.token_hex(16)}'"
         await self.execute(f"xa start {self._xid}" if self._xid else "begin")
         if self._xid:
-            self._replace_method("query", self._send_async if self.is_async else self._send)
+            self._replace_query()
 
     async def _restore_session(self) -> None:
         if self._wait_seconds:
             await self.execute(self.RESTORE_WAIT)
         await super()._restore_session()
 
-    def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+    def _replace_query(self) -> None:
         """All three drivers send every statement with `query()`."""
-        self._record_statement(sql)
-        run(self._shorten_wait(query))
-        try:
-            return query(sql, *args, **options)
-        except Exception as error:
-            self._record_refusal(error)
-            raise
+        self._replace_method("query", self._send if self.is_async else lambda *a, **k: run(self._send(*a, **k)))
 
-    async def _send_async(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
-        self._record_statement(sql)
-        await self._shorten_wait(query)
-        try:
-            return await query(sql, *args, **options)
-        except Exception as error:
-            self._record_refusal(error)
-            raise
-
-    def intercept_statements(self, precede: Callable[[str | bytes], Awaitable[None]]) -> bool:
-        def send(query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
-            run(resolve(precede(sql)))
-            return query(sql, *args, **options)
-
-        async def send_async(query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
-            await precede(sql)
-            return await query(sql, *args, **options)
-
-        self._replace_method("query", send_async if self.is_async else send)
-        return True
-
-    def _record_statement(self, sql: str | bytes) -> None:
+    async def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
+        text = sql if isinstance(sql, str) else sql.decode(errors="replace")
+        if self._precede is not None:
+            await self._precede(text, True)
         if self._statements is not None:
-            text = sql if isinstance(sql, str) else sql.decode(errors="replace")
             self._is_checked = False
             self._statements.add(EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", text)))
+        if 0 < (seconds := self._get_remaining_seconds()) < self._wait_seconds - 1:
+            self._wait_seconds = seconds  # the server's limit starts anew with each wait
+            await resolve(query(f"set {self.LIMIT_WAIT.format(seconds)}"))
+        try:
+            return await resolve(query(sql, *args, **options))
+        except Exception as error:  # the same for COMMIT, DDL and ROLLBACK, also that of a procedure
+            self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
+            raise
 
-    def _record_refusal(self, error: Exception) -> None:
-        """The server refuses COMMIT, DDL and ROLLBACK, also that of a procedure, with the same error."""
-        self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
+    def intercept_statements(self, precede: Precede) -> bool:
+        self._precede = precede
+        if not self._xid:
+            self._replace_query()
+        return True
 
     async def _prepare(self) -> None:
         await self.execute(f"xa end {self._xid}")
@@ -805,12 +770,12 @@ class Sqlite(Database):
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
     NOW = "current_timestamp"
 
-    async def _execute(self, sql: str, *values: str | int) -> Row | None:
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.row_factory = None
-            return next(iter(cursor.execute(sql, values).fetchall()), None)
+            return list(cursor.execute(sql, values))
 
-    def can_share(self) -> bool:
+    def needs_marker_now(self) -> bool:
         return self.connection.in_transaction is True  # `is_closed()` is true in a thread that may not use it
 
     def _get_mode(self) -> bool | None:

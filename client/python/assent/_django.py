@@ -12,7 +12,7 @@ from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connectio
 from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
-from ._scope import current, outside
+from ._scope import current, log, outside
 
 HELD = "_assent_held"
 
@@ -66,6 +66,21 @@ class DjangoLocal(Local):
 
     def has_hooks(self) -> bool:
         return bool(self.handle.run_on_commit)
+
+    def take_hooks(self) -> Callable[[], None] | None:
+        hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
+
+        def run_hooks() -> None:
+            for _, hook, is_robust in hooks:
+                try:
+                    hook()
+                except Exception:
+                    log.exception("an on_commit() hook of a joined request has failed")
+                    if not is_robust:
+                        break
+            connections.close_all()
+
+        return run_hooks if hooks else None
 
     async def hold(self) -> None:
         """The rest of the view runs in the transaction, but an error there does not end it."""

@@ -19,8 +19,9 @@ from django.db.utils import ConnectionRouter
 from ._blocking import is_blocking, run
 from ._foreign import SERVERS, Server, Watch, has_written, query
 from ._handler import current_handler
-from ._savepoints import Effect, find_scope, open_span, record_effect
-from ._scope import current, find_watching_scope, members, report_enclosing, warn_once
+from ._local import enlisted, follow_statement
+from ._savepoints import Effect, Span, find_scope, record_effect
+from ._scope import current, find_watching_scope, report_enclosing, warn_once
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
@@ -111,8 +112,11 @@ def stop_watching(wrapper: Any) -> None:
 
 def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     result, wrapper = send_statement(execute, cursor, *args, **options), cursor.db
-    if wrapper.in_atomic_block and has_written(cursor.cursor, next(iter(args), "")):
-        if wrapper in blocks and (scope := find_scope()) is not None:
+    sql, scope = next(iter(args), ""), find_scope()
+    if scope is not None:
+        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql)
+    if wrapper.in_atomic_block and has_written(cursor.cursor, sql):
+        if wrapper in blocks and scope is not None:
             record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
         vars(wrapper)[HAS_WRITTEN] = True
     return result
@@ -128,7 +132,7 @@ def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **optio
     if current_handler.get():
         run(commit_held_blocks(wrapper))
     scope, watch = find_watching_scope(wrapper.alias, lambda: describe_alias(wrapper)), find_watch(wrapper)
-    if (scope is None and watch is None) or id(wrapper.connection) in members or wrapper.connection is None:
+    if (scope is None and watch is None) or id(wrapper.connection) in enlisted or wrapper.connection is None:
         return execute(cursor, *args, **options)
     wrapper.validate_no_broken_transaction()
     if scope is not None:
@@ -196,7 +200,7 @@ def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: 
 
 
 def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
-    """What to call after a rollback, by the depth of an atomic() or the id of a savepoint."""
+    """What to call after a rollback, by the depth of an atomic()."""
     checks: dict[object, Callable[[], None]] = vars(wrapper).setdefault(ROLLBACK_CHECKS, {})
     return checks
 
@@ -225,19 +229,6 @@ def watch_enclosing_atomics() -> None:
                 get_rollback_checks(wrapper).setdefault(depth, functools.partial(warn_once, message))
 
 
-def create_savepoint(original: Callable[[Any], object], wrapper: Any) -> object:
-    sid = original(wrapper)
-    if sid is not None and (span := open_span(f"a savepoint or atomic() of {wrapper.alias!r}")):
-        get_rollback_checks(wrapper)[sid] = functools.partial(span.roll_back, wrapper)
-    return sid
-
-
-def roll_back_savepoint(original: Callable[..., None], wrapper: Any, sid: object) -> None:
-    if check := get_rollback_checks(wrapper).get(sid):
-        check()
-    original(wrapper, sid)
-
-
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     wrapper = transaction.get_connection(atomic.using)
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
@@ -245,8 +236,12 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
         atomic.savepoint = True
     if all(outer._from_testcase for outer in wrapper.atomic_blocks):
         vars(wrapper)[HAS_WRITTEN] = False
+    scope = find_scope()
+    if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
+        scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")
     original(atomic)
-    if span := open_span(f"an atomic() of {wrapper.alias!r}"):
+    if scope is not None:
+        span = Span(scope.effects[-1], f"an atomic() of {wrapper.alias!r}")
         get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = functools.partial(span.roll_back, wrapper)
 
 
@@ -329,8 +324,6 @@ replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
-replace_method(BaseDatabaseWrapper, "savepoint", create_savepoint)
-replace_method(BaseDatabaseWrapper, "savepoint_rollback", roll_back_savepoint)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "_close", close)

@@ -170,6 +170,7 @@ class MySql(SessionServer):
     WRITES = (*DDL, "insert", "insert_select", "replace", "replace_select", "load",
               "update", "update_multi", "delete", "delete_multi")  # fmt: skip
     COMMITS = (*DDL, "commit")
+    COUNT = f"show session status where variable_name in {tuple('Com_' + name for name in (*WRITES, 'commit'))}"
 
     def note_refusal(self, cursor: Any) -> None:
         """MariaDB caches the refused statement of a procedure without its triggers, and then fails every call."""
@@ -179,10 +180,12 @@ class MySql(SessionServer):
         self._discard()
 
     def count(self) -> Counts:
-        names = ", ".join(f"'Com_{name}'" for name in (*self.WRITES, "commit"))
-        rows = self._query(f"show session status where variable_name in ({names})")
+        return self.add_counts(self._query(self.COUNT))
+
+    @classmethod
+    def add_counts(cls, rows: Sequence[Sequence[Any]]) -> Counts:
         counts = {name.removeprefix("Com_"): int(value) for name, value in rows}
-        return Counts(*(sum(counts.get(name, 0) for name in group) for group in (self.WRITES, self.COMMITS)))
+        return Counts(*(sum(counts.get(name, 0) for name in group) for group in (cls.WRITES, cls.COMMITS)))
 
 
 class Sqlite(SessionServer):
@@ -241,15 +244,16 @@ class Watch:
             scope.record_write(self.name)
         elif commits_alone and cursor.description is not None and is_insert(sql):
             scope.record_write(self.name)  # a thread may compare the counts only after its block has ended
-        elif not self._has_written and (
-            has_changed_rows(cursor) or is_insert(sql)
-        ):  # so that the error points to the statement
-            self._update(self.server.count_statement())
+        elif has_changed_rows(cursor) or is_insert(sql):  # so that the error points to the statement
+            self.check_open_write(scope, self.server.count_statement)
+        return result
+
+    def check_open_write(self, scope: Scope, count: Callable[[], Counts]) -> None:
+        if scope is self._scope and self._start is not None and not self._has_written:
+            self._update(count())
             if self._has_written:
                 scope.check_write(self.name)
-                if not commits_alone:
-                    scope.note_open_write(self.name)
-        return result
+                scope.note_open_write(self.name)
 
     def start(self, scope: Scope) -> None:
         """Watch a connection whose statements are not seen, until `check_commit()`."""
@@ -293,11 +297,14 @@ class Watch:
         if self._commits_alone:
             self.note_rollback()
 
-    def check_commit(self) -> None:
-        """Call it before a commit, and roll back if it fails."""
+    def has_open_write(self) -> bool:
         if self._start is not None and not self._has_written:
             self._update(self.server.count())
-        if self._scope is not None and self._has_written:
+        return self._has_written
+
+    def check_commit(self) -> None:
+        """Call it before a commit, and roll back if it fails."""
+        if self.has_open_write() and self._scope is not None:
             self._scope.check_write(self.name)
             self._scope.record_write(self.name)
         self.reset()

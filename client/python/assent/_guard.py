@@ -165,7 +165,7 @@ class GuardedBlock:
                 if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
                     local.parent = self._call
                 if scope.tx is not None:
-                    local.markers = Markers(local.database, "its database", self._table, scope.tx)
+                    local.markers = Markers(local.database, local.owner, "its database", self._table, scope.tx)
                     scope.markers[-1].append(local.markers)
                 is_try = self._call.op == "try"  # which its cancel undoes
                 if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
@@ -179,6 +179,7 @@ class GuardedBlock:
                 with scope:
                     yield reported
                     await local.flush()
+                    await scope.check_servers()
             except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
                 scope.abandoned += local.list_handles()

@@ -1,7 +1,8 @@
 """Makes the SQLAlchemy sessions of a joined request work in its branches.
 
 Each engine has one connection for the request.  A session's transaction is a savepoint on it, so the application's
-`commit()` and `rollback()` keep their meaning within the request.
+`commit()` and `rollback()` keep their meaning within the request.  A session that has only read can wait for a second
+one, whose savepoint is then inside its own.
 """
 
 import contextlib
@@ -9,7 +10,7 @@ import functools
 import threading
 import weakref
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from sqlalchemy import Connection, Engine, event
 from sqlalchemy.engine import ExceptionContext
@@ -17,13 +18,14 @@ from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_in_event_loop, resolve, shield
 from ._foreign import read_error_code
+from ._handler import identify_caller
 from ._joined import Stack
 from ._lock_waits import statement_scopes
 from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
-from ._sqlalchemy_hooks import create_server, is_autocommit
+from ._sqlalchemy_hooks import is_autocommit
 from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
-from ._sqlalchemy_rollbacks import find_markers, find_watch, has_pending_changes
+from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
 
 LOCK_TIMEOUTS = ("55P03", "57014", 1205)
@@ -35,14 +37,21 @@ LEFT_OPEN = (
     "a session has uncommitted changes at the end of a joined request: commit or close it in the handler, or add "
     "JoinMiddleware after the middleware that does so"
 )
-OVERLAP = "two sessions of a joined request have open transactions: commit or close the first before using the second"
+OVERLAP = (
+    "two sessions of a joined request have open transactions: commit or close the first before using the second, or "
+    "only read in the first, and do not use it until the second has ended"
+)
+END = "_assent_end"  # of a SessionTransaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
 
 
-def count_writes(connection: Connection) -> int:
-    markers = find_markers(connection)
-    return create_server(connection).count().writes - (markers.statements if markers else 0)
+class Turn(NamedTuple):
+    """A session's use of a connection."""
+
+    session: Session
+    savepoint: object
+    caller: object
 
 
 class Binding:
@@ -54,29 +63,59 @@ class Binding:
         self.autocommitting: set[Connection] = set()  # their sessions need no commit(), so they get no savepoint
         self.blocks_loop = False
         self._connecting: set[Connection] = set()
-        # For each session in a transaction: the count of writes at its first use of each connection.
-        self._sessions: dict[Session, dict[Connection, int]] = {}
+        self._sessions: dict[Session, set[Connection]] = {}  # with those on which its transaction is a savepoint
+        self._turns: dict[Connection, list[Turn]] = {}  # only the last may run statements
+
+    def _can_wait(self, connection: Connection) -> bool:
+        """Whether the session that has the connection can let another one run first."""
+        if connection in busy or not (turns := self._turns.get(connection)):
+            return False
+        session, savepoint, caller = turns[-1]
+        if connection.get_nested_transaction() is not savepoint or (
+            connection.dialect.is_async and caller != identify_caller()
+        ):
+            return False
+        return (watch := find_watch(session.get_transaction())) is not None and not watch.has_written(connection)
+
+    def _end_turns(self, session: Session, used: set[Connection]) -> None:
+        for connection in used.intersection(self.connections.values()):
+            turns = self._turns.get(connection, [])
+            if any(turn.session is session for turn in turns[:-1]):  # it has ended the later savepoints too
+                self.tx._fail(OVERLAP)
+                turns.clear()
+            elif turns and turns[-1].session is session:
+                turns.pop()
+                if turns and not connection.invalidated and (watch := find_watch(turns[-1].session.get_transaction())):
+                    try:
+                        watch.restart(connection)
+                    except BaseException:  # its rollback would undo what the second session has committed
+                        self.tx._fail(OVERLAP)
+                        raise
 
     def attach(self, session: Session, transaction: SessionTransaction) -> None:
-        used = self._sessions[session] = {}
-        if watch := find_watch(transaction):
-            watch.has_hidden_write = lambda one: one in used and count_writes(one) > used[one]
+        used = self._sessions[session] = set()
 
         def connect_joined(connect: Connect, bind: Any, options: Any) -> Connection:
             connection = self.connections.get(bind)
             if connection is None:
                 return connect(bind, options)
             has_savepoint = connection not in self.autocommitting
+            turns = self._turns.setdefault(connection, [])
             if has_savepoint and connection not in used:
-                # The rollback that ends the first session would also undo what the second has committed.
-                if connection.in_nested_transaction() or connection in self._connecting:
+                if connection in self._connecting:
                     raise self.tx._fail(OVERLAP)
                 self._connecting.add(connection)  # another task may run before the savepoint exists
                 try:
-                    used[connection] = count_writes(connection)
-                    return connect_joined(connect, bind, options)
+                    if connection.in_nested_transaction() and not self._can_wait(connection):
+                        raise self.tx._fail(OVERLAP)
+                    used.add(connection)
+                    connect_joined(connect, bind, options)
+                    turns.append(Turn(session, connection.get_nested_transaction(), identify_caller()))
+                    return connection
                 finally:
                     self._connecting.discard(connection)
+            if any(turn.session is session for turn in turns[:-1]):
+                raise self.tx._fail(OVERLAP)
             if not connection.dialect.is_async and is_in_event_loop():
                 self.blocks_loop = True
                 warn_once(BLOCKED_LOOP)
@@ -88,11 +127,13 @@ class Binding:
                 session.join_transaction_mode = mode
 
         intercept_connect(transaction, connect_joined)
+        vars(transaction)[END] = functools.partial(self._end_turns, session, used)
 
-    def _has_uncommitted_changes(self, session: Session, used: Mapping[Connection, int]) -> bool:
+    def _has_uncommitted_changes(self, session: Session, used: set[Connection]) -> bool:
         if not session.in_transaction() or not session.is_active:
             return False
-        return has_pending_changes(session) or any(count_writes(one) > writes for one, writes in used.items())
+        watch = find_watch(session.get_transaction())
+        return has_pending_changes(session) or (watch is not None and any(map(watch.has_written, used)))
 
     async def detach(self, kind: type[BaseException] | None, *exception: object) -> None:
         """A session that is still open is closed.  Its changes would be lost if something committed it later."""
@@ -111,14 +152,15 @@ class Binding:
                 await call(is_async, session.close)  # the thread's next request may get the same one
         while self.connections:
             _, connection = self.connections.popitem()
-            for session in sessions.get(connection, []) if connection not in in_use else ():
+            waiting = [turn.session for turn in reversed(self._turns.get(connection, []))]
+            for session in (*waiting, *sessions.get(connection, [])) if connection not in in_use else ():
                 if watch := find_watch(session.get_transaction()):
                     watch.end()
                 await call(is_async, session.close)
 
 
 bindings: dict[BaseTransaction, Binding] = {}
-busy: weakref.WeakSet[Connection] = weakref.WeakSet()  # those of blocks for asyncio that are running a statement
+busy: weakref.WeakSet[Connection] = weakref.WeakSet()  # those of blocks that are running a statement
 
 
 def find_binding() -> Binding | None:
@@ -132,6 +174,11 @@ def attach_session(session: Session, transaction: SessionTransaction) -> None:
         binding.attach(session, transaction)
 
 
+@event.listens_for(Session, "after_transaction_end")
+def end_turns(session: Session, transaction: SessionTransaction) -> None:
+    vars(transaction).pop(END, int)()
+
+
 @event.listens_for(Session, "before_commit")
 def refuse_hooks(session: Session) -> None:
     if (binding := find_binding()) and has_after_commit(session):
@@ -140,7 +187,7 @@ def refuse_hooks(session: Session) -> None:
 
 @event.listens_for(Engine, "before_cursor_execute")
 def record_statement(connection: Connection, *details: object) -> None:
-    if connection.dialect.is_async and connection in sessions:
+    if connection in sessions:
         busy.add(connection)
     if not connection.dialect.is_async and (binding := find_binding()) and is_in_event_loop():
         statement_scopes[threading.get_ident()] = binding.tx._scope

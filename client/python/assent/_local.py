@@ -18,13 +18,22 @@ from ._database import ENDED, Database, is_connection, list_classes, wrap_connec
 from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
-from ._savepoints import Markers
-from ._scope import members
+from ._savepoints import Markers, follow_savepoints, parse_savepoints
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 
 # By the id of the driver's connection, the transactions of blocks.
 enlisted: dict[int, "Local"] = {}
+
+
+def find_markers(driver: object) -> Markers | None:
+    return None if (local := enlisted.get(id(driver))) is None else local.markers
+
+
+def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object) -> None:
+    """A framework's `connection` has run `sql` in a block."""
+    if (commands := parse_savepoints(sql)) and not ((markers := find_markers(driver)) and markers.sees_statements):
+        follow_savepoints(connection, label(), commands)
 
 
 def is_connector(handle: object) -> bool:
@@ -37,6 +46,7 @@ class Local:
     def __init__(self, handle: Any, database: Database) -> None:
         self.handle = handle  # what the application passed
         self.database = database
+        self.owner = handle  # the connection that runs the application's statements: the framework's, if there is one
         self.runs_hooks = True
         self._is_enlisted = False
         self.source: object = None  # if the connection can be kept after the block: its kind and database
@@ -55,13 +65,11 @@ class Local:
 
     def _enlist(self) -> None:
         self._is_enlisted = True
-        members.add(id(self.database.connection))
         enlisted[id(self.database.connection)] = self
 
     def _delist(self) -> None:
         if self._is_enlisted:
             self._is_enlisted = False
-            members.discard(id(self.database.connection))
             enlisted.pop(id(self.database.connection), None)
 
     def list_handles(self) -> list[object]:
@@ -94,6 +102,10 @@ class Local:
 
     def has_hooks(self) -> bool:
         return False
+
+    def take_hooks(self) -> Callable[[], None] | None:
+        """Remove the hooks, if there are some that another thread can run later, and return a function that does."""
+        return None
 
     async def hold(self) -> None:
         """After `flush()`, let the application go on while the transaction stays open.  It needs a `source`."""

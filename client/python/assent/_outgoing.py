@@ -20,7 +20,7 @@ from ._propagation import (
     read_keys,
 )
 from ._savepoints import record_call
-from ._scope import Spawned, current, warn_once
+from ._scope import SERVICES, Spawned, background, current, find_watching_scope, warn_once
 from ._transaction import BaseTransaction
 
 Headers = MutableMapping[str, str]
@@ -99,7 +99,8 @@ class Services:
         """Add the headers of a request that joins."""
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
             headers.pop(IDENTITY_HEADER, None)
-        if (scope := current.get()) is None or (scope.tx is None and not isinstance(scope, Spawned)):
+        scope = current.get() or background
+        if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
             return None
         url, may_write = httpx.URL(address), method not in ("GET", "HEAD", "OPTIONS")
         if not any(is_within(url, service) for service in self._urls):
@@ -107,8 +108,11 @@ class Services:
                 warn_once(UNLISTED)
             return None
         if (tx := scope.tx) is None:
-            if isinstance(scope, Spawned) and may_write:
-                scope.check_request(f"the service {url.netloc.decode()}")
+            name = f"the service {url.netloc.decode()}"
+            if may_write and find_watching_scope(SERVICES, lambda: name) is background:
+                background.record_write(name)
+            elif may_write and isinstance(scope, Spawned):
+                scope.check_request(name)
             return None
         call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}", may_write)
         with call:

@@ -19,7 +19,7 @@ import logging
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING
 
@@ -27,7 +27,7 @@ from ._errors import Error
 
 if TYPE_CHECKING:
     from ._call import Call
-    from ._savepoints import Effect, Markers
+    from ._savepoints import Effect, Markers, Span
     from ._transaction import BaseTransaction
 
 REMEDY = "or declare a deliberate write with assent.outside()"
@@ -36,9 +36,6 @@ THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
 
 log = logging.getLogger("assent")
-
-# The ids of the drivers' connections that are part of a block.
-members: set[int] = set()
 
 
 @functools.lru_cache(maxsize=1000)
@@ -51,12 +48,23 @@ def install_hooks(module: str) -> ModuleType:
     return importlib.import_module(module, __package__)
 
 
+def install_sqlalchemy_hooks() -> list[ModuleType]:
+    is_imported = not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1.")
+    return [install_hooks("._sqlalchemy_rollbacks")] if is_imported else []  # which imports the other hooks
+
+
+def install_early_hooks() -> None:
+    """The first block must know the request and the local transaction around it, which begin earlier."""
+    with contextlib.suppress(ImportError):  # a block reports an unsupported version, and sagas do not need it
+        install_sqlalchemy_hooks()
+    with contextlib.suppress(ImportError):
+        if hasattr(sys.modules.get("fastapi"), "FastAPI"):
+            install_hooks(".fastapi")
+
+
 def install_framework_hooks() -> list[ModuleType]:
     """For the frameworks that the application has imported."""
-    modules = [install_hooks("._django_hooks")] if "django.db" in sys.modules else []
-    if not getattr(sys.modules.get("sqlalchemy"), "__version__", "1.").startswith("1."):
-        modules.append(install_hooks("._sqlalchemy_rollbacks"))  # which imports the other hooks
-    return modules
+    return ([install_hooks("._django_hooks")] if "django.db" in sys.modules else []) + install_sqlalchemy_hooks()
 
 
 class Scope:
@@ -78,6 +86,8 @@ class Scope:
         # For each enclosing block of the transaction: what it has done, and the markers of its connections.
         self.effects: tuple[list[Effect], ...] = outer.effects if outer else ()
         self.markers: tuple[list[Markers], ...] = outer.markers if outer else ()
+        # For each connection, the open savepoints that these blocks have set.
+        self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
 
@@ -124,6 +134,7 @@ class Block(Scope):
         self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
         self.effects, self.markers = (*self.effects, []), (*self.markers, [])
         self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
+        self.server_checks: dict[object, Callable[[], Awaitable[None]]] = {}  # of connections that are not part of it
         self._suspicions: dict[str, bool] = {}
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
@@ -152,6 +163,11 @@ class Block(Scope):
         for check in list(self.final_checks.values()):
             check()
         self.is_open = False
+
+    async def check_servers(self) -> None:
+        """Call it after the application's work."""
+        while self.server_checks:
+            await self.server_checks.popitem()[1]()
 
     @contextlib.contextmanager
     def delay_response(self) -> Iterator[None]:
@@ -308,7 +324,7 @@ class Background(Scope):
 
     @contextlib.contextmanager
     def watch(self, source: object) -> Iterator[None]:
-        """A context for a joined request or a step that uses the alias or pool `source`."""
+        """A context for a joined request or a step that uses the alias or pool `source`, or for any of `SERVICES`."""
         with self._lock:
             self._joined[source] += 1
         try:
@@ -323,7 +339,7 @@ class Background(Scope):
     def record_write(self, name: str) -> None:
         self._reported.add(name)
         log.warning(
-            "a thread without a request has written to %s during a joined request or a step.  If it works for that, "
+            "a thread without a request has written to %s during a transaction.  If it works for that, "
             "its write is not part of the transaction: %s",
             name,
             THREAD_REMEDY,
@@ -331,6 +347,7 @@ class Background(Scope):
 
 
 background = Background()
+SERVICES = "the services of intercepted clients"  # which every transaction may use
 
 
 def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None:

@@ -79,7 +79,7 @@ async def call(is_async: bool, function: Callable[[], T]) -> T:
 class ConnectionLocal(Local):
     def __init__(self, handle: object, connection: Connection) -> None:
         super().__init__(handle, wrap_connection(connection.connection.driver_connection))
-        self._connection = connection
+        self._connection = self.owner = connection
         self._root: RootTransaction | None = None
         self._is_committed = False
         self._listeners = contextlib.ExitStack()

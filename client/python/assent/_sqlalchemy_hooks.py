@@ -1,5 +1,6 @@
 """Lets every engine of SQLAlchemy consult the scope.  This module adds listeners to its classes when it is imported."""
 
+import contextlib
 import functools
 import sys
 import weakref
@@ -9,10 +10,11 @@ from typing import Any
 from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import run
+from ._blocking import is_blocking, run
 from ._foreign import SERVERS, Server, Watch
-from ._handler import current_handler
-from ._scope import check_abandoned, current, find_watching_scope, members
+from ._handler import current_handler, identify_caller
+from ._local import enlisted
+from ._scope import Block, check_abandoned, current, find_watching_scope
 from ._sqlalchemy_internals import Connect, has_autocommit_level, intercept_connect
 
 WATCH = "assent.watch"  # in Connection.info, which follows the driver's connection through the pool
@@ -70,6 +72,18 @@ def watch_session(session: Session, transaction: SessionTransaction) -> None:
         intercept_connect(transaction, connect_after_commit)
 
 
+async def check_open_write(reference: weakref.ref[Connection], scope: Block, caller: object) -> None:
+    """At the block's end.  A function may have written in a transaction that the application will never commit."""
+    if caller != identify_caller() or (connection := reference()) is None or not (watch := find_watch(connection)):
+        return
+    check = functools.partial(watch.check_open_write, scope, watch.server.count)
+    with contextlib.suppress(connection.dialect.loaded_dbapi.Error):  # a broken connection commits nothing
+        if not connection.dialect.is_async:
+            check()
+        elif not is_blocking.get():
+            await util.greenlet_spawn(check)
+
+
 def listen_to_statements(name: str) -> None:
     def send(*arguments: Any) -> None:
         dialect = arguments[-1].dialect
@@ -83,7 +97,7 @@ def listen_to_statements(name: str) -> None:
         if context is None or not (connection := context.root_connection).in_transaction():  # it is being set up
             return False
         check_abandoned(lambda: connection)
-        if id(connection.connection.driver_connection) in members:
+        if id(connection.connection.driver_connection) in enlisted:
             return False
         engine = connection.engine
         scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
@@ -94,6 +108,12 @@ def listen_to_statements(name: str) -> None:
             watch = connection.info[WATCH] = Watch(describe_engine(engine), create_server(connection))
         if scope is not None and not engine.dialect.is_async:
             scope.call_at_end(watch, watch.note_end_of_block)
+        if isinstance(scope, Block):
+            scope.server_checks[watch] = functools.partial(
+                check_open_write, weakref.ref(connection), scope, identify_caller()
+            )
+            if "ss" in type(cursor).__name__.lower():  # a statement of ours would end a result that MySQL is streaming
+                del scope.server_checks[watch]
         watch.run_statement(scope, is_autocommit(connection), sql, cursor, functools.partial(send, cursor, sql, *rest))
         return True
 
@@ -164,8 +184,8 @@ def check_commit(connection: Connection, *xid: object) -> None:
             raise
 
 
-@event.listens_for(Engine, "rollback")
-def note_rollback(connection: Connection) -> None:
+def end_watch(connection: Connection) -> None:
+    """Call it before a rollback."""
     if watch := find_watch(connection):
         del connection.info[WATCH]
         watch.note_rollback()

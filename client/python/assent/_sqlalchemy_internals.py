@@ -45,6 +45,13 @@ def listen_to_changes(listener: Callable[[Session], None]) -> None:
     wrap(Session, "_delete_impl", lambda session: session)
 
 
+def renew_savepoint(connection: Connection) -> None:
+    """Release the innermost one and set it again, without SQLAlchemy's knowledge."""
+    nested: Any = connection.get_nested_transaction()
+    connection.dialect.do_release_savepoint(connection, nested._savepoint)
+    connection.dialect.do_savepoint(connection, nested._savepoint)
+
+
 def autoflush(session: Session) -> None:
     session._autoflush()
 
@@ -101,6 +108,7 @@ def check_methods() -> None:
         (Connection, "_is_autocommit_isolation", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)
+    inspect.getattr_static(sqlalchemy.NestedTransaction, "_savepoint")
 
 
 def check_listeners() -> None:

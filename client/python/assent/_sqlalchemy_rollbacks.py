@@ -3,22 +3,29 @@
 import contextlib
 import contextvars
 import functools
+import gc
 import sys
 import weakref
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy import Connection, Engine, NestedTransaction, event
+from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from ._foreign import has_written
 from ._handler import identify_caller
-from ._local import enlisted
-from ._savepoints import Effect, Markers, Span, find_scope, record_effect
-from ._scope import Block, Scope, current, members, report_enclosing
-from ._sqlalchemy_hooks import describe_engine, is_autocommit
-from ._sqlalchemy_internals import listen_to_changes
+from ._local import enlisted, find_markers, follow_statement
+from ._savepoints import Effect, Span, find_scope, record_effect
+from ._scope import Block, Scope, current, report_enclosing, warn_once
+from ._sqlalchemy_hooks import (
+    create_server,
+    describe_engine,
+    end_watch,
+    is_autocommit,
+)
+from ._sqlalchemy_hooks import find_watch as find_connection_watch
+from ._sqlalchemy_internals import listen_to_changes, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -33,6 +40,12 @@ rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], No
 # The transactions of connections, and the sessions, that have got changes outside any block, each with its caller's id.
 writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
     "assent_writers", default=()
+)
+# The transactions and sessions that were open when this module was imported.  Nothing says which thread has them.
+unseen = weakref.WeakSet(
+    found.session if isinstance(found, SessionTransaction) else found
+    for found in gc.get_referrers(RootTransaction, SessionTransaction)
+    if type(found) in (RootTransaction, SessionTransaction) and hasattr(found, "is_active") and found.is_active
 )
 
 
@@ -51,15 +64,20 @@ def check_enclosing(is_strict: bool) -> None:
     for writer, caller in writers.get():
         if caller == hash(identify_caller()) and is_uncommitted(writer()):
             report_enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", is_strict)
+    while unseen:
+        with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
+            if is_uncommitted(unseen.pop()):
+                remedy = "if it has written, commit it first or write in the block,"
+                report_enclosing("a transaction of SQLAlchemy that is older than the library's hooks", remedy, False)
 
 
 def has_pending_changes(session: Session) -> bool:
     return bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
 
 
-def find_markers(connection: Connection) -> Markers | None:
-    local = enlisted.get(id(connection.connection.driver_connection))
-    return None if local is None else local.markers
+def count_writes(connection: Connection) -> int:
+    markers = find_markers(connection.connection.driver_connection)
+    return create_server(connection).count().writes - (markers.statements if markers else 0)
 
 
 class SessionWatch:
@@ -72,7 +90,7 @@ class SessionWatch:
         self.is_committing = False
         self.is_open = True
         self.is_failing = False  # an exception is about to close the session
-        self.has_hidden_write: Callable[[Connection], bool] = lambda _: False  # by the server's account
+        self.earlier_writes: dict[Connection, int] = {}  # of the members on which it is a savepoint
         self._outlived: Block | None = None  # at whose end it had unflushed changes
         self._has_lost_write = False
         self._has_failed_statement = False
@@ -106,13 +124,27 @@ class SessionWatch:
             self._outlived.check_write(name := "the database of a session that has not joined")
             self._outlived.note_open_write(name)
 
+    def has_written(self, connection: Connection) -> bool:
+        """By the server's account."""
+        if connection in self.earlier_writes:
+            return count_writes(connection) > self.earlier_writes[connection]
+        return (watch := find_connection_watch(connection)) is not None and watch.has_open_write()
+
+    def restart(self, connection: Connection) -> None:
+        """Its savepoint moves behind the work of another session, which its rollback then does not undo."""
+        renew_savepoint(connection)
+        self.earlier_writes[connection] = count_writes(connection)
+        for effect in self.span.list_effects(connection):
+            effect.kind = "statement"
+
     def note_connection_rollback(self, connection: Connection) -> None:
         if not self.is_open or connection.invalidated:
             return
-        effects = self.span.list_effects(connection)
+        effects = [effect for effect in self.span.list_effects(connection) if effect.kind != "statement"]
         kinds = {effect.kind for effect in effects if not effect.is_undone}
         self._has_failed_statement |= "failed statement" in kinds
-        self._has_lost_write |= bool(kinds - {"failed statement"}) if effects else self.has_hidden_write(connection)
+        with contextlib.suppress(connection.dialect.loaded_dbapi.Error):  # the rollback reports a broken connection
+            self._has_lost_write |= bool(kinds - {"failed statement"}) if effects else self.has_written(connection)
         self.span.undo(connection)
 
     def note_rollback(self, had_pending_changes: bool) -> None:
@@ -127,6 +159,8 @@ class SessionWatch:
             self.span.abandon()
         for block in self._blocks if not self.is_failing and (had_pending_changes or self._has_lost_write) else ():
             block.suspect(CLOSED)
+            if self._has_lost_write and not block.is_open and not block.has_failed:
+                warn_once(CLOSED)
 
 
 def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
@@ -167,6 +201,8 @@ def watch_connection(session: Session, transaction: SessionTransaction, connecti
     if transaction.parent is None and (watch := find_watch(transaction)):
         local = connection.get_nested_transaction() or connection.get_transaction()
         rollback_hooks.setdefault(local, []).append(watch.note_connection_rollback)
+        if connection.in_nested_transaction() and id(connection.connection.driver_connection) in enlisted:
+            watch.earlier_writes[connection] = count_writes(connection)
 
 
 @event.listens_for(Session, "after_rollback")
@@ -182,7 +218,7 @@ def note_savepoint_commit(session: Session) -> None:
 
 
 @event.listens_for(Session, "after_transaction_end")
-def end_watch(session: Session, transaction: SessionTransaction) -> None:
+def end_session_watch(session: Session, transaction: SessionTransaction) -> None:
     """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
     if watch := find_watch(transaction):
         if transaction.nested and not watch.is_committing:
@@ -229,9 +265,12 @@ def watch_async_sessions() -> None:
 
 @event.listens_for(Engine, "after_cursor_execute")
 def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
+    scope, driver = find_scope(), connection.connection.driver_connection
+    if scope is not None:
+        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql)
     if not has_written(cursor, sql) and not (context is not None and context.is_crud and cursor.rowcount != 0):
         return
-    scope, is_member = find_scope(), id(connection.connection.driver_connection) in members
+    is_member = id(driver) in enlisted
     if not is_member and (not connection.in_transaction() or is_autocommit(connection)):
         return
     if scope is not None:
@@ -254,7 +293,10 @@ def run_rollback_hooks(connection: Connection, transaction: object) -> None:
 
 @event.listens_for(Engine, "rollback")
 def note_rollback(connection: Connection) -> None:
-    run_rollback_hooks(connection, connection.get_transaction())
+    try:
+        run_rollback_hooks(connection, connection.get_transaction())
+    finally:
+        end_watch(connection)
 
 
 @event.listens_for(Engine, "rollback_savepoint")
@@ -273,7 +315,7 @@ def begin_nested(connection: Connection) -> NestedTransaction:
         span = Span(scope.effects[-1], "a begin_nested()")
         is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
         hooks.append(span.undo if is_of_session else span.roll_back)
-    if (markers := find_markers(connection)) is not None:
+    if (markers := find_markers(connection.connection.driver_connection)) is not None:
         counts = markers.counts.copy()
         hooks.append(lambda _: markers.rewind(counts))
     return nested

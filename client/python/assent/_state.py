@@ -38,10 +38,10 @@ async def fetch_state(transport: Transport, xid: str, timeout: float | None = No
     return parse_state(await transport.request("GET", f"transaction/status/{quote(xid)}", {}, timeout=timeout))
 
 
-async def await_end(transport: Transport, state: State, deadline: float) -> State:
+async def await_end(transport: Transport, state: State, deadline: float, *pending: str) -> State:
     """Return the latest state that was seen.  An Error would tell the caller that its request had no effect."""
     pause = 0.01
-    while state.status in ("ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK") and state.outcome != "IN_DOUBT":
+    while state.status in ("ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK", *pending) and state.outcome != "IN_DOUBT":
         if (left := deadline - time.monotonic()) <= 0:
             break
         await sleep(min(pause, left))

@@ -426,6 +426,7 @@ class Steps:
                         result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
                         await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)
                     await local.flush()
+                    await block.check_servers()
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)

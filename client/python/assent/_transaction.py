@@ -10,22 +10,36 @@ A branch is registered before its work begins, so the cluster knows every branch
 """
 
 import contextlib
+import contextvars
 import secrets
 import sys
+import threading
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeVar
 
 from . import _json
-from ._blocking import is_blocking, is_in_event_loop, make_blocking, shield, sleep
+from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
 from ._call import Call, format_headers
 from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
+from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._savepoints import Markers, check_losses
-from ._scope import Block, check_enclosing_transactions, check_inner_block, current, log, outside, warn_once
+from ._savepoints import Markers, check_losses, record_call
+from ._scope import (
+    SERVICES,
+    Block,
+    Scope,
+    background,
+    check_enclosing_transactions,
+    check_inner_block,
+    current,
+    log,
+    outside,
+    warn_once,
+)
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 
@@ -38,6 +52,8 @@ Mode = Literal["XA", "AT", "TCC"]
 FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
+# How long after its deadline a joined request's hooks wait for the outcome.
+HOOK_WAIT_SECONDS = 120.0
 COMMITTED = ("COMMITTING", "COMMITTED")
 REASON_CHARACTERS_MAX = 500
 ESCAPED = (
@@ -45,8 +61,8 @@ ESCAPED = (
     "been committed"
 )
 HOOKS = (
-    "a joined request or a nested transaction cannot run hooks, such as on_commit(), because it commits after its "
-    "block: send a message through the outbox instead"
+    "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
+    "through the outbox instead"
 )
 UNSEEN = (
     "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
@@ -143,6 +159,7 @@ class BaseTransaction:
         self._branches: set[str] = set()
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
         self._released: list[Local] = []
+        self._late_hooks: list[Callable[[], None]] = []  # of a joined request
         self._is_open = True
         timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
         self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
@@ -291,11 +308,14 @@ class BaseTransaction:
         for member in self._members:
             if member.local.is_working:
                 await member.local.flush()
+            if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks()):
+                self._late_hooks.append(hooks)
             if is_nested and member.local.has_hooks():
                 raise Error("UNSUPPORTED", HOOKS)
         self._is_open = False
         for member in self._members:  # a hook of one session may have changed another
             member.local.check_flushed()
+        await self._scope.check_servers()
 
     def _check_failures(self) -> None:
         if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
@@ -415,6 +435,19 @@ class BaseTransaction:
             for local in self._released:
                 stack.push_async_callback(local.conclude, self._has_committed())
 
+    def _run_late_hooks(self) -> None:
+        """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
+        current.set(Scope())
+        current_handler.set(None)
+        is_blocking.set(False)
+        state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
+        state = run(await_end(self._transport, state, limit, "PREPARING"))
+        if state.status == "COMMITTED" and not state.outcome:
+            for run_hooks in self._late_hooks:
+                run_hooks()
+        elif state.status != "ROLLED_BACK":
+            log.error("the hooks of %r do not run, because it is %s", self.xid, state.outcome or state.status)
+
     def _has_committed(self) -> bool:
         return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
 
@@ -451,9 +484,9 @@ async def run_global(
     if is_nested:  # it ends only with its parent
         wait = 0
     else:  # the savepoints of an enclosing transaction do not cover its steps
-        tx._scope.effects, tx._scope.markers = ([],), ([],)
+        tx._scope.effects, tx._scope.markers, tx._scope.savepoints = ([],), ([],), {}
     try:
-        with tx._scope.delay_response():
+        with tx._scope.delay_response(), background.watch(SERVICES):
             try:
                 try:
                     is_flushed = False
@@ -476,6 +509,10 @@ async def run_global(
                 await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
             finally:
                 await tx._release()
+        if tx._late_hooks:
+            threading.Thread(
+                target=contextvars.copy_context().run, args=[tx._run_late_hooks], name="assent-hooks", daemon=False
+            ).start()
         if tx._may_block_callbacks():
             await tx._finish_steps_here()
         else:
@@ -532,7 +569,7 @@ class AsyncTransaction(BaseTransaction):
             await local.database.enter_at(registered["preparedId"])
             local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
-        local.markers = Markers(local.database, resource, self._guard_table, self)
+        local.markers = Markers(local.database, local.owner, resource, self._guard_table, self)
         self._scope.markers[-1].append(local.markers)
         local.is_working = True
         self._incomplete -= 1
@@ -545,6 +582,8 @@ class AsyncTransaction(BaseTransaction):
         check_urls(fields, **urls)
         registered = await self._register(branch, payload=payload, **urls, **fields)
         self._incomplete -= 1
+        if (scope := current.get()) is not None and scope.tx is self:
+            await record_call(scope, "request", "the try of a registered branch")
         return format_headers(self._make_call(registered["branch"], "try"))
 
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:

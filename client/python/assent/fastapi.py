@@ -11,10 +11,11 @@ import fastapi.encoders
 from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
-from ._asgi import JoinMiddleware
+from ._asgi import JoinMiddleware, serve_alone
 from ._call import read_asgi_target
 from ._handler import FinalResponse, Handler, current_handler, wrap_view
 from ._propagation import REFUSAL_HEADER
+from ._scope import current
 
 __all__ = ["Incoming", "JoinMiddleware"]
 
@@ -43,7 +44,10 @@ async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, 
 
     is_outermost = FinalResponse.KEY not in scope
     final = scope.setdefault(FinalResponse.KEY, FinalResponse())
-    await _call_application(app, scope, receive, send_checked if is_outermost else send)
+    serve = functools.partial(_call_application, app)
+    if scope["type"] == "http" and current.get() is None:
+        serve = functools.partial(serve_alone, serve)
+    await serve(scope, receive, send_checked if is_outermost else send)
 
 
 fastapi.FastAPI.__call__ = _check_response  # type: ignore[method-assign,assignment]

@@ -1,0 +1,102 @@
+"""Shows the statements of psycopg and psycopg2 to the block that their connection is part of."""
+
+import contextlib
+import functools
+import inspect
+from collections.abc import AsyncIterator, Callable, Coroutine
+from typing import Any
+
+from ._blocking import run
+
+# Takes a statement, and whether it is executed and not only prepared.  It may run statements of its own.
+Precede = Callable[[str, bool], Coroutine[Any, Any, None]]
+
+PSYCOPG2_METHODS = "execute", "executemany", "callproc", "copy_from", "copy_expert"
+
+observers: dict[int, Precede] = {}  # by the id of the connection
+# The ids of psycopg2's connections on which a guarded block has begun another transaction.
+continued: set[int] = set()
+
+
+def describe_query(cursor: Any, query: Any = "", *_: object, **__: object) -> str:
+    if hasattr(query, "as_string"):
+        query = query.as_string(cursor)
+    return query.decode(errors="replace") if isinstance(query, bytes) else str(query)
+
+
+def describe_begin(block: Any) -> str:
+    return f"savepoint t{id(block)}"
+
+
+def describe_end(block: Any, kind: object, *_: object) -> str:
+    return (f"rollback to t{id(block)}; " if kind is not None or block.force_rollback else "") + f"release t{id(block)}"
+
+
+def wrap_method(original: Callable[..., Any], describe: Callable[..., str]) -> Callable[..., Any]:
+    """Of a cursor, or of a `transaction()` of psycopg."""
+
+    def send(owner: Any, /, *args: Any, **options: Any) -> Any:
+        if precede := observers.get(id(owner.connection)):
+            run(precede(describe(owner, *args, **options), True))
+        return original(owner, *args, **options)
+
+    async def send_async(owner: Any, /, *args: Any, **options: Any) -> Any:
+        if precede := observers.get(id(owner.connection)):
+            await precede(describe(owner, *args, **options), True)
+        return await original(owner, *args, **options)
+
+    return functools.wraps(original)(send_async if inspect.iscoroutinefunction(original) else send)
+
+
+@functools.cache
+def install_psycopg_hooks() -> None:
+    import psycopg
+
+    methods: list[tuple[type, str, Callable[..., str]]] = [
+        *((psycopg.Cursor, name, describe_query) for name in ("execute", "executemany", "copy")),
+        *((psycopg.AsyncCursor, name, describe_query) for name in ("execute", "executemany")),
+        (psycopg.Transaction, "__enter__", describe_begin),
+        (psycopg.Transaction, "__exit__", describe_end),
+        (psycopg.AsyncTransaction, "__aenter__", describe_begin),
+        (psycopg.AsyncTransaction, "__aexit__", describe_end),
+    ]
+    for kind, name, describe in methods:
+        setattr(kind, name, wrap_method(getattr(kind, name), describe))
+    open_copy = psycopg.AsyncCursor.copy
+
+    @contextlib.asynccontextmanager
+    async def copy(cursor: Any, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
+        if precede := observers.get(id(cursor.connection)):
+            await precede("copy", True)
+        async with open_copy(cursor, *args, **options) as stream:
+            yield stream
+
+    psycopg.AsyncCursor.copy = copy  # type: ignore[method-assign,assignment]
+
+
+@functools.cache
+def install_psycopg2_hooks() -> None:
+    """These classes are usually chosen for each cursor."""
+    from psycopg2 import extras
+
+    for kind in extras.DictCursor, extras.RealDictCursor, extras.NamedTupleCursor:
+        for name in PSYCOPG2_METHODS:
+            setattr(kind, name, wrap_method(getattr(kind, name), describe_query))
+
+
+@functools.lru_cache(maxsize=100)
+def derive_cursor(factory: Any) -> type:
+    """The classes of psycopg2 itself take no attributes, so only new cursors can notice a statement."""
+    import psycopg2.extensions
+
+    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
+        def send(cursor: Any, /, *args: Any, **options: Any) -> Any:
+            connection = cursor.connection
+            if connection.cursor_factory is type(cursor) and connection.info.transaction_status == 0:
+                continued.add(id(connection))
+            return original(cursor, *args, **options)
+
+        return wrap_method(send, describe_query)
+
+    base = factory or psycopg2.extensions.cursor
+    return type(base.__name__, (base,), {name: wrap(getattr(base, name)) for name in PSYCOPG2_METHODS})
