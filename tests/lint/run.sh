@@ -42,6 +42,17 @@ check() {
     xargs -d '\n' "$@" <<<"$list" || failed="$failed, $name"
 }
 
+# clang-tidy starts first, because the other checks use one core and wait for downloads.
+tidy=
+if [ -z "$quick" ] && [ -n "$(matching '\.[ch]$')" ]; then
+    [ -e "$build/compile_commands.json" ] ||
+        cmake --preset "$([ -n "$new" ] && echo dev || echo clang)" -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
+    cmake --build "$build" --target generated >/dev/null
+    exec 3< <(exec tests/lint/tidy.py "$build" "$jobs" <<<"$(matching '\.[ch]$')" 2>&1)
+    tidy=$!
+    trap 'kill "$tidy" 2>/dev/null' EXIT
+fi
+
 # awk counts bytes in the C locale, whichever awk it is; the bytes that continue a UTF-8 character are not columns.
 # shellcheck disable=SC2016 # awk's own variables
 check 'line widths' "$(matching '\.([ch]|sh|py|cmake|md)$|CMakeLists\.txt$')" env LC_ALL=C awk '
@@ -85,12 +96,11 @@ if [ -n "$(matching '^client/example/go/')" ]; then
     check 'gofmt and go vet' client/example/go sh -c 'cd "$0" && ! gofmt -d . | grep . && go vet .'
 fi
 
-if [ -z "$quick" ] && [ -n "$(matching '\.[ch]$')" ]; then
-    [ -e "$build/compile_commands.json" ] ||
-        cmake --preset "$([ -n "$new" ] && echo dev || echo clang)" -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
-    cmake --build "$build" --target generated >/dev/null
+if [ -n "$tidy" ]; then
     say clang-tidy
-    matching '\.[ch]$' | tests/lint/tidy.py "$build" "$jobs" || failed="$failed, clang-tidy"
+    cat <&3
+    wait "$tidy" || failed="$failed, clang-tidy"
+    trap - EXIT
     if [ -z "$new" ]; then
         say cppcheck
         mkdir -p "$build/cppcheck"
