@@ -5,6 +5,8 @@ set(ENV{PATH} "$ENV{PATH}:/usr/sbin:/sbin:${tools}")
 if(NOT DEFINED ENV{ASSENT_MYSQLD} AND EXISTS ${tools}/mysqld)
     set(ENV{ASSENT_MYSQLD} ${tools}/mysqld)
 endif()
+# Container images often set this.  Each start of a service would then compile Django or SQLAlchemy again.
+unset(ENV{PYTHONDONTWRITEBYTECODE})
 set(ENV{TSAN_OPTIONS} "suppressions=${CMAKE_CURRENT_LIST_DIR}/../tests/lib/tsan.supp $ENV{TSAN_OPTIONS}")
 # Fresh pages and long stack traces take a fifth of the time under AddressSanitizer.  A variable that is already set
 # overrides these options: ASAN_OPTIONS=malloc_context_size=30 shows the whole trace of an allocation.

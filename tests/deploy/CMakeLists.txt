@@ -8,7 +8,7 @@ function(assent_deploy_test name script)
     set_tests_properties(${name} PROPERTIES LABELS deploy TIMEOUT 240 SKIP_RETURN_CODE 77 ${ARGN})
 endfunction()
 
-assent_deploy_test(deploy_metrics_exist metrics_exist.py)
+assent_deploy_test(deploy_metrics_exist metrics_exist.py COST 10)
 assent_deploy_test(deploy_pods pods.py TIMEOUT 600 COST 40)
 assent_deploy_test(deploy_broker broker.py TIMEOUT 600 COST 40 LABELS integration)
 

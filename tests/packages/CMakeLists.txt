@@ -13,3 +13,4 @@ add_test(NAME packages_setup_plan COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/setup_plan
 add_test(NAME packages_raft_source COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/raft_source.sh ${CMAKE_SOURCE_DIR})
 set_tests_properties(packages_version packages_setup_plan packages_raft_source
     PROPERTIES TIMEOUT 240 LABELS packages SKIP_RETURN_CODE 77)
+assent_test_cost(10 packages_raft_source)

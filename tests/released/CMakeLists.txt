@@ -20,7 +20,7 @@ if(PYTHON3 AND TARGET assentd)
         LABELS "released;integration" SKIP_RETURN_CODE 77
         ENVIRONMENT_MODIFICATION PKG_CONFIG_PATH=path_list_prepend:${CMAKE_CURRENT_BINARY_DIR}/pkgconfig)
     add_test(NAME released_data COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/data.py ${CMAKE_BINARY_DIR})
-    set_tests_properties(released_data PROPERTIES TIMEOUT 600 LABELS released SKIP_RETURN_CODE 77)
+    set_tests_properties(released_data PROPERTIES TIMEOUT 600 COST 10 LABELS released SKIP_RETURN_CODE 77)
 endif()
 
 add_executable(released_program old_program.c)

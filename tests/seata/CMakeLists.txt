@@ -10,7 +10,7 @@ if(PYTHON3 AND TARGET assentd)
     add_test(NAME seata_spring
         COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/spring.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}/build/seata)
     add_test(NAME seata_registries COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/registries.py ${CMAKE_BINARY_DIR})
-    set_tests_properties(seata_registries PROPERTIES TIMEOUT 600 LABELS cluster)
+    set_tests_properties(seata_registries PROPERTIES TIMEOUT 600 COST 10 LABELS cluster)
     # RESOURCE_LOCK: they compile their clients into the same folders
     set_tests_properties(seata_client seata_beside seata_spring PROPERTIES TIMEOUT 900 COST 150 PROCESSORS 2
         LABELS integration SKIP_RETURN_CODE 77 RESOURCE_LOCK seata_client)
