@@ -107,7 +107,7 @@ void bench_print(const struct bench_options *o, const char *what, const struct b
 /* ---- command line ---- */
 
 static const char usage[] =
-    "usage: assent-bench http|native|tso|txn|backlog|listing|growth|failover|idle|transactions|databases|"
+    "usage: assent-bench http|native|tso|txn|backlog|listing|failover|idle|transactions|databases|"
     "participants|brokers|compare|peers|steady|all [options]\n"
     "  http      HTTP/1.1 keep-alive load on --endpoints (HTTP addresses)\n"
     "  native    pipelined commands on --endpoints (native addresses)\n"
@@ -116,7 +116,6 @@ static const char usage[] =
     "  backlog   --transactions due at once for a participant that is down, and then back; others beside "
     "them\n"
     "  listing   pages by status among --transactions finished ones\n"
-    "  growth    a snapshot, a restart after kill -9 of all nodes, and the end of retention with so many\n"
     "  failover  start a cluster, kill -9 its leader --kills times, time to the first write elsewhere\n"
     "  idle      start a cluster, resident memory of its nodes after --duration of silence\n"
     "  transactions  the rows of `all` that are about transactions\n"
@@ -143,14 +142,12 @@ static const char usage[] =
     "  --count N          timestamps per call (tso); default 1\n"
     "  --duration S       seconds measured, default 5; steady: 1800\n"
     "  --warmup S         seconds before that, default 1\n"
-    "  --transactions N   backlog, growth 100000, listing 1000000; txn: end after so many\n"
+    "  --transactions N   backlog 100000, listing 1000000; txn: end after so many\n"
     "                     steady: stored for history and overload, archived for lookups; 3000000\n"
     "  --part LIST        steady: some of load,cpu,lookups (the default), and state,history,overload,events\n"
     "  --rate N           steady: sagas per second; default 1200\n"
     "  --payload BYTES    steady: of each of the two steps; default 1024\n"
     "  --retention S      steady: of finished transactions; default 60\n"
-    "  --open N           growth: transactions beside them that wait for their decision\n"
-    "  --types N          growth: business types that they are of; default 1000\n"
     "  --share S          databases: each of both servers gets so much of one CPU, as if it had a\n"
     "                     machine of its own; peers: so do our nodes together, and each server of DTM with\n"
     "                     its store (0.05 to 1; needs control groups); default: no limit\n"
@@ -177,8 +174,6 @@ enum {
     OPT_WARMUP,
     OPT_KILLS,
     OPT_TRANSACTIONS,
-    OPT_OPEN,
-    OPT_TYPES,
     OPT_PART,
     OPT_RATE,
     OPT_PAYLOAD,
@@ -207,8 +202,6 @@ static const struct option options[] = {
     {"duration", required_argument, NULL, OPT_DURATION},
     {"warmup", required_argument, NULL, OPT_WARMUP},
     {"transactions", required_argument, NULL, OPT_TRANSACTIONS},
-    {"open", required_argument, NULL, OPT_OPEN},
-    {"types", required_argument, NULL, OPT_TYPES},
     {"part", required_argument, NULL, OPT_PART},
     {"rate", required_argument, NULL, OPT_RATE},
     {"payload", required_argument, NULL, OPT_PAYLOAD},
@@ -272,12 +265,6 @@ static void parse(struct bench_options *o, int argc, char **argv)
             break;
         case OPT_TRANSACTIONS:
             o->transactions = (uint32_t)number("transactions", optarg, 1, 1e8);
-            break;
-        case OPT_OPEN:
-            o->open = (uint32_t)number("open", optarg, 0, 1e8);
-            break;
-        case OPT_TYPES:
-            o->types = (uint32_t)number("types", optarg, 1, 1e8);
             break;
         case OPT_PART:
             o->parts = optarg;
@@ -463,10 +450,6 @@ int main(int argc, char **argv)
         rc = run_backlog(&o);
     } else if (strcmp(command, "listing") == 0) {
         rc = run_listing(&o);
-    } else if (strcmp(command, "growth") == 0) {
-        o.runs = 1;
-        bench_head(&o, "what gets worse with the number of stored transactions");
-        rc = bench_growth(&o) ? 0 : 1;
     } else if (strcmp(command, "failover") == 0) {
         rc = run_failover(&o);
     } else if (strcmp(command, "idle") == 0) {

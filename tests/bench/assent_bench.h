@@ -42,7 +42,7 @@ struct bench_options {
     const char *target; /* of the op message-keyed: the URL of its step; NULL: the participant */
     uint32_t connections, pipeline, count, kills, runs;
     uint32_t transactions; /* of txn: end after so many, 0: by time; of backlog and listing: how many */
-    uint32_t open, types;  /* of growth: transactions that wait for their decision; business types */
+    uint32_t types;        /* of txn: how many different values stand in for GID; 0: a new one each time */
     const char *parts;     /* of steady: a list with commas; NULL: all */
     uint32_t rate, payload_bytes, retention_seconds; /* of steady */
     double seconds, warmup_seconds;
@@ -264,9 +264,6 @@ void bench_plain_row(const struct bench_options *o, const char *what, double mea
 /* Sorts the values. */
 double bench_median(double *values, uint32_t n);
 
-/* What gets worse with the number of stored transactions, `o->transactions` of them; false: a
- * target was missed. */
-bool bench_growth(const struct bench_options *o);
 /* What a saga with two calls costs this build and o->than; false: a target was missed. */
 bool bench_compare(const struct bench_options *o);
 /* Take "host:port,pid,pid..." apart; dies unless it is on loopback and the processes exist. */

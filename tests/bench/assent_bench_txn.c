@@ -56,12 +56,6 @@ static const struct mode {
      NULL, 0, 1.1, 1.5},
     {"saga-empty", "SAGA", "/api/v1/transaction/saga",
      "{\"steps\":[{\"payload\":{\"amount\":30}},{\"payload\":{\"amount\":30}}]}", NULL, 0, 1.1, 1.5},
-    /* the same of many business types, and transactions that wait for their decision: of a large state */
-    {"saga-typed", "SAGA", "/api/v1/transaction/saga",
-     "{\"businessType\":\"" GID "\",\"steps\":[{\"payload\":{\"amount\":30}},{\"payload\":{\"amount\":30}}]}",
-     NULL, 0, 1.1, 1.5},
-    {"open", "TCC", "/api/v1/transaction/begin",
-     "{\"mode\":\"TCC\",\"timeoutMs\":86400000,\"businessType\":\"" GID "\"}", NULL, 0, 1.1, 1.5},
     {"message", "MESSAGE", "/api/v1/transaction/message",
      "{\"steps\":[{\"actionUrl\":" URL "1\",\"payload\":{\"amount\":30}},{\"actionUrl\":" URL
      "2\",\"payload\":{\"amount\":30}}]}",
@@ -370,8 +364,7 @@ void bench_txn(const struct bench_options *o, struct bench_cluster *c, struct pa
                      .finished_max = o->transactions,
                      .gid = bench_now(),
                      .gids = o->types};
-    l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "open") == 0 ||
-                    strcmp(l.mode->name, "message-keyed") == 0;
+    l.submit_only = strcmp(l.mode->name, "saga-submit") == 0 || strcmp(l.mode->name, "message-keyed") == 0;
     int leader = c != NULL ? bench_cluster_leader(c, 10000) : 0;
     if (leader < 0)
         bench_die("no leader");
