@@ -15,6 +15,7 @@ import re
 import subprocess
 import sys
 import textwrap
+from collections import Counter
 from pathlib import Path
 from typing import Any, Dict, Iterable, List, Sequence
 
@@ -53,12 +54,20 @@ def options(assentd: str) -> str:
 
 
 def commands(assentctl: str) -> str:
-    parts = ["```\n" + output(assentctl, "--help") + "```"]
-    for text in re.split(r"^(?=usage: )", output(assentctl, "help", "--all"), flags=re.MULTILINE)[1:]:
-        name = re.findall(r"^usage: assentctl((?: [a-z][a-z-]*)+)", text)[0]
-        parts.append(f"##{name}\n\n```\n{text.strip()}\n```")
-    return page("assentctl", "The command-line client. Fields follow the arguments as `field=value`, or as "
-                "`field:=json` for JSON.", "\n\n".join(parts))
+    """The list of commands in --help is left out, and a paragraph that several commands have is printed once."""
+    general = re.sub(r"(?s)\n  status .*\n(?=exit: )", "\n", output(assentctl, "--help"))
+    texts = [text.strip().split("\n\n")
+             for text in re.split(r"^(?=usage: )", output(assentctl, "help", "--all"), flags=re.MULTILINE)[1:]]
+    counts = Counter(paragraph for text in texts for paragraph in text)
+    shared = [paragraph for paragraph, count in counts.items() if count > 1 and len(paragraph.split()) > 10]
+    parts = [f"```\n{general}```"]
+    for text in texts:
+        name = re.findall(r"^usage: assentctl((?: [a-z][a-z-]*)+)", text[0])[0]
+        own = "\n\n".join(paragraph for paragraph in text if paragraph not in shared)
+        notes = [f"[note {i}](#note-{i})" for i, paragraph in enumerate(shared, 1) if paragraph in text]
+        parts += [f"##{name}\n\n```\n{own}\n```", *([f"See {', '.join(notes)}."] if notes else [])]
+    parts += [f"## Note {i}\n\n```\n{paragraph}\n```" for i, paragraph in enumerate(shared, 1)]
+    return page("assentctl", "The command-line client.", "\n\n".join(parts))
 
 
 def errors(sources: Path) -> str:
