@@ -17,6 +17,10 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from nodes import Cluster  # noqa: E402
 from processes import until  # noqa: E402
 
+# With these features Chromium starts a process for each page that is opened, and others for its own toolbar.
+EXTRA_RENDERERS = ("SpareRendererForSitePerProcess", "BackForwardCache", "ProactivelySwapBrowsingInstance", "InitialWebUI",
+                   "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIReloadButton")
+
 
 class World:
     """Nodes, banks, and a browser that looks at them."""
@@ -31,6 +35,7 @@ class World:
         for flag in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--lang=en", "--ignore-certificate-errors",
                      "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
                      "--disable-sync", "--force-prefers-reduced-motion",  # without a GPU, animations take much CPU
+                     "--disable-extensions", "--disable-site-isolation-trials", f"--disable-features={','.join(EXTRA_RENDERERS)}",
                      "--window-size=1280,1000", f"--user-data-dir={self.dir}/browser"):
             options.add_argument(flag)
         if os.geteuid() == 0:  # Chromium's sandbox refuses root
