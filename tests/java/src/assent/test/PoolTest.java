@@ -24,6 +24,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -275,6 +276,21 @@ class PoolTest {
         query(a, "select length(set_config('search_path', 'tenant', false))");
         jta.commit();
         assertEquals("public", query(a, "select current_schema()"));
+    }
+
+    @Test
+    void mariadbsAutoCommitIsRestoredOnlyForABorrowerWithoutABranch() throws Exception {
+        open();
+        List<String> counts = new ArrayList<>();
+        for (int i = 0; i < 2; i++) {
+            jta.begin();
+            counts.add(query(b, "select concat(connection_id(), ' ', variable_value) from information_schema.session_status "
+                    + "where variable_name = 'Com_set_option'"));
+            jta.commit();
+        }
+        assertEquals(counts.get(0), counts.get(1));
+        World.add(b, account, 1);
+        assertEquals(1, World.balance(MARIADB, account));
     }
 
     @Test

@@ -47,6 +47,9 @@ final class Session implements InvocationHandler {
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
     private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
+    /** What Agroal calls between two branches, apart from the auto-commit mode. None of it can begin a transaction. */
+    private static final Set<String> POOL_CALLS =
+            Set.of("getWarnings", "clearWarnings", "isValid", "isClosed", "hashCode", "toString", "close", "abort");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final long CANCEL_WAIT_MS = 5000;
@@ -70,6 +73,11 @@ final class Session implements InvocationHandler {
     private volatile Statement running;
     private volatile boolean cancelled;
     private boolean broken;
+    /**
+     * Each change of the auto-commit mode is a round trip on MariaDB and MySQL, and the next borrower is often a branch too. So
+     * after a branch the driver's mode stays off until the session is used. Until then this is the mode to report, else null.
+     */
+    private Boolean deferredAutoCommit;
 
     /** A call to the driver that runs a statement. */
     @FunctionalInterface
@@ -170,7 +178,8 @@ final class Session implements InvocationHandler {
     }
 
     /** Until {@link #reset}, the session belongs to a branch. */
-    void join(Pool.Lease branch) {
+    void join(Pool.Lease branch) throws SQLException {
+        applyAutoCommit();
         lease = branch;
     }
 
@@ -182,10 +191,13 @@ final class Session implements InvocationHandler {
         if (lease == null && used) {
             rollBack();
         }
+        boolean hadBranch = lease != null;
         lease = null;
         if (changedBySql || !restorations.isEmpty()) {
             driver.setAutoCommit(true);
             restoreSettings();
+        } else if (hadBranch && isMysql() && !driver.getAutoCommit()) {
+            deferredAutoCommit = false;
         }
         restorations.clear();
         unsentBatches.clear();
@@ -227,7 +239,13 @@ final class Session implements InvocationHandler {
         Pool.Lease branch = lease;
         if (name.equals("equals")) {
             return self == args[0];
-        } else if (name.equals("setTransactionIsolation") && branch != null) {
+        } else if (deferredAutoCommit != null && name.endsWith("etAutoCommit")) {
+            deferredAutoCommit = args == null ? deferredAutoCommit : (Boolean) args[0];
+            return deferredAutoCommit;
+        } else if (!POOL_CALLS.contains(name)) {
+            applyAutoCommit();
+        }
+        if (name.equals("setTransactionIsolation") && branch != null) {
             branch.changeIsolation((Integer) args[0]);
             return null;
         } else if (name.equals("setSchema") && isPostgresql()) { // getSchema() returns only the first of the path
@@ -262,6 +280,16 @@ final class Session implements InvocationHandler {
             });
         }
         return result;
+    }
+
+    private void applyAutoCommit() throws SQLException {
+        if (Boolean.TRUE.equals(deferredAutoCommit)) {
+            run(null, () -> {
+                driver.setAutoCommit(true);
+                return null;
+            });
+        }
+        deferredAutoCommit = null;
     }
 
     /** An updatable result set writes through statements that this class does not see. */
