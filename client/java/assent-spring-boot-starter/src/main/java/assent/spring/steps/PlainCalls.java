@@ -3,10 +3,10 @@ package assent.spring.steps;
 import java.lang.StackWalker.StackFrame;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Set;
-import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
@@ -27,15 +27,17 @@ final class PlainCalls {
         }
     };
 
-    /** Null if the JDK no longer has the superclass. */
-    private static final Supplier<Class<?>[]> CLASSES = createClassLister();
+    /** It finds only the classes, which is faster. Null before Java 22. */
+    private static final StackWalker CLASS_WALKER = Runtime.version().feature() < 22 ? null : StackWalker.getInstance(
+            Set.of(StackWalker.Option.RETAIN_CLASS_REFERENCE, StackWalker.Option.valueOf("DROP_METHOD_INFO")));
 
-    /** It is no security manager of the JVM. Its method lists the stack's classes much faster than a {@link StackWalker}. */
+    /** The same for earlier versions. It is never installed as a security manager. */
     @SuppressWarnings("removal")
-    private static final class ClassLister extends SecurityManager implements Supplier<Class<?>[]> {
-        @Override
-        public Class<?>[] get() {
-            return getClassContext();
+    private static final class ClassLister extends SecurityManager {
+        private static final ClassLister INSTANCE = new ClassLister();
+
+        static Iterator<Class<?>> list() {
+            return Arrays.<Class<?>>asList(INSTANCE.getClassContext()).iterator();
         }
     }
 
@@ -44,25 +46,19 @@ final class PlainCalls {
 
     /** Null if there is none. */
     static String explain() {
-        StackFrame plain = CLASSES == null || mayHavePlainCall(CLASSES.get())
-                ? WALKER.walk(frames -> findPlainCall(frames.iterator())) : null;
+        boolean suspect = CLASS_WALKER == null ? mayHavePlainCall(ClassLister.list())
+                : CLASS_WALKER.walk(frames -> mayHavePlainCall(frames.<Class<?>>map(StackFrame::getDeclaringClass).iterator()));
+        StackFrame plain = suspect ? WALKER.walk(frames -> findPlainCall(frames.iterator())) : null;
         return plain == null ? null : "the step " + plain.getClassName() + "." + plain.getMethodName() + "() was called without "
                 + "Spring's proxy, so nothing would confirm or compensate it. Call it on the injected bean, and not on an "
                 + "object that reflection or a library has created";
     }
 
-    private static Supplier<Class<?>[]> createClassLister() {
-        try {
-            return new ClassLister();
-        } catch (LinkageError | RuntimeException e) {
-            return null;
-        }
-    }
-
     /** Usually no frame has a class with steps, or only that of the step which an {@link Execution} has called. */
-    private static boolean mayHavePlainCall(Class<?>[] stack) {
+    private static boolean mayHavePlainCall(Iterator<Class<?>> stack) {
         int count = 0;
-        for (Class<?> type : stack) {
+        while (stack.hasNext()) {
+            Class<?> type = stack.next();
             if (type == Execution.class || type == StepScope.class) {
                 return count > (type == Execution.class ? 1 : 0);
             }
