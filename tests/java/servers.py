@@ -33,9 +33,10 @@ class Servers(contextlib.ExitStack):
 
     def start_mysql(self, mysqld):
         """Returns its port."""
-        mysql = self.enter_context(MySql(mysqld=mysqld))
+        mysql = self.enter_context(MySql(["performance-schema=ON"], mysqld=mysqld))
         mysql.execute(f"create user assent identified by '{PASSWORD}'; grant all on bank.* to assent;"
-                      "grant process, xa_recover_admin on *.* to assent")
+                      "grant process, xa_recover_admin on *.* to assent;"
+                      "grant select on performance_schema.data_lock_waits to assent")
         return mysql.port
 
     def psql(self, sql):

@@ -354,9 +354,6 @@ class StepsTest {
         List<DynamicTest> rows = new ArrayList<>();
         for (Service service : SERVICES) {
             for (Situation situation : SITUATIONS) {
-                if (situation.name.equals("a lock of the caller") && service.database.startsWith("jdbc:mysql")) {
-                    continue; // MySQL's wait ends at the timeout
-                }
                 for (boolean joined : List.of(false, true)) {
                     for (boolean commits : situation.refusal == null ? List.of(true, false) : List.of(true)) {
                         rows.add(dynamicTest(service.database.split(":")[1] + (joined ? ", joined: " : ": ") + situation.name

@@ -37,17 +37,15 @@ final class LockWatch implements AutoCloseable {
             + "join locks own on own.virtualtransaction = held.virtualtransaction "
             + "join pg_catalog.pg_prepared_xacts on transaction = own.transactionid "
             + "where 0 = any (pg_catalog.pg_blocking_pids(waiter.pid))";
-    /** A prepared transaction whose session has ended has no thread. This needs the privilege PROCESS. */
-    private static final String MARIADB_BLOCKERS = "select holder.trx_id from information_schema.innodb_lock_waits "
-            + "join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id "
-            + "join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id "
-            + "where waiter.trx_mysql_thread_id = ? and holder.trx_mysql_thread_id = 0";
-
     private static final String POSTGRESQL_SESSIONS = "with recursive waiter (pid) as (select ?::int union "
             + "select unnest(pg_catalog.pg_blocking_pids(pid)) from waiter where pid <> 0) select pid from waiter";
-    private static final String MARIADB_SESSIONS = "select holder.trx_mysql_thread_id from information_schema.innodb_lock_waits "
-            + "join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id "
-            + "join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id where waiter.trx_mysql_thread_id = ?";
+    /** This needs the privilege PROCESS. */
+    private static final String INNODB_HOLDERS = " join information_schema.innodb_trx waiter on waiter.trx_id = requesting_trx_id"
+            + " join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id"
+            + " where waiter.trx_mysql_thread_id = ?";
+    private static final String MARIADB_WAITS = "information_schema.innodb_lock_waits";
+    private static final String MYSQL_WAITS = "(select requesting_engine_transaction_id requesting_trx_id, "
+            + "blocking_engine_transaction_id blocking_trx_id from performance_schema.data_lock_waits) waits";
 
     private final AssentClient client;
     private final XADataSource database;
@@ -107,8 +105,8 @@ final class LockWatch implements AutoCloseable {
 
     /** Returns its cause, or null. */
     private String findDeadlock() throws SQLException {
-        if (!suspended.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS : MARIADB_SESSIONS).stream()
-                .map(Long::valueOf).anyMatch(suspended::contains)) {
+        if (!suspended.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS
+                : composeInnodbQuery("trx_mysql_thread_id")).stream().map(Long::valueOf).anyMatch(suspended::contains)) {
             return "a step needs a lock that its caller holds. A step runs in its own database transaction, so its caller must "
                     + "not lock or change the same rows";
         }
@@ -125,7 +123,8 @@ final class LockWatch implements AutoCloseable {
             return listBlockers(POSTGRESQL_BLOCKERS).stream().map(LockWatch::decodeGid).anyMatch(relatives::contains);
         }
         // MariaDB does not say which branch a transaction is. One that still blocks was in every earlier list of branches.
-        Set<String> current = listBlockers(MARIADB_BLOCKERS);
+        // A prepared transaction whose session has ended has no thread.
+        Set<String> current = listBlockers(composeInnodbQuery("trx_id") + " and holder.trx_mysql_thread_id = 0");
         boolean persists = !current.isEmpty() && blockers.containsAll(current);
         if (persists && !candidates.isEmpty() && relatives.containsAll(candidates)) {
             return true;
@@ -157,13 +156,23 @@ final class LockWatch implements AutoCloseable {
         return client.get("/transaction/" + BranchId.encode(top) + "/tree");
     }
 
-    private Set<String> listBlockers(String sql) throws SQLException {
+    private Connection connect() throws SQLException {
         if (link == null) {
             link = database.getXAConnection();
             probe = link.getConnection();
         }
+        return probe;
+    }
+
+    /** For this column of the transactions that block the statement. */
+    private String composeInnodbQuery(String column) throws SQLException {
+        boolean isMariadb = connect().getMetaData().getDatabaseProductVersion().contains("MariaDB");
+        return "select holder." + column + " from " + (isMariadb ? MARIADB_WAITS : MYSQL_WAITS) + INNODB_HOLDERS;
+    }
+
+    private Set<String> listBlockers(String sql) throws SQLException {
         Set<String> found = new HashSet<>();
-        try (PreparedStatement statement = probe.prepareStatement(sql)) {
+        try (PreparedStatement statement = connect().prepareStatement(sql)) {
             statement.setLong(1, lease.serverId());
             for (ResultSet rows = statement.executeQuery(); rows.next();) {
                 found.add(rows.getString(1));
