@@ -16,6 +16,7 @@ add_library(assent_codec STATIC
     codec/command_respell.c
     codec/commands/admin.c
     codec/commands/clocks.c
+    codec/commands/move.c
     codec/commands/transactions.c
     codec/frame.c
     codec/mask.c

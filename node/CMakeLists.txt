@@ -231,6 +231,7 @@ add_library(assent_node STATIC
     leader/checks/decision_check.c
     leader/resources/evidence.c
     leader/fault_call.c
+    leader/preflight.c
     leader/wait_call.c
     leader/forward.c
     leader/leader_call.c

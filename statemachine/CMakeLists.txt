@@ -5,6 +5,7 @@ add_library(assent_statemachine STATIC
     shared/archive_lookup.c
     shared/archive_queue.c
     shared/audit.c
+    shared/move_state.c
     shared/names.c
     shared/restores.c
     shared/session.c
@@ -48,6 +49,11 @@ add_library(assent_statemachine STATIC
     freeze/rows.c
     identities/identity.c
     identities/identity_query.c
+    move/export.c
+    move/gate.c
+    move/import.c
+    move/page.c
+    move/steps.c
     resources/binding.c
     resources/resource.c
     store/cache.c

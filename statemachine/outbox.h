@@ -29,7 +29,8 @@ struct sm_outbox {
 
 bool sm_outbox_load(struct sm *sm, struct assent_bytes ns, struct assent_bytes resource,
                     struct sm_outbox *out);
-/* Replace `*outbox` by the next one, in the order of namespace and resource.  A zeroed one is the start. */
+/* Replace `*outbox` by the next one, in the order of namespace and resource.  A zeroed one is the start.
+ * Those of a namespace that has left are omitted. */
 bool sm_outbox_next(struct sm *sm, struct sm_outbox *outbox);
 /* Find the outbox of a namespace in the database of a resource, also under another resource's name.  `found`
  * has the identity and the location of that database. */

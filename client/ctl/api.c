@@ -158,7 +158,7 @@ static void attempt(const struct ctl *ctl, CURL *curl, const char *endpoint, con
         (void)snprintf(ns, sizeof ns, "X-Assent-Namespace: %s", t->ns);
         headers = curl_slist_append(headers, ns);
     }
-    headers = cluster_add_headers(headers);
+    headers = cluster_add_headers(ctl, headers);
     curl_easy_reset(curl);
     api_aim(ctl, curl, endpoint, t->path);
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, t->method);
@@ -172,8 +172,9 @@ static void attempt(const struct ctl *ctl, CURL *curl, const char *endpoint, con
     CURLcode rc = curl_easy_perform(curl);
     *sent = api_judge(curl, rc, reply.bytes, reply.size, a);
     a->text = reply.bytes;
-    const struct cluster_identity *own = cluster_get_own();
-    if (a->code == EXIT_DONE && own != NULL && own->identity[0] != '\0' && !cluster_is_own_response(curl)) {
+    const struct cluster_identity *own = cluster_get_own(ctl);
+    if (a->code == EXIT_DONE && own != NULL && own->identity[0] != '\0' &&
+        !cluster_is_own_response(ctl, curl)) {
         api_close(a); /* an old node ignores the identity in a request */
         say(a, strcmp(t->method, "GET") == 0 ? EXIT_UNREACHABLE : EXIT_UNKNOWN, "FOREIGN",
             "a node of another cluster has responded");
@@ -229,16 +230,16 @@ static bool probe_endpoint(const struct ctl *ctl, CURL *curl, const char *endpoi
 static bool admit_endpoint(const struct ctl *ctl, CURL *curl, uint32_t index, int64_t timeout_ms,
                            struct answer *a)
 {
-    if (cluster_get_own() != NULL && !probe_endpoint(ctl, curl, ctl->endpoints[index], timeout_ms, a))
+    if (cluster_get_own(ctl) != NULL && !probe_endpoint(ctl, curl, ctl->endpoints[index], timeout_ms, a))
         return false;
-    return cluster_is_own_response(curl) ||
+    return cluster_is_own_response(ctl, curl) ||
            (cluster_survey_endpoints(ctl, timeout_ms, false, a) && cluster_has_endpoint(ctl, index, a));
 }
 
 void api_call(const struct ctl *ctl, const char *method, const char *path, const char *body, bool once,
               struct answer *out)
 {
-    static uint32_t first; /* the endpoint that gave the last definite response */
+    static uint32_t first[2]; /* the endpoint that gave the last definite response, by `is_second` */
     bool get = strcmp(method, "GET") == 0;
     char key[40] = "";
     if (!get && !once)
@@ -256,26 +257,26 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
         if (left <= 0)
             break;
         bool sent;
-        const uint32_t chosen = (first + i) % ctl->endpoints_n;
+        const uint32_t chosen = (first[ctl->is_second] + i) % ctl->endpoints_n;
         const int64_t probe_ms = MIN(left, (int64_t)PROBE_MS * (1 + i / ctl->endpoints_n));
-        const bool is_known = ctl->endpoints_n == 1 && i == 0 && cluster_get_own() != NULL;
+        const bool is_known = ctl->endpoints_n == 1 && i == 0 && cluster_get_own(ctl) != NULL;
         if (is_known || admit_endpoint(ctl, curl, chosen, probe_ms, out)) {
-            if (unknown && ran_in.identity[0] != '\0' && !cluster_is_same(&ran_in, cluster_get_own())) {
+            if (unknown && ran_in.identity[0] != '\0' && !cluster_is_same(&ran_in, cluster_get_own(ctl))) {
                 say(out, EXIT_UNKNOWN, "UNKNOWN_OUTCOME", "the cluster was restored since the first attempt");
                 break;
             }
-            ran_in = *cluster_get_own();
+            ran_in = *cluster_get_own(ctl);
             t.timeout_ms = (uint32_t)MAX(until - ctl_now_ms(), 1);
             attempt(ctl, curl, ctl->endpoints[chosen], &t, out, &sent);
             if (out->code == EXIT_REFUSED && strcmp(out->error, "FOREIGN") == 0 &&
-                !cluster_is_own_response(curl))
+                !cluster_is_own_response(ctl, curl))
                 out->code = EXIT_UNREACHABLE;
         }
         const bool foreign = strcmp(out->error, "FOREIGN") == 0;
         bool again = out->code == EXIT_UNREACHABLE || (out->code == EXIT_UNKNOWN && !once && !foreign);
         unknown |= out->code == EXIT_UNKNOWN && !get;
         if (!again) {
-            first = chosen;
+            first[ctl->is_second] = chosen;
             break;
         }
         if (strcmp(out->error, "UNREACHABLE") != 0 && out->code == EXIT_UNREACHABLE) {

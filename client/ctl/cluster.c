@@ -12,7 +12,7 @@
 
 static_assert(ENDPOINTS_MAX <= CLUSTER_ENDPOINTS_MAX, "a survey covers every endpoint");
 
-static struct cluster_survey survey;
+static struct cluster_survey surveys[2]; /* by `is_second` */
 
 static const char *read_header(CURL *curl, const char *name)
 {
@@ -71,7 +71,7 @@ static bool record_probe(const struct ctl *ctl, struct probe *p, uint32_t index,
         set_failure(a, EXIT_UNREACHABLE, "NO_LEADER",
                     "the nodes do not know the identity of their cluster yet");
     else if (rc == CURLE_OK && (!anonymous || status < 502 || status > 504))
-        survey.found[index] = cluster;
+        surveys[ctl->is_second].found[index] = cluster;
     else if (strcmp(a->error, "NO_LEADER") != 0)
         set_failure(a, EXIT_UNREACHABLE, "UNREACHABLE",
                     sent > 0 ? "it accepts connections but does not respond" : api_describe_failure(rc));
@@ -132,18 +132,19 @@ static void show_warning(void *data, const char *message)
 
 bool cluster_survey_endpoints(const struct ctl *ctl, int64_t limit_ms, bool may_move, struct answer *a)
 {
+    struct cluster_survey *survey = &surveys[ctl->is_second];
     char message[CLUSTER_MESSAGE_BYTES];
-    const struct cluster_identity before = survey.own;
-    survey.n = ctl->endpoints_n;
-    for (uint32_t i = 0; i < survey.n; i++)
-        survey.endpoints[i] = ctl->endpoints[i];
-    cluster_begin_survey(&survey);
+    const struct cluster_identity before = survey->own;
+    survey->n = ctl->endpoints_n;
+    for (uint32_t i = 0; i < survey->n; i++)
+        survey->endpoints[i] = ctl->endpoints[i];
+    cluster_begin_survey(survey);
     set_failure(a, EXIT_UNREACHABLE, "UNREACHABLE", "");
     /* Its own cluster gets more time to respond before a client leaves it. */
-    probe_endpoints(ctl, MIN(survey.is_bound ? 2 * limit_ms : limit_ms, (int64_t)ctl->timeout_ms), a);
-    survey.configured = before.identity[0] != '\0' && !may_move ? before.identity : ctl->cluster_identity;
-    const enum cluster_choice choice = cluster_conclude_survey(&survey, message, show_warning, NULL);
-    survey.configured = NULL;
+    probe_endpoints(ctl, MIN(survey->is_bound ? 2 * limit_ms : limit_ms, (int64_t)ctl->timeout_ms), a);
+    survey->configured = before.identity[0] != '\0' && !may_move ? before.identity : ctl->cluster_identity;
+    const enum cluster_choice choice = cluster_conclude_survey(survey, message, show_warning, NULL);
+    survey->configured = NULL;
     if (message[0] != '\0')
         set_failure(a, choice == CLUSTER_REFUSED ? EXIT_REFUSED : EXIT_UNREACHABLE, "FOREIGN", message);
     return choice == CLUSTER_CHOSEN;
@@ -152,7 +153,7 @@ bool cluster_survey_endpoints(const struct ctl *ctl, int64_t limit_ms, bool may_
 bool cluster_check_endpoints(const struct ctl *ctl, struct answer *a)
 {
     const int64_t until = ctl_now_ms() + ctl->timeout_ms;
-    if (ctl->endpoints_n == 1 && ctl->cluster_identity == NULL && !survey.is_bound)
+    if (ctl->endpoints_n == 1 && ctl->cluster_identity == NULL && cluster_get_own(ctl) == NULL)
         return true;
     while (!cluster_survey_endpoints(ctl, SURVEY_MS, false, a) && strcmp(a->error, "FOREIGN") == 0) {
         if (a->code == EXIT_REFUSED || ctl_now_ms() >= until)
@@ -162,36 +163,40 @@ bool cluster_check_endpoints(const struct ctl *ctl, struct answer *a)
     return true;
 }
 
-const struct cluster_identity *cluster_get_own(void)
+const struct cluster_identity *cluster_get_own(const struct ctl *ctl)
 {
-    return survey.is_bound ? &survey.own : NULL;
+    const struct cluster_survey *survey = &surveys[ctl->is_second];
+    return survey->is_bound ? &survey->own : NULL;
 }
 
 bool cluster_has_endpoint(const struct ctl *ctl, uint32_t index, struct answer *a)
 {
+    const struct cluster_survey *survey = &surveys[ctl->is_second];
     char message[CLUSTER_MESSAGE_BYTES];
-    if (cluster_is_same(&survey.found[index], &survey.own))
+    if (cluster_is_same(&survey->found[index], &survey->own))
         return true;
-    if (cluster_is_unknown(&survey.found[index]))
+    if (cluster_is_unknown(&survey->found[index]))
         return false; /* the survey has written the reason */
     (void)snprintf(message, sizeof message, "%s belongs to another cluster", ctl->endpoints[index]);
     set_failure(a, EXIT_UNREACHABLE, "UNREACHABLE", message);
     return false;
 }
 
-struct curl_slist *cluster_add_headers(struct curl_slist *headers)
+struct curl_slist *cluster_add_headers(const struct ctl *ctl, struct curl_slist *headers)
 {
+    const struct cluster_survey *survey = &surveys[ctl->is_second];
     char line[64];
-    if (survey.own.identity[0] == '\0')
+    if (survey->own.identity[0] == '\0')
         return headers;
-    (void)snprintf(line, sizeof line, CLUSTER_HEADER ": %s", survey.own.identity);
+    (void)snprintf(line, sizeof line, CLUSTER_HEADER ": %s", survey->own.identity);
     headers = curl_slist_append(headers, line);
-    (void)snprintf(line, sizeof line, CLUSTER_GENERATION_HEADER ": %s", survey.own.generation);
+    (void)snprintf(line, sizeof line, CLUSTER_GENERATION_HEADER ": %s", survey->own.generation);
     return curl_slist_append(headers, line);
 }
 
-bool cluster_is_own_response(CURL *curl)
+bool cluster_is_own_response(const struct ctl *ctl, CURL *curl)
 {
+    const struct cluster_survey *survey = &surveys[ctl->is_second];
     const struct cluster_identity cluster = read_cluster(curl);
-    return survey.is_bound && cluster_is_same(&cluster, &survey.own);
+    return survey->is_bound && cluster_is_same(&cluster, &survey->own);
 }

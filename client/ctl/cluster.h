@@ -13,13 +13,13 @@ bool cluster_survey_endpoints(const struct ctl *ctl, int64_t limit_ms, bool may_
 bool cluster_check_endpoints(const struct ctl *ctl, struct answer *a);
 
 /* NULL: none is chosen yet. */
-const struct cluster_identity *cluster_get_own(void);
+const struct cluster_identity *cluster_get_own(const struct ctl *ctl);
 /* Did the last survey find this endpoint in the chosen cluster?  If not, `a` says why. */
 bool cluster_has_endpoint(const struct ctl *ctl, uint32_t index, struct answer *a);
 
 /* Append the headers that make any other cluster refuse a request. */
-struct curl_slist *cluster_add_headers(struct curl_slist *headers);
+struct curl_slist *cluster_add_headers(const struct ctl *ctl, struct curl_slist *headers);
 /* Did the response of this transfer come from the chosen cluster? */
-bool cluster_is_own_response(CURL *curl);
+bool cluster_is_own_response(const struct ctl *ctl, CURL *curl);
 
 #endif /* CTL_CLUSTER_H */

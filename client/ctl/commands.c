@@ -199,6 +199,8 @@ static const struct row rows[] = {
      .command = COMMAND_CALL_RESUME, .acts = true},
     {"resume", "type", "POST", BASE "/business/{businessType}/resume", "businessType",
      "resume the calls of a business type", .command = COMMAND_BUSINESS_RESUME, .acts = true},
+    {"namespace", "show", "GET", BASE "/namespace/move", "", "show in which cluster --namespace is",
+     .query = QUERY_MOVE},
     {"quota", "list", "GET", BASE "/quotas", "", "list the usage and quotas of all namespaces",
      .fields = "limited " PAGE, .query = QUERY_QUOTAS, .show = quota_show},
     {"quota", "show", "GET", BASE "/quota", "", "show the usage and quotas of --namespace",

@@ -35,6 +35,7 @@ struct ctl {
     bool unverified;              /* any certificate of a node is accepted; only without a token */
     const char *token;            /* who calls; NULL: nobody says */
     const char *cluster_identity; /* the only cluster to use; NULL: that of the endpoints */
+    bool is_second;               /* of the two clusters of a run: the target of `namespace move` */
 };
 
 /* ---- api.c ---- */
@@ -188,6 +189,10 @@ const char *ctl_login(void);
 /* The value of --name VALUE or --name=VALUE at `*at`, which moves on; NULL: another
  * argument. */
 const char *ctl_option(int argc, char **argv, int *at, const char *name);
+
+/* Parse a list as --endpoints takes it.  The caller frees the endpoints, also after a failure. */
+enum exit_code ctl_set_endpoints(struct ctl *ctl, const char *list);
+enum exit_code ctl_check_namespace(const char *ns);
 
 /* ---- local/local.c ---- */
 

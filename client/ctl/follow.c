@@ -110,7 +110,7 @@ static void ask(struct follow *f, struct answer *a)
         headers = curl_slist_append(headers, last);
     if (f->ctl->ns[0] != '\0')
         headers = curl_slist_append(headers, ns);
-    headers = cluster_add_headers(headers);
+    headers = cluster_add_headers(f->ctl, headers);
     f->size = 0;
     curl_easy_reset(f->curl);
     api_aim(f->ctl, f->curl, f->node, f->path);

@@ -99,7 +99,10 @@ static const struct help others[] = {
      "An existing identity gets these roles and another token.",
      .audited = true},
     {"identity", "token", "NAME", "create another token for an identity", NULL,
-     "To revoke the old token, run 'identity remove NAME token=ID' with the ID from 'identity list'."},
+     "To revoke the old token, run 'identity remove NAME token=ID' with the ID from 'identity list'. Here "
+     "and "
+     "in 'identity add', --existing FILE takes a token that another cluster has issued, instead of a new "
+     "one."},
     {"cert", "init", "[--dir DIR] [--days N] [HOST[,HOST...]...]",
      "create a CA and certificates for the nodes and a client", NULL,
      "Each argument lists the host names and addresses of one node; the default is three nodes on localhost. "
@@ -148,6 +151,22 @@ static const struct help others[] = {
      "the transactions that are still open at DTM and whatever it could not import, and exits with status 1 "
      "if there are any. Without --namespace it imports into the nodes' dtm-namespace.",
      .audited = true},
+    {"namespace", "move", "NAME --to ENDPOINTS [OPTION...]", "move a namespace to another cluster", NULL,
+     "Checks the target, copies the namespace while it is served, closes it for a moment, and opens it at "
+     "the "
+     "target. NAME '' is the default namespace. After an interruption, repeat the command. It needs the role "
+     "admin in both clusters.\n\n"
+     "  --dry-run          only check, and name what is missing\n"
+     "  --sequences LIST   sequences that move too; the target refuses the others\n"
+     "  --follow           let the libraries switch to the target by themselves\n"
+     "  --announce URLS    the target's endpoints for clients, if not those of --to\n"
+     "  --without LIST     resources, identities and URL prefixes that it does not use\n"
+     "  --wait SECONDS     how long open transactions may take (default 10)\n"
+     "  --abandon          keep it in the source; possible until the target opens\n"
+     "  --force            with --abandon, if the target is lost for good\n\n"
+     "--to-token-file, --to-ca-file, --to-cert-file, --to-key-file and --to-cluster-identity apply to the "
+     "target. By default it gets the source's certificates, and ASSENT_TOKEN.",
+     "shop --to b.example:8080 --sequences invoices", .audited = true},
     {"faults", "show", "", "list the rules for simulated faults", NULL, NULL},
     {"faults", "set", "RULE...", "replace the rules for simulated faults on every node", NULL,
      "The nodes must run with --allow-simulated-faults. A node that restarts has the rules of --simulate "

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/ctl/ctl.h"
+#include "common/secret_file.h"
 
 #define BASE         "/api/v1/identities/"
 #define RANDOM_BYTES 32
@@ -18,18 +19,36 @@ static void put_hex(char *out, const unsigned char *bytes, size_t size)
         (void)snprintf(out + 2 * i, 3, "%02x", bytes[i]);
 }
 
-/* A token, and its hash as the cluster wants it. */
-static bool make_token(char token[sizeof TOKEN_BEGINS + 2 * RANDOM_BYTES], char hash[2 * HASH_BYTES + 1])
+static bool hash_token(const char *token, char hash[2 * HASH_BYTES + 1])
 {
-    unsigned char random[RANDOM_BYTES], digest[HASH_BYTES];
-    if (gnutls_rnd(GNUTLS_RND_KEY, random, sizeof random) != 0)
-        return false;
-    (void)snprintf(token, sizeof TOKEN_BEGINS, "%s", TOKEN_BEGINS);
-    put_hex(token + sizeof TOKEN_BEGINS - 1, random, sizeof random);
+    unsigned char digest[HASH_BYTES];
     if (gnutls_hash_fast(GNUTLS_DIG_SHA256, token, strlen(token), digest) != 0)
         return false;
     put_hex(hash, digest, sizeof digest);
     return true;
+}
+
+/* Only one that make_token() has drawn, so that nobody chooses a weak one. */
+static enum exit_code hash_existing_token(const char *path, char hash[2 * HASH_BYTES + 1])
+{
+    char token[1024];
+    const size_t before = sizeof TOKEN_BEGINS - 1;
+    const char *why = secret_file_read_token(path, token, sizeof token);
+    if (why == NULL && (strlen(token) != before + 2 * RANDOM_BYTES ||
+                        strncmp(token, TOKEN_BEGINS, before) != 0 || !hash_token(token, hash)))
+        why = "it holds no token of assent";
+    return why == NULL ? EXIT_DONE : usage_error("--existing %s: %s", path, why);
+}
+
+/* A token, and its hash as the cluster wants it. */
+static bool make_token(char token[sizeof TOKEN_BEGINS + 2 * RANDOM_BYTES], char hash[2 * HASH_BYTES + 1])
+{
+    unsigned char random[RANDOM_BYTES];
+    if (gnutls_rnd(GNUTLS_RND_KEY, random, sizeof random) != 0)
+        return false;
+    (void)snprintf(token, sizeof TOKEN_BEGINS, "%s", TOKEN_BEGINS);
+    put_hex(token + sizeof TOKEN_BEGINS - 1, random, sizeof random);
+    return hash_token(token, hash);
 }
 
 /* "client": for all namespaces; "client@shop": for one. */
@@ -79,13 +98,16 @@ enum exit_code identity_main(const struct ctl *ctl, const char *verb, int argc, 
     char token[sizeof TOKEN_BEGINS + 2 * RANDOM_BYTES], hash[2 * HASH_BYTES + 1];
     json_t *body = json_object();
     enum exit_code code = EXIT_DONE;
-    bool with_token = true;
+    bool with_token = true, exists = false;
     for (int i = 0; i < argc && code == EXIT_DONE; i++) {
         if (add && (value = ctl_option(argc, argv, &i, "--role")) != NULL) {
             code = put_role(body, value);
         } else if (add && (value = ctl_option(argc, argv, &i, "--subject")) != NULL) {
             (void)json_object_set_new(body, "subject", json_string(value));
             with_token = false;
+        } else if ((value = ctl_option(argc, argv, &i, "--existing")) != NULL) {
+            code = hash_existing_token(value, hash);
+            exists = true;
         } else if ((value = ctl_option(argc, argv, &i, "--by")) != NULL) {
             by = value;
         } else if ((value = ctl_option(argc, argv, &i, "--reason")) != NULL) {
@@ -103,16 +125,16 @@ enum exit_code identity_main(const struct ctl *ctl, const char *verb, int argc, 
         code =
             usage_error("identity add needs --role viewer, client, operator or admin; ROLE@NAMESPACE for one "
                         "namespace");
-    if (code == EXIT_DONE && with_token && !make_token(token, hash)) {
+    if (code == EXIT_DONE && with_token && !exists && !make_token(token, hash)) {
         show_error("GnuTLS gives no random numbers");
         code = EXIT_REFUSED;
     }
     if (by[0] != '\0')
         (void)json_object_set_new(body, "by", json_string(by));
-    if (code == EXIT_DONE && with_token)
+    if (code == EXIT_DONE && (with_token || exists))
         (void)json_object_set_new(body, "tokenHash", json_string(hash));
     if (code == EXIT_DONE)
-        code = send_put(ctl, name, body, with_token ? token : NULL);
+        code = send_put(ctl, name, body, with_token && !exists ? token : NULL);
     json_decref(body);
     return code;
 }

@@ -7,6 +7,7 @@
 
 #include "client/ctl/ctl.h"
 #include "client/ctl/dtm_import.h"
+#include "client/ctl/move/move.h"
 #include "client/ctl/participant/participant.h"
 #include "client/ctl/restore.h"
 #include "common/cluster_identity.h"
@@ -18,39 +19,6 @@
 #else
 #define FEATURES "none"
 #endif
-
-/* Of names in headers; what the nodes refuse need not be sent. */
-#define NAMESPACE_BYTES_MAX 47
-
-/* All nodes are called the same way.  An authority's file means HTTPS where no scheme is given,
- * so that nobody who names one talks in the clear. */
-static enum exit_code set_endpoints(struct ctl *ctl, const char *list)
-{
-    bool plain = false;
-    while (*list != '\0' && ctl->endpoints_n < ENDPOINTS_MAX) {
-        if (strncmp(list, "http://", 7) == 0) {
-            plain = true;
-            list += 7;
-        } else if (strncmp(list, "https://", 8) == 0) {
-            ctl->https = true;
-            list += 8;
-        }
-        size_t size = strcspn(list, ",");
-        char *one = strndup(list, size);
-        list += size + (list[size] == ',');
-        if (one == NULL || size == 0) {
-            free(one);
-            continue;
-        }
-        ctl->endpoints[ctl->endpoints_n++] = one; /* main() frees it */
-        if (strpbrk(one, "/ @?#") != NULL || strchr(one, ':') == NULL)
-            return usage_error("--endpoints takes host:port,host:port, not '%s'", one);
-    }
-    if (plain && ctl->https)
-        return usage_error("--endpoints are all http:// or all https://");
-    ctl->https = ctl->https || (!plain && ctl->ca_file != NULL);
-    return ctl->endpoints_n > 0 ? EXIT_DONE : usage_error("--endpoints is empty");
-}
 
 static enum exit_code set_timeout(struct ctl *ctl, const char *text)
 {
@@ -105,6 +73,8 @@ static enum exit_code dispatch(struct ctl *ctl, int argc, char **argv)
         return participant_run_check(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "dtm") == 0 && argc > 1 && strcmp(argv[1], "import") == 0)
         return dtm_run_import(ctl, argc - 2, argv + 2);
+    if (strcmp(argv[0], "namespace") == 0 && argc > 1 && strcmp(argv[1], "move") == 0)
+        return move_run(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "clock") == 0 && argc > 1 && strcmp(argv[1], "advance") == 0)
         return restore_advance_clocks(ctl, argc - 2, argv + 2);
     if (strcmp(argv[0], "restore") == 0 && argc > 1 && strcmp(argv[1], "verify") == 0)
@@ -195,16 +165,13 @@ int main(int argc, char **argv)
     ctl.endpoints_given = endpoints != NULL;
     if (ctl.ns == NULL)
         ctl.ns = "";
-    if (code == EXIT_DONE) {
-        code = strlen(ctl.ns) <= NAMESPACE_BYTES_MAX && strpbrk(ctl.ns, "\r\n") == NULL
-                   ? EXIT_DONE
-                   : usage_error("a namespace has at most %d bytes in one line", NAMESPACE_BYTES_MAX);
-    }
+    if (code == EXIT_DONE)
+        code = ctl_check_namespace(ctl.ns);
     if (code == EXIT_DONE && ctl.cluster_identity != NULL && !cluster_is_valid_identity(ctl.cluster_identity))
         code = usage_error("a cluster identity is %d lowercase hexadecimal digits, not '%s'", CLUSTER_DIGITS,
                            ctl.cluster_identity);
     if (code == EXIT_DONE)
-        code = set_endpoints(&ctl, endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT);
+        code = ctl_set_endpoints(&ctl, endpoints != NULL ? endpoints : ENDPOINTS_DEFAULT);
     if (code == EXIT_DONE)
         code = login_find(&ctl, token_file);
     if (code == EXIT_DONE && at == argc) {

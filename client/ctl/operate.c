@@ -113,7 +113,7 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, bool any, json_t 
         return false;
     }
     api_aim(ctl, curl, endpoint, path);
-    struct curl_slist *headers = cluster_add_headers(NULL);
+    struct curl_slist *headers = cluster_add_headers(ctl, NULL);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt(curl, CURLOPT_FAILONERROR, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, 2000L);
@@ -123,7 +123,7 @@ static bool fetch(const struct ctl *ctl, const char *endpoint, bool any, json_t 
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, d);
     CURLcode rc = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &d->status);
-    const bool foreign = rc == CURLE_OK && !cluster_is_own_response(curl);
+    const bool foreign = rc == CURLE_OK && !cluster_is_own_response(ctl, curl);
     curl_easy_cleanup(curl);
     curl_slist_free_all(headers);
     if (any && rc == CURLE_OK && !foreign)

@@ -181,3 +181,16 @@ bool signature_make_with_key(struct assent_bytes key, const struct signature_cal
     hmac_sha256_set_key(&own.ctx, key.size, key.base);
     return sign_call(&own, call, now_ms, out);
 }
+
+/* No signed text begins with a letter, so this signs no call. */
+const char *signature_describe_key(const struct signature_keys *keys, uint32_t index,
+                                   char out[SIGNATURE_BYTES_MAX])
+{
+    if (keys == NULL || index >= keys->n)
+        return NULL;
+    struct hmac_sha256_ctx ctx = keys->key[index].ctx;
+    update(&ctx, "fingerprint");
+    out[0] = '\0';
+    put_digest(out, "key", &ctx);
+    return keys->key[index].prefix;
+}

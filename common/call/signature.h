@@ -57,6 +57,10 @@ bool signature_make(const struct signature_keys *keys, const struct signature_ca
 bool signature_make_with_key(struct assent_bytes key, const struct signature_call *call, int64_t now_ms,
                              char out[SIGNATURE_BYTES_MAX]);
 
+/* The prefix of rule `index`, and in `out` a text that is equal for equal keys.  NULL: there are no more. */
+const char *signature_describe_key(const struct signature_keys *keys, uint32_t index,
+                                   char out[SIGNATURE_BYTES_MAX]);
+
 /* Does `url` lie below `prefix`?  Case-sensitive; behind the prefix the URL ends, or a new part of it begins,
  * so that http://bank does not stand for http://bank.example. */
 bool url_below(struct assent_bytes url, const char *prefix);

@@ -48,7 +48,8 @@ bool call_identify(struct task_call *c, const struct sm_work *work, struct assen
         if (found.xid_size > 0 && found.xid_size < xid.size) /* "xid/incarnation": see sm_prepared_xid() */
             xid.size = found.xid_size;
         set_keys(c, ns, xid, found.incarnation);
-        return prepared_write(&c->name, tag, bytes_from(found.ns, found.ns_size),
+        /* The tag is another cluster's if the namespace has moved here. */
+        return prepared_write(&c->name, found.tag, bytes_from(found.ns, found.ns_size),
                               bytes_from(found.xid, found.xid_size), found.incarnation, c->branch);
     }
     set_keys(c, ns, xid, work->incarnation);

@@ -534,6 +534,11 @@ void executor_close(struct executor *ex, void (*cb)(void *data), void *data)
     caller_close(ex->caller, on_caller_closed, ex);
 }
 
+const struct signature_keys *executor_get_signing_keys(const struct executor *ex)
+{
+    return ex->config.keys;
+}
+
 struct simulate *executor_get_simulation(struct executor *ex)
 {
     return ex->config.simulate;

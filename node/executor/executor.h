@@ -173,6 +173,7 @@ void executor_reported(struct executor *ex, void *ticket, int code, uint64_t cou
 
 /* The rules for simulated faults that it was opened with; the caller may replace them. */
 struct simulate *executor_get_simulation(struct executor *ex);
+const struct signature_keys *executor_get_signing_keys(const struct executor *ex); /* NULL: none */
 
 /* Latency of calls: bucket i counts those of at most 2^i milliseconds, the last one all others; not
  * cumulative. */

@@ -21,10 +21,12 @@
 #include "node/leader/orphans.h"
 #include "node/leader/outbox/call.h"
 #include "node/leader/outbox/order.h"
+#include "node/leader/preflight.h"
 #include "node/leader/resources/evidence.h"
 #include "node/leader/wait_call.h"
 #include "node/replica/context.h"
 #include "node/security/access/principal.h"
+#include "statemachine/move.h"
 
 #define NO_FIELD    UINT32_MAX
 #define NO_RESOURCE "no such resource is registered"
@@ -672,15 +674,15 @@ static int start_backup_audit(struct leader_call *call, const struct codec_node 
     return status == ASSENT_OK ? propose_record(call, on_propose) : status;
 }
 
-/* The read only defers the callback: the rules are this node's own, with or without a leader. */
-static void on_faults_served(struct read_wait *wait, int status)
+/* The read only defers the callback: rules and keys are this node's own, with or without a leader. */
+static void on_own_state_served(struct read_wait *wait, int status)
 {
     struct leader_call *call = wait->data;
     (void)status;
     end(call, ASSENT_OK, (struct assent_bytes){call->answer.base, call->answer.size}, NULL);
 }
 
-static int serve_faults(struct leader_call *call, const struct codec_node *args)
+static int serve_own_state(struct leader_call *call, const struct codec_node *args)
 {
     char why[256] = "";
     struct codec_writer w;
@@ -693,7 +695,9 @@ static int serve_faults(struct leader_call *call, const struct codec_node *args)
     codec_writer_init(&w);
     codec_list(&w, 3);
     codec_uint(&w, (uint64_t)status);
-    if (status == ASSENT_OK)
+    if (call->special == SPECIAL_PREFLIGHT)
+        preflight_describe(call->node, &w);
+    else if (status == ASSENT_OK)
         fault_call_describe(call->node, &w);
     else
         codec_nil(&w);
@@ -701,7 +705,7 @@ static int serve_faults(struct leader_call *call, const struct codec_node *args)
     call->answer = copy_of(codec_written(&w));
     codec_writer_close(&w);
     call->wait.gate.data = call;
-    read_gate_wait(call->node->reads, &call->wait.gate, on_faults_served);
+    read_gate_wait(call->node->reads, &call->wait.gate, on_own_state_served);
     return ASSENT_OK;
 }
 
@@ -848,8 +852,9 @@ static const struct leader_call_type types[] = {
     [SPECIAL_BACKUP_AUDIT] =
         {start_backup_audit, FOR_ALL(OPERATOR), download_fields, REPEATABLE, "backup_download"},
     [SPECIAL_OWN_SNAPSHOT] = {start_own_snapshot, FOR_ALL(OPERATOR), NULL, REPEATABLE | ANY_NODE},
-    [SPECIAL_FAULTS] = {serve_faults, FOR_ALL(OPERATOR), faults_fields, REPEATABLE | ANY_NODE},
-    [SPECIAL_FAULTS_PUT] = {serve_faults, FOR_ALL(ADMIN), rules_fields, ANY_NODE},
+    [SPECIAL_FAULTS] = {serve_own_state, FOR_ALL(OPERATOR), faults_fields, REPEATABLE | ANY_NODE},
+    [SPECIAL_FAULTS_PUT] = {serve_own_state, FOR_ALL(ADMIN), rules_fields, ANY_NODE},
+    [SPECIAL_PREFLIGHT] = {serve_own_state, FOR_ALL(ADMIN), faults_fields, REPEATABLE | ANY_NODE},
     [SPECIAL_AT_TABLES] = {start_tables, FOR_ALL(OPERATOR), schema_fields, REPEATABLE},
     [SPECIAL_AT_RELEASE] = {start_at_change, FOR_ALL(OPERATOR), release_fields, 0, "at_release"},
     [SPECIAL_RESOURCE_PRUNE] = {start_prune, FOR_ALL(ADMIN), prune_fields, 0, "resource_prune"},
@@ -886,18 +891,24 @@ struct need leader_call_needs(uint32_t special)
     return leader_call_get_type(special)->needs;
 }
 
+/* Of a call with LEADER_CALL_SCOPED. */
+static struct assent_bytes get_namespace(const struct leader_call_type *type, const struct codec_node *args)
+{
+    uint32_t at = 0;
+    while (type->fields[at].name != NULL)
+        at++;
+    return codec_as_bytes(codec_at(args, at));
+}
+
 int leader_call_authorize(const struct principal *p, uint32_t special, struct assent_bytes bytes, char *why,
                           size_t why_size)
 {
     const struct leader_call_type *type = leader_call_get_type(special);
     struct codec_arena arena;
-    uint32_t at = 0;
     if ((type->flags & LEADER_CALL_SCOPED) == 0)
         return principal_may(p, type->needs, (struct assent_bytes){NULL, 0}, why, why_size);
-    while (type->fields[at].name != NULL)
-        at++;
     codec_arena_init(&arena);
-    const struct assent_bytes ns = codec_as_bytes(codec_at(codec_parse(&arena, bytes), at));
+    const struct assent_bytes ns = get_namespace(type, codec_parse(&arena, bytes));
     const int status = principal_may(p, type->needs, ns, why, why_size);
     codec_arena_close(&arena);
     return status;
@@ -910,7 +921,11 @@ static int start_special(struct leader_call *call, const struct codec_node *args
         return ASSENT_NOT_LEADER;
     if (type->start == NULL)
         return ASSENT_UNSUPPORTED; /* asked by a node of a later version */
-    const int status = type->start(call, args);
+    int status = ASSENT_OK;
+    if ((type->flags & LEADER_CALL_SCOPED) != 0 && call->node->ready)
+        status = sm_check_namespace(call->node->sm, get_namespace(type, args), &call->why);
+    if (status == ASSENT_OK)
+        status = type->start(call, args);
     if (status == ASSENT_NOT_FOUND && call->why == NULL && find_field(type, "resource") != NO_FIELD)
         call->why = NO_RESOURCE;
     return status;

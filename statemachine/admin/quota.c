@@ -135,6 +135,11 @@ static enum demand classify_command(const struct apply *a)
                : DEMAND_TRANSACTION;
 }
 
+bool quota_begins_transaction(const struct apply *a)
+{
+    return classify_command(a) == DEMAND_TRANSACTION;
+}
+
 static bool repeats_branch(const struct apply *a)
 {
     uint32_t ordinal;
@@ -258,7 +263,7 @@ bool sm_begins_transaction(struct sm *sm, struct assent_bytes bytes)
     struct command command;
     struct apply a;
     return begin_check(sm, bytes, &a, &command) && !session_has_reply(a.txn, &command.session) &&
-           classify_command(&a) == DEMAND_TRANSACTION;
+           quota_begins_transaction(&a);
 }
 
 uint64_t sm_measure_share(struct sm *sm, struct assent_bytes bytes)

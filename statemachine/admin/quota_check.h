@@ -8,5 +8,7 @@
 int quota_run_command(struct apply *a, apply_fn function);
 /* Has the command's namespace reached its quota of stored bytes? */
 bool quota_is_storage_full(const struct apply *a);
+/* Would it create a transaction that is not nested in another one? */
+bool quota_begins_transaction(const struct apply *a);
 
 #endif /* STATEMACHINE_QUOTA_CHECK_H */

@@ -15,6 +15,7 @@
 #include "statemachine/admin/hooks.h"
 #include "statemachine/admin/quota_check.h"
 #include "statemachine/clocks/advance.h"
+#include "statemachine/move/gate.h"
 #include "statemachine/repeat.h"
 #include "statemachine/samples.h"
 #include "statemachine/shared/apply_admin.h"
@@ -94,6 +95,7 @@ static void load(struct sm *sm)
     sm->level = feature_level_load(read);
     sm->names = names_load(read);
     sm->marking = doubt_is_marking(read);
+    sm->has_moves = move_has_any(read);
     wall_load(&sm->wall, read);
     usage_load(&sm->usage, read);
     timers_forget(&sm->timers);
@@ -223,7 +225,9 @@ static int execute(struct apply *a)
     codec_list(a->out, 3);
     codec_uint(a->out, ASSENT_OK);
     size_t data = codec_written(a->out).size;
-    int code = advance_check_hold(a);
+    int code = move_check_command(a);
+    if (code == ASSENT_OK)
+        code = advance_check_hold(a);
     if (code == ASSENT_OK)
         code = quota_run_command(a, commands[a->command->type]);
     nest_settle(a);
@@ -257,10 +261,11 @@ static int execute_once(struct sm *sm, struct apply *a)
     }
     const uint64_t digest = store_digest(a->txn);
     code = execute(a);
-    /* The same key must work once the quota allows it, and keys of requests without any effect must not fill
-     * the state beyond the quota. */
+    /* The same key must work once the quota or the move allows it, and keys of requests without any effect
+     * must not fill the state beyond the quota. */
     if (a->command->session.kind == SESSION_KEY &&
-        (code == ASSENT_QUOTA_EXCEEDED || (store_digest(a->txn) == digest && quota_is_storage_full(a))))
+        (code == ASSENT_QUOTA_EXCEEDED || code == ASSENT_NAMESPACE_CLOSED || code == ASSENT_NAMESPACE_MOVED ||
+         (store_digest(a->txn) == digest && quota_is_storage_full(a))))
         return code;
     if (code == ASSENT_BUSY && a->command->type == COMMAND_BUSINESS_EXECUTE &&
         a->level >= LEVEL_BUSINESS_DATA)
@@ -456,7 +461,9 @@ struct assent_bytes sm_query_with_lookup(struct sm *sm, struct assent_bytes quer
     codec_uint(&sm->answer, ASSENT_OK);
     size_t data = codec_written(&sm->answer).size;
     const uint32_t mark = store_mark_values(a.txn);
-    code = queries[command.type](&a);
+    code = move_check_query(&a);
+    if (code == ASSENT_OK)
+        code = queries[command.type](&a);
     store_release_values(a.txn, mark);
     lookup_conclude(&a, code);
     if (code == ASSENT_OK) {

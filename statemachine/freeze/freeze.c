@@ -35,6 +35,12 @@ const char *freeze_mode_name(enum freeze_mode mode)
     return mode == FREEZE_SHARED ? "shared" : "exclusive";
 }
 
+uint64_t freeze_load_last_token(struct store_txn *store)
+{
+    struct assent_bytes value;
+    return store_get(store, STORE_META, bytes_of(token_key), &value) ? row_take_u64(&value) : 0;
+}
+
 /* ---- keys */
 
 static struct store_key key_of(enum freeze_key_kind kind, struct assent_bytes name)
@@ -282,12 +288,8 @@ void freeze_walk_close(struct freeze_walk *w)
  * earlier ones. */
 static uint64_t next_token(struct apply *a)
 {
-    struct assent_bytes value, key = bytes_of(token_key);
-    uint64_t token = a->token;
-    if (store_get(a->txn, STORE_META, key, &value)) {
-        uint64_t last = row_take_u64(&value);
-        token = token > last ? token : last + 1;
-    }
+    const struct assent_bytes key = bytes_of(token_key);
+    const uint64_t last = freeze_load_last_token(a->txn), token = a->token > last ? a->token : last + 1;
     uint8_t room[8];
     struct row_writer w = {room, 0, sizeof(room)};
     row_put_u64(&w, token);

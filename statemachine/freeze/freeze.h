@@ -74,6 +74,8 @@ struct freeze_count {
     uint32_t locks;       /* of a transaction */
 };
 
+/* 0 before the first grant. */
+uint64_t freeze_load_last_token(struct store_txn *store);
 const char *freeze_mode_name(enum freeze_mode mode);
 static inline bool freeze_conflict(enum freeze_mode a, enum freeze_mode b)
 {

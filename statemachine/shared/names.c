@@ -81,6 +81,33 @@ struct sm_lineage sm_load_lineage(const struct sm *sm, uint64_t cluster_id, uint
     return (struct sm_lineage){SM_LINEAGE_KNOWN, load_identity(sm_read(sm), n), n->draw};
 }
 
+uint64_t names_load_identity(struct store_txn *txn)
+{
+    const struct names n = names_load(txn);
+    return load_identity(txn, &n);
+}
+
+static void save_names(struct apply *a)
+{
+    const struct names *n = &a->names;
+    uint8_t room[33];
+    struct row_writer w = {room, 0, sizeof(room)};
+    row_put_u8(&w, NAMES_FORMAT);
+    row_put_u64(&w, n->draw);
+    row_put_u64(&w, n->cluster);
+    row_put_u64(&w, n->incarnation);
+    row_put_u64(&w, n->ahead_us);
+    store_put(a->txn, STORE_META, bytes_of(names_key), row_written(&w));
+}
+
+void names_raise_tokens(struct apply *a, uint64_t token)
+{
+    if (token <= (uint64_t)a->now_us + a->names.ahead_us)
+        return;
+    a->names.ahead_us = token - (uint64_t)a->now_us;
+    save_names(a);
+}
+
 void names_take(struct apply *a)
 {
     const struct command *c = a->command;
@@ -101,12 +128,5 @@ void names_take(struct apply *a)
     n->draw = draw;
     n->cluster = cluster;
     n->incarnation = incarnation;
-    uint8_t room[33];
-    struct row_writer w = {room, 0, sizeof(room)};
-    row_put_u8(&w, NAMES_FORMAT);
-    row_put_u64(&w, n->draw);
-    row_put_u64(&w, n->cluster);
-    row_put_u64(&w, n->incarnation);
-    row_put_u64(&w, n->ahead_us);
-    store_put(a->txn, STORE_META, bytes_of(names_key), row_written(&w));
+    save_names(a);
 }

@@ -38,5 +38,9 @@ bool names_lost(struct store_txn *txn);
 void names_set_lost(struct store_txn *txn, bool lost);
 /* A number above those of all earlier commands. */
 uint64_t names_token(const struct names *n, uint64_t position, int64_t now_us);
+/* From the next command on, tokens exceed this one, which another cluster has issued. */
+void names_raise_tokens(struct apply *a, uint64_t token);
+/* The cluster identity (statemachine/lineage.h). */
+uint64_t names_load_identity(struct store_txn *txn);
 
 #endif /* STATEMACHINE_NAMES_H */

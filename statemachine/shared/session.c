@@ -454,15 +454,14 @@ static uint64_t fingerprint(const struct command *c)
     return h;
 }
 
-/* The oldest remembered key; false: none. */
-static bool oldest(struct apply *a, int64_t *time_us, struct store_key *name)
+bool session_find_next_key(struct store_txn *txn, int64_t *time_us, struct store_key *name)
 {
     struct store_cursor c;
     struct assent_bytes key, value;
-    struct store_key from = time_key(0);
+    struct store_key from = time_key(*time_us + 1);
     uint8_t kind;
     uint64_t time;
-    store_cursor_open(&c, a->txn, STORE_REPLIES);
+    store_cursor_open(&c, txn, STORE_REPLIES);
     bool found = store_cursor_seek(&c, key_bytes(&from), &key, &value) && key_take_u8(&key, &kind) &&
                  kind == KEYS_BY_TIME && key_take_u64(&key, &time);
     if (found) {
@@ -472,6 +471,13 @@ static bool oldest(struct apply *a, int64_t *time_us, struct store_key *name)
     }
     store_cursor_close(&c);
     return found;
+}
+
+/* The oldest remembered key; false: none. */
+static bool oldest(struct apply *a, int64_t *time_us, struct store_key *name)
+{
+    *time_us = -1;
+    return session_find_next_key(a->txn, time_us, name);
 }
 
 static void forget(struct apply *a, int64_t time_us, struct assent_bytes name)
@@ -506,26 +512,69 @@ void reply_expire(struct apply *a, struct assent_bytes id)
     }
 }
 
-static void key_store(struct apply *a, struct assent_bytes reply)
+/* No other key may have this time. */
+static void put_key(struct apply *a, struct assent_bytes name, uint64_t digest, int64_t time_us,
+                    struct assent_bytes reply)
 {
     struct session_book *book = a->sessions;
-    struct store_key k = remembered_key(a->command->session.key), t = time_key(a->now_us);
+    struct store_key k = remembered_key(name), t = time_key(time_us);
     size_t size = KEY_HEAD + reply.size;
     uint8_t small[512];
     uint8_t *room = size <= sizeof small ? small : malloc(size);
     assert(room != NULL);
     struct row_writer w = {room, 0, size};
-    row_put_u64(&w, fingerprint(a->command));
-    row_put_u64(&w, (uint64_t)a->now_us);
+    row_put_u64(&w, digest);
+    row_put_u64(&w, (uint64_t)time_us);
     memcpy(w.base + w.size, reply.base, reply.size);
     usage_put(a->txn, STORE_REPLIES, key_bytes(&k), (struct assent_bytes){room, size});
     if (room != small)
         free(room);
     if (book->keys == 0)
-        timer_set_removal(a, a->now_us + REPLY_TTL_US, TIMER_REPLY, keys_id);
-    usage_insert(a->txn, STORE_REPLIES, key_bytes(&t), a->command->session.key); /* no time recurs */
+        timer_set_removal(a, time_us + REPLY_TTL_US, TIMER_REPLY, keys_id);
+    usage_insert(a->txn, STORE_REPLIES, key_bytes(&t), name);
     book->keys++;
     book->key_bytes += size + k.size;
+}
+
+struct assent_bytes session_load_key(struct store_txn *txn, struct assent_bytes name)
+{
+    const struct store_key k = remembered_key(name);
+    struct assent_bytes row = {NULL, 0};
+    (void)store_get(txn, STORE_REPLIES, key_bytes(&k), &row);
+    return row;
+}
+
+/* A past time that no key has, near the given one.  Keys from a clock that is ahead are spread over the last
+ * second, or they would all search from the same time. */
+static int64_t find_free_time(const struct apply *a, int64_t time_us, uint64_t digest)
+{
+    struct assent_bytes name;
+    if (time_us >= a->now_us)
+        time_us = a->now_us - 1 - (int64_t)(digest % 1000000);
+    for (;; time_us--) {
+        time_us = time_us > 0 ? time_us : a->now_us - 1;
+        const struct store_key t = time_key(time_us);
+        if (!store_get(a->txn, STORE_REPLIES, key_bytes(&t), &name))
+            return time_us;
+    }
+}
+
+void session_import_key(struct apply *a, struct assent_bytes name, struct assent_bytes row)
+{
+    struct assent_bytes own = session_load_key(a->txn, name);
+    if (own.size > 0) {
+        (void)row_take_u64(&own);
+        forget(a, (int64_t)row_take_u64(&own), name);
+    }
+    const uint64_t digest = row_take_u64(&row);
+    const int64_t time_us = (int64_t)row_take_u64(&row);
+    put_key(a, name, digest, find_free_time(a, time_us, store_hash(name, 0)), row);
+}
+
+static void key_store(struct apply *a, struct assent_bytes reply)
+{
+    struct session_book *book = a->sessions;
+    put_key(a, a->command->session.key, fingerprint(a->command), a->now_us, reply);
     if (a->level >= LEVEL_KEYS_KEPT)
         return;
     int64_t time_us;

@@ -55,4 +55,15 @@ bool session_has_reply(struct store_txn *txn, const struct command_session *s);
 /* After the execution: keep the reply. */
 void session_store(struct apply *a, struct assent_bytes reply);
 
+/* ---- Idempotency-Keys that move to another cluster ---- */
+
+/* The position of the time in a key's row. */
+#define SESSION_KEY_TIME_AT 8u
+/* Find the first key, of any namespace, that was stored after `*time_us`, and set that to its time. */
+bool session_find_next_key(struct store_txn *txn, int64_t *time_us, struct store_key *name);
+/* The row of a key that exists; borrowed from the store. */
+struct assent_bytes session_load_key(struct store_txn *txn, struct assent_bytes name);
+/* Store such a row, in place of the one that the key may have. */
+void session_import_key(struct apply *a, struct assent_bytes name, struct assent_bytes row);
+
 #endif /* STATEMACHINE_SESSION_H */

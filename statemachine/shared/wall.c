@@ -79,6 +79,19 @@ static int64_t back(int64_t us, int64_t apart_us)
     return out > 0 ? out : 0;
 }
 
+int64_t wall_find_elapsed(const struct wall *w, int64_t wall_us)
+{
+    if (w->n == 0 || wall_us == 0)
+        return wall_us;
+    uint32_t i = w->n - 1;
+    while (i > 0 && back(wall_us, w->rows[i].apart_us) < w->rows[i].from_us)
+        i--;
+    int64_t elapsed_us = back(wall_us, w->rows[i].apart_us);
+    if (i + 1 < w->n && elapsed_us >= w->rows[i + 1].from_us) /* this cluster was down then */
+        elapsed_us = w->rows[i + 1].from_us - 1;
+    return elapsed_us > 0 ? elapsed_us : 1;
+}
+
 void wall_span(const struct wall *w, int64_t from_us, int64_t to_us, int64_t *first_us, int64_t *end_us)
 {
     *first_us = w->n == 0 ? from_us : INT64_MAX;

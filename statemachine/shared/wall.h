@@ -40,6 +40,10 @@ void wall_note(struct wall *w, struct store_txn *txn, int64_t elapsed_us, int64_
 /* The wall time of an elapsed one, in the past or to come; 0, which means never, stays 0. */
 int64_t wall_of(const struct wall *w, int64_t elapsed_us);
 
+/* The inverse, for a time from another cluster.  The result is at least 1, unless the time is 0. */
+int64_t wall_find_elapsed(const struct wall *w, int64_t wall_us);
+typedef int64_t (*wall_convert_fn)(const struct wall *w, int64_t time_us);
+
 /* The elapsed times that may have been shown as from_us <= wall time < to_us: between the two
  * results are all of them, and perhaps others. */
 void wall_span(const struct wall *w, int64_t from_us, int64_t to_us, int64_t *first_us, int64_t *end_us);

@@ -45,6 +45,8 @@ enum {
     BRANCH_KEY_RESULT = 5,
     BRANCH_KEY_NR
 };
+/* The positions of `registered_us` and `finished_us` in the first two. */
+enum { BRANCH_PLAN_TIME_AT = 1, BRANCH_PROGRESS_TIME_AT = 14 };
 void branch_key(struct store_key *k, struct assent_bytes xid, uint8_t kind, uint32_t ordinal);
 
 /* ---- what to call: branch_plan.c ---- */

@@ -14,6 +14,7 @@
 #include "common/codec/prepared.h"
 #include "common/codec/text.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/move_state.h"
 #include "statemachine/shared/names.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm.h"
@@ -103,6 +104,23 @@ struct sm_horizon sm_find_horizon(struct sm *sm)
     return (struct sm_horizon){age_us > kept_us ? age_us : kept_us, names_load(read).draw, names_lost(read)};
 }
 
+/* Of an id that leaves its xid out, only the index tells the namespace. */
+bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *id)
+{
+    struct assent_bytes ns = {(const uint8_t *)id->ns, id->ns_size};
+    uint8_t xid[STORED_XID_BYTES_MAX];
+    struct move m;
+    bool owns = id->tag != 0 && id->tag == resources_tag(store);
+    if (id->xid_size == 0 && !txn_is_indexed(store, id->incarnation))
+        return owns;
+    if (id->xid_size == 0)
+        (void)scoped_name((struct assent_bytes){xid, txn_find_prepared(store, id, xid)}, &ns);
+    (void)move_load(store, ns, 0, &m);
+    for (uint32_t i = 0; i < m.tag_count; i++)
+        owns = owns || id->tag == m.tags[i];
+    return owns && move_is_served(&m);
+}
+
 /* ---- resolve ---- */
 
 /* Store a transaction without branches for an unknown xid, so that the xid cannot commit later. */
@@ -129,7 +147,7 @@ static int parse_prepared_id(struct apply *a, struct prepared_branch *id, struct
     const struct assent_bytes ns = a->command->session.ns;
     if (!prepared_read(id, arg_bytes(a->command, TXN_RESOLVE_PREPARED_ID)))
         return refuse(a, ASSENT_INVALID, "preparedId: assent did not make this id");
-    if (id->tag == 0 || id->tag != resources_tag(a->txn))
+    if (!fate_owns_prepared(a->txn, id))
         return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another cluster");
     const struct assent_bytes own = {(const uint8_t *)id->xid, id->xid_size};
     if (!text_is_utf8(own) || text_has_below(own, ' '))

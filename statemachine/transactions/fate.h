@@ -13,5 +13,8 @@ enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xi
 bool fate_is_tx_decision(const struct apply *a);
 /* Refuse it if it contradicts the recovery rule.  `there`: the transaction with its xid, or NULL. */
 int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struct txn *there);
+/* As sm_owns_prepared() of statemachine/move.h. */
+struct prepared_branch;
+bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *id);
 
 #endif /* STATEMACHINE_FATE_H */

@@ -27,6 +27,7 @@
 #include "common/planted.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/archive_queue.h"
+#include "statemachine/shared/move_state.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/transactions/database.h"
@@ -140,6 +141,8 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
     txn_index_outcome(a->txn, xid, t, t->stored_outcome, t->outcome);
     if (txn_ended(t->status) && (t->stored != t->status || t->stored_outcome != t->outcome))
         archive_queue_txn(a, xid, t->finished_us, txn_count_archived_branches(t));
+    if (txn_ended(t->status))
+        move_log_change(a, xid);
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
     freeze_follow(a, xid, t->stored, t->status);

@@ -174,6 +174,9 @@ bool txn_load(struct store_txn *store, struct assent_bytes xid, struct txn *t);
  * children.  For txn.c. */
 void txn_head_put(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 void txn_rows_remove(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+/* The row of a head.  `room` has the size of `raw`. */
+struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size);
+void txn_decode(struct txn *t, struct assent_bytes value);
 /* The xid, if this key of STORE_TXNS is that of a head; else empty. */
 struct assent_bytes txn_find_head(struct assent_bytes key);
 

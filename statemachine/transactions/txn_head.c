@@ -192,7 +192,7 @@ static void decode_shrunk(struct assent_bytes r, struct txn *t)
 
 /* ---- the whole head ---- */
 
-static struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
+struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
 {
     struct row_writer w = {room, 0, size};
     if (t->shrunk) {
@@ -262,7 +262,7 @@ static void saga_decode(struct txn *t, struct assent_bytes *r)
     t->saga.cursor = row_take_u32(r);
 }
 
-static void txn_decode(struct txn *t, struct assent_bytes value)
+void txn_decode(struct txn *t, struct assent_bytes value)
 {
     assert(value.size <= sizeof(t->raw));
     memcpy(t->raw, value.base, value.size);

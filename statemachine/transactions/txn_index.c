@@ -263,9 +263,9 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     static const struct assent_bytes nothing = {NULL, 0};
     struct assent_bytes ns, name = scoped_name(xid, &ns);
     struct store_key k;
-    if (t->shrunk) { /* it is only counted, and can only be removed */
-        assert(to == 0);
-        count_add(store, ns, t->mode, from, -1);
+    if (t->shrunk) { /* it is only counted, and can only be imported or removed */
+        assert(from == 0 || to == 0);
+        count_add(store, ns, t->mode, from != 0 ? from : to, from != 0 ? -1 : 1);
         return;
     }
     if (from != 0) {

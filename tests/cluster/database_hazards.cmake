@@ -4,6 +4,8 @@ if(PYTHON3 AND TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MA
     add_test(NAME database_hazards COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/database_hazards.py ${CMAKE_BINARY_DIR})
     add_test(NAME operator_decisions COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/decisions.py ${CMAKE_BINARY_DIR})
     add_test(NAME transaction_waits COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/waits.py ${CMAKE_BINARY_DIR})
-    set_tests_properties(transaction_waits PROPERTIES TIMEOUT 300 LABELS cluster)
+    add_test(NAME namespace_move
+             COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/move.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
+    set_tests_properties(transaction_waits namespace_move PROPERTIES TIMEOUT 300 LABELS cluster)
     set_tests_properties(database_hazards operator_decisions PROPERTIES TIMEOUT 300 LABELS cluster)
 endif()

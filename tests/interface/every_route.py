@@ -17,7 +17,7 @@ from released import check_released
 
 # What takes a registered database, or a second node that runs: their errors are in the document too.
 REFUSED = {
-    "postFaults",
+    "postFaults", "postNamespaceImport",
     "postResourceResourceTest", "getResourceResourcePrepared", "getResourceResourceAt", "postResourceResourceAtEnrol",
     "postResourceResourceAtDrop", "postClusterMembersIdPromote", "postClusterMembersIdDemote", "postClusterTransfer",
     "getResourceResourceAtTables", "postResourceResourceAtRelease", "postResourceResourcePrune",
@@ -105,6 +105,12 @@ def transactions(c, url):
     c.postTransactionBegin(xid="t1", X_Assent_Namespace="shop")
     second_page(c.getNamespaces)
     c.getNamespace()
+    c.getPreflight()
+    c.postNamespaceMove(step="leave", cluster="0123456789abcdef", endpoints="http://b.example:8080", **why)
+    move = c.getNamespaceMove().data["id"]
+    page = c.postNamespaceExport(id=move).data["page"]
+    c.postNamespaceImport(id=move, page=page, expect=(409,))
+    c.postNamespaceMove(step="stay", id=move, **why)
     c.getStatistics()
     c.getXaJtaXaStatistics()
     second_page(c.getAudit)

@@ -166,6 +166,15 @@ SHAPE(ordering_key, "OrderingKey", TEXT("orderingKey"), UINT("messageCount"), BO
 SHAPE(ordering_keys, "OrderingKeyPage", LIST("keys", ordering_key), NEXT);
 SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
       UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
+SHAPE(move, "NamespaceMove", TEXT("namespace"), WORD("status", WORDS_MOVE_STATUS), TEXT("cluster"),
+      TEXT("endpoints"), TEXT("nativeEndpoints"), BOOL("follow"), MAYBE(TEXT, "ownCluster"),
+      MAYBE(UINT, "id"), MAYBE(UINT, "origin"), MAYBE(UINT, "arrivalId"), MAYBE(TEXT, "arrivedFrom"),
+      MAYBE(UINT, "transactions"), MAYBE(UINT, "unfinished"), MAYBE(UINT, "flagged"),
+      MAYBE(BOOL, "configured"), MAYBE(COUNTS, "sequences"), MAYBE(NAMES, "outboxes"), MAYBE(TEXT, "cursor"),
+      MAYBE(BOOL, "complete"), MAYBE(BOOL, "hasLeftovers"), MAYBE(TIME, "nowUs"));
+SHAPE(move_page, "NamespaceExport", BOOL("caughtUp"), TEXT("page"));
+SHAPE(preflight, "Preflight", UINT("node"), UINT("diskFreeBytes"), {"encryption", ANSWER_TEXTS},
+      {"signing", ANSWER_TEXTS});
 SHAPE(summaries, "NamespacePage", LIST("namespaces", summary), NEXT);
 
 #define TOTALS                                                                                               \
@@ -476,6 +485,16 @@ const struct route routes[] = {
      "List the namespaces in use, with their counts."},
     {"GET", "/namespace", ROUTE_QUERY, QUERY_NAMESPACE, &summary,
      "Get the counts of the request's namespace."},
+    {"GET", "/namespace/move", ROUTE_QUERY, QUERY_MOVE, &move,
+     "Get the status of the namespace's move, and the cluster that it has moved to."},
+    {"POST", "/namespace/move", ROUTE_COMMAND, COMMAND_MOVE_STEP, &move,
+     "Take one step of the namespace's move, for assentctl."},
+    {"POST", "/namespace/export", ROUTE_QUERY, QUERY_MOVE_EXPORT, &move_page,
+     "Read a page of a leaving namespace, for assentctl."},
+    {"POST", "/namespace/import", ROUTE_COMMAND, COMMAND_MOVE_IMPORT, &move,
+     "Store a page of an arriving namespace, for assentctl."},
+    {"GET", "/preflight", ROUTE_LEADER, SPECIAL_PREFLIGHT, &preflight,
+     "Get the free disk space and the fingerprints of the keys of a node, or the leader."},
 
     /* settings and the record of acts */
     {"GET", "/settings", ROUTE_QUERY, QUERY_SETTINGS, &settings, "Get the cluster settings."},

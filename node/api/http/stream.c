@@ -19,6 +19,7 @@
 #include "common/share.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
+#include "statemachine/move.h"
 
 /* One event is rendered while so much is free: its texts, each byte escaped to six at most, and
  * its frame. */
@@ -183,6 +184,16 @@ static bool is_welcome(struct stream *s)
                          sizeof why) == ASSENT_OK;
 }
 
+/* The events of a namespace that has moved are in another cluster. */
+static int check_namespace(struct node *node, const char *ns, const char **why)
+{
+    if (!node_sm_enter(node))
+        return ASSENT_OK;
+    const int status = sm_check_namespace(node->sm, bytes_of(ns), why);
+    node_sm_leave(node);
+    return status;
+}
+
 /* Render what is new and matches, as far as there is room. */
 static void fill(struct stream *s)
 {
@@ -200,6 +211,10 @@ static void fill(struct stream *s)
         if (event_id_compare(event_id_of(e), s->after) > 0 && matches(s, e))
             put_event(&s->out, e);
     }
+    const char *why;
+    if (!s->ended && s->sequence >= events_end(es) &&
+        check_namespace(s->streams->node, s->ns, &why) == ASSENT_NAMESPACE_MOVED)
+        end_stream(s, "the namespace has moved");
     if (!s->ended && s->streams->node->state != NODE_RUNNING)
         end_stream(s, "the node stops");
     if (s->out.size > before)
@@ -371,6 +386,12 @@ int stream_open(struct stream **out, struct streams *ss, struct arguments *a, co
         return status;
     if (ss->node->state != NODE_RUNNING)
         return ASSENT_SHUTDOWN;
+    const char *why = "";
+    status = check_namespace(ss->node, ns != NULL ? ns : "", &why);
+    if (status != ASSENT_OK) {
+        snprintf(a->why, sizeof a->why, "%s", why);
+        return status;
+    }
     if (!has_slot(ss, ns != NULL ? ns : "")) {
         ss->refused++;
         snprintf(a->why, sizeof a->why, "%u event streams are open on this node; it takes no more", ss->open);

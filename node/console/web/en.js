@@ -414,6 +414,7 @@ export const en = {
     "quota.all": "All",
     "event.quota_put": "Set a quota",
     "event.quota_remove": "Remove the quotas",
+    "event.namespace_move": "Move the namespace",
     "event.call_pause": "Pause a URL prefix",
     "event.call_resume": "Resume a URL prefix",
     "event.business_pause": "Pause a business type",

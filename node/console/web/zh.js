@@ -406,6 +406,7 @@ export const zh = {
     "quota.all": "全部",
     "event.quota_put": "设置配额",
     "event.quota_remove": "移除配额",
+    "event.namespace_move": "迁移命名空间",
     "event.call_pause": "暂停 URL 前缀",
     "event.call_resume": "恢复 URL 前缀",
     "event.business_pause": "暂停业务类型",

@@ -13,6 +13,7 @@
 #include "node/leader/checks/decision_check.h"
 #include "node/leader/checks/throttle.h"
 #include "node/replica/context.h"
+#include "statemachine/move.h"
 
 struct archive_check {
     LIST_ENTRY(archive_check) link; /* while `request` is under way */
@@ -78,8 +79,7 @@ static void want_unknown(struct archive_check *check)
     char incarnation[INCARNATION_DIGITS + 1];
     const char *status;
     if (stored.size == 0) {
-        if (!prepared_read(&id, get_argument(check, TXN_RESOLVE_PREPARED_ID)) ||
-            id.tag != sm_resources_tag(sm) ||
+        if (!prepared_read(&id, get_argument(check, TXN_RESOLVE_PREPARED_ID)) || !sm_owns_prepared(sm, &id) ||
             (id.xid_size > 0 && !bytes_equal(check->command.session.ns,
                                              (struct assent_bytes){(const uint8_t *)id.ns, id.ns_size})))
             return; /* the log refuses it */

@@ -5,6 +5,7 @@
 
 #include "common/codec/command.h"
 #include "node/replica/context.h"
+#include "statemachine/move.h"
 
 /* Columns of databases_scan(). */
 enum { COLUMN_NAME, COLUMN_AGE_MS, COLUMN_OWNER, COLUMN_DATABASE, COLUMN_NR };
@@ -33,6 +34,8 @@ void prepared_row_judge(struct prepared_row *row, struct node *node)
 {
     row->fate = sm_fate(node->sm, prepared_row_xid(row), row->branch.incarnation, prepared_row_branch(row),
                         &row->status);
+    if (!row->seata && !sm_owns_prepared(node->sm, &row->branch)) /* its namespace has left since the scan */
+        row->fate = SM_FATE_OPEN;
     if (row->seata && row->fate == SM_FATE_ROLLBACK)
         row->fate = SM_FATE_OPEN;
     if (row->seata && strcmp(row->status, "COMMITTING") == 0)
@@ -68,8 +71,7 @@ void prepared_row_read(struct prepared_row *row, struct node *node, const struct
                                  .database = cell(answer, i, COLUMN_DATABASE),
                                  .status = ""};
     row->aged = number(cell(answer, i, COLUMN_AGE_MS), &row->age_ms) && row->age_ms < UINT32_MAX * 1000ull;
-    uint64_t tag = sm_resources_tag(node->sm);
-    row->ours = prepared_read(&row->branch, row->name) && tag != 0 && row->branch.tag == tag;
+    row->ours = prepared_read(&row->branch, row->name) && sm_owns_prepared(node->sm, &row->branch);
     if (row->ours) {
         row->xid_size = sm_prepared_xid(node->sm, &row->branch, row->xid);
         prepared_row_judge(row, node);

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/move_state.h"
 #include "statemachine/shared/restores.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm_private.h"
@@ -19,11 +20,17 @@
 
 enum { ROW_FORMAT = 1 };
 
-static struct assent_bytes make_key(struct store_key *k, struct assent_bytes ns, struct assent_bytes resource)
+struct assent_bytes outbox_make_prefix(struct store_key *k, struct assent_bytes ns)
 {
     key_init(k);
     key_tail(k, bytes_of(KEY_PREFIX));
     key_text(k, ns);
+    return key_bytes(k);
+}
+
+static struct assent_bytes make_key(struct store_key *k, struct assent_bytes ns, struct assent_bytes resource)
+{
+    (void)outbox_make_prefix(k, ns);
     key_tail(k, resource);
     return key_bytes(k);
 }
@@ -147,7 +154,10 @@ bool sm_outbox_load(struct sm *sm, struct assent_bytes ns, struct assent_bytes r
 
 bool sm_outbox_next(struct sm *sm, struct sm_outbox *outbox)
 {
-    return load_next(sm_read(sm), outbox);
+    bool found = load_next(sm_read(sm), outbox);
+    while (found && !move_serves_namespace(sm_read(sm), bytes_of(outbox->ns)))
+        found = load_next(sm_read(sm), outbox);
+    return found;
 }
 
 /* Iterate with load_next_of(). */
@@ -160,6 +170,17 @@ static void begin_namespace(struct sm_outbox *outbox, struct assent_bytes ns)
 static bool load_next_of(struct store_txn *store, struct assent_bytes ns, struct sm_outbox *outbox)
 {
     return load_next(store, outbox) && bytes_equal(bytes_of(outbox->ns), ns);
+}
+
+void outbox_write_resources(struct store_txn *store, struct assent_bytes ns, struct codec_writer *out)
+{
+    struct sm_outbox outbox;
+    uint32_t n = 0;
+    for (begin_namespace(&outbox, ns); load_next_of(store, ns, &outbox);)
+        n++;
+    codec_list(out, n);
+    for (begin_namespace(&outbox, ns); load_next_of(store, ns, &outbox);)
+        codec_cstr(out, outbox.resource);
 }
 
 /* A copy of a database has the same identity, so the location must match too. */
@@ -208,6 +229,8 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
 {
     struct store_key k;
     struct txn t;
+    if (!move_serves_namespace(sm_read(sm), bytes_of(outbox->ns))) /* its row must stay */
+        return SM_MESSAGE_OPEN;
     if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
         return SM_MESSAGE_ABSENT;
     if (!txn_ended(t.status))
@@ -219,6 +242,8 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
                                              struct assent_bytes xid, struct assent_bytes branch)
 {
     struct store_key k;
+    if (!move_serves_namespace(sm_read(sm), bytes_of(outbox->ns))) /* the other cluster may know it */
+        return SM_PARENT_OPEN;
     return outbox_check_parent(sm_read(sm), scope_xid(&k, outbox, xid), branch);
 }
 
@@ -287,7 +312,7 @@ static bool find_queried(struct sm *sm, struct assent_bytes bytes, struct comman
         command_decode(&sm->query_arena, bytes, true, true, query, why, sizeof why) != ASSENT_OK)
         return false;
     const struct assent_bytes stored = arg_bytes(query, QUERY_TXN_XID), xid = scoped_name(stored, &ns);
-    if (xid.size != SM_OUTBOX_XID_BYTES || txn_load(store, stored, &t))
+    if (xid.size != SM_OUTBOX_XID_BYTES || txn_load(store, stored, &t) || !move_serves_namespace(store, ns))
         return false;
     for (begin_namespace(out, ns); load_next_of(store, ns, out);)
         if (bytes_have_prefix(xid, bytes_of(out->xid_prefix)))

@@ -72,6 +72,17 @@ bool topic_load(struct apply *a, struct assent_bytes ns, struct assent_bytes nam
     return true;
 }
 
+size_t topic_find_next_time(struct assent_bytes row, size_t after)
+{
+    struct assent_bytes rest = row;
+    (void)row_take(&rest, after > 0 ? after + 8 : 1 + 8 + 4);
+    if (rest.size == 0)
+        return 0;
+    (void)row_take_bytes(&rest);
+    (void)row_take_bytes(&rest);
+    return row.size - rest.size;
+}
+
 void topic_close(struct topic *t)
 {
     free(t->urls);

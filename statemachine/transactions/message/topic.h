@@ -27,5 +27,7 @@ bool topic_url(struct assent_bytes url, struct assent_bytes *name);
 /* Copies.  False: there is none, and nothing to close. */
 bool topic_load(struct apply *a, struct assent_bytes ns, struct assent_bytes name, struct topic *t);
 void topic_close(struct topic *t);
+/* The position in a stored row of the first time after position `after`; 0: there is none. */
+size_t topic_find_next_time(struct assent_bytes row, size_t after);
 
 #endif /* STATEMACHINE_TOPIC_H */

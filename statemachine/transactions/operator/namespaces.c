@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/codec/bytes.h"
+#include "statemachine/shared/move_state.h"
 #include "statemachine/transactions/txn_index.h"
 
 #define LIST_LIMIT_DEFAULT 100u
@@ -60,6 +61,19 @@ static bool find_next_namespace(struct store_txn *store, const struct assent_byt
             found = true;
         }
         store_cursor_close(&cursor);
+    }
+    return found;
+}
+
+/* The same without those that another cluster serves. */
+static bool find_next_served(struct store_txn *store, const struct assent_bytes *after,
+                             struct store_key *next)
+{
+    bool found = find_next_namespace(store, after, next);
+    while (found && !move_serves_namespace(store, key_bytes(next))) {
+        const struct store_key skipped = *next;
+        const struct assent_bytes name = key_bytes(&skipped);
+        found = find_next_namespace(store, &name, next);
     }
     return found;
 }
@@ -177,12 +191,12 @@ int query_namespaces(struct apply *a)
     if (after.size > 0)
         last = (struct assent_bytes){after.base + 1, after.size - 1};
     uint32_t n = 0;
-    bool more = find_next_namespace(a->txn, after.size > 0 ? &last : NULL, &ns);
+    bool more = find_next_served(a->txn, after.size > 0 ? &last : NULL, &ns);
     for (; more && n < limit; n++) {
         assert(ns.size <= sizeof rows[n].name);
         memcpy(rows[n].name, ns.bytes, ns.size);
         last = rows[n].ns = (struct assent_bytes){rows[n].name, ns.size};
-        more = find_next_namespace(a->txn, &last, &ns);
+        more = find_next_served(a->txn, &last, &ns);
     }
     fill_summaries(a, rows, n);
 

@@ -170,6 +170,11 @@ static const struct {
     {COMMAND_BUSINESS_RESUME, "{'businessType':'b','by':'ann','reason':'r'}"},
     {COMMAND_QUOTA_PUT,
      "{'openTransactions':1,'storedBytes':2,'requestsPerSecond':3,'by':'ann','reason':'r'}"},
+    {COMMAND_MOVE_STEP,
+     "{'step':'leave','id':2,'origin':1,'cluster':'000000000000000b','endpoints':'http://b:1',"
+     "'nativeEndpoints':'b:2','follow':true,'sequences':{'s':3},'closeMs':4,'force':true,"
+     "'by':'ann','reason':'r'}"},
+    {COMMAND_MOVE_IMPORT, "{'id':2,'page':'AAAA'}"},
     {COMMAND_QUOTA_REMOVE, "{'by':'ann','reason':'r'}"},
     {COMMAND_CALL_LIMIT_REMOVE, "{'prefix':'http://h/a','by':'ann','reason':'r'}"},
     {COMMAND_ARCHIVE_PUT,
@@ -285,6 +290,8 @@ static const struct {
     {QUERY_CALL_LIMITS, "{}"},
     {QUERY_PAUSES, "{}"},
     {QUERY_QUOTA, "{}"},
+    {QUERY_MOVE, "{}"},
+    {QUERY_MOVE_EXPORT, "{'id':2,'after':'AAAA'}"},
     {QUERY_QUOTAS, "{'after':'@a','limit':2,'limited':true}"},
     {QUERY_RESOURCE_KIND, "{'resource':'r'}"},
     {QUERY_RESOURCES, "{'resource':'r','after':'a','limit':3}"},

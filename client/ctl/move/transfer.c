@@ -1,0 +1,379 @@
+/* Takes the steps of a move in their order (statemachine/shared/move_state.h). */
+#include "client/ctl/move/transfer.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PROGRESS_MS 5000
+#define POLL_MS     10
+/* The source opens again by itself this long after --wait, in case the command has died. */
+#define CLOSE_MARGIN_MS 10000
+#define LISTED_MAX      20
+
+static json_int_t get_number(const struct side *side, const char *key)
+{
+    return mover_get_number(side->state, key);
+}
+
+static bool is_set(const struct side *side, const char *key)
+{
+    return json_is_true(json_object_get(side->state, key));
+}
+
+static bool names_cluster(const struct side *side, const char *key, const struct side *other)
+{
+    return other->state != NULL &&
+           strcmp(mover_get_text(side->state, key), mover_get_text(other->state, "ownCluster")) == 0;
+}
+
+static bool is_served(const struct side *side)
+{
+    return mover_has_status(side, "SERVED") || mover_has_status(side, "LEAVING") ||
+           mover_has_status(side, "CLOSED");
+}
+
+static bool has_opened(const struct mover *m)
+{
+    return !is_served(&m->source) && get_number(&m->target, "arrivalId") == get_number(&m->source, "id");
+}
+
+/* Takes `state`; NULL keeps the earlier one. */
+static void set_state(struct side *side, json_t *state)
+{
+    if (state == NULL)
+        return;
+    json_decref(side->state);
+    side->state = state;
+}
+
+static void read_state(struct mover *m, struct side *side)
+{
+    set_state(side, mover_send(m, side, "GET", "/namespace/move", NULL));
+}
+
+/* Takes `fields`, which may be NULL.  The id is that of the side's own move, unless they have one. */
+static void take_step(struct mover *m, struct side *side, const char *step, json_t *fields)
+{
+    json_t *body = json_pack("{sssI}", "step", step, "id", get_number(side, "id"));
+    (void)json_object_update(body, fields);
+    json_decref(fields);
+    set_state(side, mover_send(m, side, "POST", "/namespace/move", mover_add_record(m, body)));
+}
+
+static void remove_leftovers(struct mover *m, struct side *side)
+{
+    while (m->code == EXIT_DONE && is_set(side, "hasLeftovers"))
+        take_step(m, side, "clean", NULL);
+}
+
+/* ---- beginning ---- */
+
+/* Takes `list`, which may be NULL. */
+static json_t *append_endpoint(json_t *list, const char *scheme, const char *address)
+{
+    json_t *longer = json_sprintf("%s%s%s%s", list != NULL ? json_string_value(list) : "",
+                                  list != NULL ? "," : "", scheme, address);
+    json_decref(list);
+    return longer;
+}
+
+/* The fields that tell one cluster where the other one is. */
+static json_t *describe_cluster(struct mover *m, const struct side *side, const char *announced)
+{
+    json_t *view = mover_send(m, side, "GET", "/cluster", NULL), *endpoints = NULL, *native = NULL;
+    const json_t *nodes = json_object_get(view, "nodes");
+    for (uint32_t i = 0; announced == NULL && i < side->ctl.endpoints_n; i++)
+        endpoints =
+            append_endpoint(endpoints, side->ctl.https ? "https://" : "http://", side->ctl.endpoints[i]);
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        if (mover_get_text(json_array_get(nodes, i), "rpcAddress")[0] != '\0')
+            native = append_endpoint(native, "", mover_get_text(json_array_get(nodes, i), "rpcAddress"));
+    json_decref(view);
+    return json_pack("{sssoso*}", "cluster", mover_get_text(side->state, "ownCluster"), "endpoints",
+                     announced != NULL ? json_string(announced) : endpoints, "nativeEndpoints", native);
+}
+
+static json_t *describe_destination(struct mover *m)
+{
+    json_t *fields = describe_cluster(m, &m->target, m->announce);
+    (void)json_object_update_new(fields, json_pack("{sbsO}", "follow", m->follow, "sequences", m->sequences));
+    return fields;
+}
+
+static void prepare_target(struct mover *m)
+{
+    json_t *fields = describe_cluster(m, &m->source, NULL);
+    (void)json_object_update_new(fields, json_pack("{sIsI}", "id", get_number(&m->source, "id"), "origin",
+                                                   get_number(&m->source, "origin")));
+    take_step(m, &m->target, "arrive", fields);
+    remove_leftovers(m, &m->target);
+}
+
+/* False: the move must not begin. */
+static bool pass_checks(struct mover *m)
+{
+    json_t *problems = json_array(), *notes = json_array();
+    if (is_served(&m->source))
+        move_check_clusters(m, problems, notes);
+    else
+        move_check_sequences(m, problems, notes);
+    if (m->code == EXIT_DONE && m->source.ctl.json && (m->dry_run || json_array_size(problems) > 0)) {
+        json_t *report = json_pack("{sOsO}", "problems", problems, "notes", notes);
+        show_json(report);
+        json_decref(report);
+    }
+    for (size_t i = 0; m->code == EXIT_DONE && i < json_array_size(notes); i++)
+        mover_say(m, "%s", json_string_value(json_array_get(notes, i)));
+    for (size_t i = 0; m->code == EXIT_DONE && i < json_array_size(problems); i++)
+        mover_say(m, "- %s", json_string_value(json_array_get(problems, i)));
+    if (json_array_size(problems) > 0)
+        mover_fail(m, "the namespace cannot move yet.%s",
+                   is_served(&m->source)
+                       ? " --without names the resources, identities and URL prefixes that it "
+                         "does not use."
+                       : "");
+    json_decref(notes);
+    json_decref(problems);
+    return m->code == EXIT_DONE;
+}
+
+/* ---- copying ---- */
+
+/* True: the target has all that the source had when it read this page. */
+static bool copy_page(struct mover *m)
+{
+    const json_int_t id = get_number(&m->source, "id");
+    json_t *page =
+        mover_send(m, &m->source, "POST", "/namespace/export",
+                   json_pack("{sIss}", "id", id, "after", mover_get_text(m->target.state, "cursor")));
+    const bool caught_up = json_is_true(json_object_get(page, "caughtUp"));
+    set_state(&m->target, mover_send(m, &m->target, "POST", "/namespace/import",
+                                     json_pack("{sIsO*}", "id", id, "page", json_object_get(page, "page"))));
+    json_decref(page);
+    return caught_up;
+}
+
+static void copy_history(struct mover *m)
+{
+    mover_say(m, "copying %lld transactions while the source serves", get_number(&m->source, "transactions"));
+    for (int64_t report_ms = ctl_now_ms() + PROGRESS_MS; m->code == EXIT_DONE && !copy_page(m);) {
+        if (ctl_now_ms() < report_ms)
+            continue;
+        report_ms = ctl_now_ms() + PROGRESS_MS;
+        read_state(m, &m->source);
+        if (m->code == EXIT_DONE)
+            mover_say(m, "the target has %lld of %lld", get_number(&m->target, "transactions"),
+                      get_number(&m->source, "transactions"));
+    }
+}
+
+static void list_obstacles(struct mover *m, const char *filter)
+{
+    char path[256];
+    (void)snprintf(path, sizeof path, "/transactions?order=oldest&archive=false&limit=%d&%s", LISTED_MAX,
+                   filter);
+    json_t *page = mover_send(m, &m->source, "GET", path, NULL);
+    if (m->source.ctl.json && json_array_size(json_object_get(page, "transactions")) > 0)
+        show_json(page);
+    else if (json_array_size(json_object_get(page, "transactions")) > 0)
+        show_value(json_object_get(page, "transactions"), "xid status mode outcome lastError");
+    json_decref(page);
+}
+
+/* A namespace that cannot be sealed in time opens again, rather than refuse work until somebody notices. */
+static void seal_source(struct mover *m)
+{
+    const int64_t until_ms = ctl_now_ms() + (int64_t)m->wait_ms;
+    take_step(m, &m->source, "close", json_pack("{sI}", "closeMs", (json_int_t)m->wait_ms + CLOSE_MARGIN_MS));
+    if (m->code == EXIT_DONE)
+        mover_say(m, "closed to new transactions; waiting for the open ones");
+    take_step(m, &m->source, "seal", NULL);
+    while (m->code == EXIT_DONE && mover_has_status(&m->source, "CLOSED") && ctl_now_ms() < until_ms) {
+        if (copy_page(m))
+            ctl_pause(POLL_MS);
+        take_step(m, &m->source, "seal", NULL);
+    }
+    if (m->code != EXIT_DONE || mover_has_status(&m->source, "SEALED"))
+        return;
+    take_step(m, &m->source, "reopen", NULL);
+    list_obstacles(m, "status=ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK,SUSPENDED");
+    list_obstacles(m, "outcome=HEURISTIC,UNVERIFIED");
+    mover_fail(
+        m,
+        "%lld transactions have not finished and %lld wait for a review, so the source serves the namespace "
+        "again. Finish them or raise --wait, and repeat the command.",
+        get_number(&m->source, "unfinished"), get_number(&m->source, "flagged"));
+}
+
+/* ---- ending ---- */
+
+static void open_target(struct mover *m)
+{
+    take_step(m, &m->target, "open",
+              json_pack("{sIsO*}", "id", get_number(&m->source, "id"), "sequences",
+                        json_object_get(m->source.state, "sequences")));
+}
+
+/* The source keeps the list until `clean`.  A table that cannot be claimed must not keep the clients out. */
+static void hand_over_namespace(struct mover *m)
+{
+    const json_t *outboxes = json_object_get(m->source.state, "outboxes");
+    for (size_t i = 0; m->code == EXIT_DONE && is_served(&m->target) && i < json_array_size(outboxes); i++) {
+        char path[256];
+        (void)snprintf(path, sizeof path, "/resource/%s/outbox/claim",
+                       json_string_value(json_array_get(outboxes, i)));
+        json_decref(mover_send(m, &m->target, "POST", path, mover_add_record(m, json_object())));
+    }
+    const enum exit_code claimed = m->code;
+    m->code = EXIT_DONE;
+    take_step(m, &m->source, "retire", NULL);
+    if (claimed != EXIT_DONE && m->code == EXIT_DONE)
+        mover_fail(
+            m, "the namespace has moved, but the rows of an outbox table wait until you repeat the command");
+}
+
+static void report_result(const struct mover *m, int64_t closed_ms)
+{
+    if (m->source.ctl.json)
+        show_json(m->source.state);
+    if (closed_ms != 0)
+        mover_say(m, "new work was refused for %lld ms", (long long)closed_ms);
+    mover_say(m, "the namespace is in cluster %s at %s", mover_get_text(m->source.state, "cluster"),
+              mover_get_text(m->source.state, "endpoints"));
+    mover_say(m, "%s, and back up both clusters",
+              m->follow ? "the libraries follow it; configure these endpoints in its clients"
+                        : "give its clients these endpoints");
+}
+
+/* Both serve it, so the source has been restored from a backup that predates the move. */
+static void retire_restored_source(struct mover *m)
+{
+    if (!m->force || m->dry_run) {
+        mover_fail(
+            m, "the namespace has moved to the target, but the source serves it again, as after the restore "
+               "of an older backup. With --force the source refuses it, and copies nothing.");
+        return;
+    }
+    json_t *fields = describe_destination(m);
+    (void)json_object_update_new(fields, json_pack("{sbsIsIsO*}", "force", true, "id",
+                                                   get_number(&m->target, "arrivalId"), "origin",
+                                                   get_number(&m->target, "origin"), "sequences",
+                                                   json_object_get(m->target.state, "sequences")));
+    take_step(m, &m->source, "retire", fields);
+    remove_leftovers(m, &m->source);
+    if (m->code == EXIT_DONE)
+        report_result(m, 0);
+}
+
+/* False: this is no move from the source to the target, nor can one begin. */
+static bool check_course(struct mover *m)
+{
+    const struct side *source = &m->source, *target = &m->target;
+    if (m->code != EXIT_DONE)
+        return false;
+    if (names_cluster(source, "ownCluster", target))
+        mover_fail(m, "--to names the source's own cluster, or a restored copy of it");
+    else if (mover_has_status(source, "ARRIVING") || (mover_has_status(source, "MOVED") && !has_opened(m)))
+        mover_fail(m, "the source does not have the namespace: it is in cluster %s at %s",
+                   mover_get_text(source->state, "cluster"), mover_get_text(source->state, "endpoints"));
+    else if (!mover_has_status(source, "SERVED") && !names_cluster(source, "cluster", target))
+        mover_fail(m, "the namespace is moving to cluster %s at %s: finish or abandon that move",
+                   mover_get_text(source->state, "cluster"), mover_get_text(source->state, "endpoints"));
+    else if (!mover_has_status(source, "SERVED") && mover_has_status(target, "MOVED") &&
+             get_number(target, "id") == get_number(source, "id"))
+        mover_fail(m, "this move was being abandoned: repeat the command with --abandon");
+    else if (has_opened(m) && !is_served(target) && mover_has_status(source, "MOVED"))
+        mover_fail(m, "the namespace has left the target since, for cluster %s",
+                   mover_get_text(target->state, "cluster"));
+    return m->code == EXIT_DONE;
+}
+
+static void copy_namespace(struct mover *m, int64_t *closed_at_ms)
+{
+    prepare_target(m);
+    if (is_served(&m->source)) {
+        copy_history(m);
+        *closed_at_ms = ctl_now_ms();
+        seal_source(m);
+    }
+    while (m->code == EXIT_DONE && !is_set(&m->target, "complete"))
+        (void)copy_page(m);
+    move_copy_restrictions(m);
+}
+
+void move_transfer_namespace(struct mover *m)
+{
+    int64_t closed_at_ms = 0;
+    read_state(m, &m->source);
+    read_state(m, &m->target);
+    if (!check_course(m))
+        return;
+    if (is_served(&m->source) && is_served(&m->target) &&
+        names_cluster(&m->target, "arrivedFrom", &m->source)) {
+        retire_restored_source(m);
+        return;
+    }
+    if (!pass_checks(m))
+        return;
+    if (is_served(&m->source))
+        move_copy_limits(m);
+    if (m->dry_run) {
+        if (m->code == EXIT_DONE)
+            mover_say(m, "the namespace can move, with %lld transactions, of which %lld are open",
+                      get_number(&m->source, "transactions"), get_number(&m->source, "unfinished"));
+        return;
+    }
+    const bool was_open = has_opened(m);
+    take_step(m, &m->source, "leave", describe_destination(m));
+    if (!was_open)
+        copy_namespace(m, &closed_at_ms);
+    if (!was_open || is_served(&m->target))
+        open_target(m);
+    if (m->code == EXIT_DONE)
+        hand_over_namespace(m);
+    const int64_t closed_ms = closed_at_ms != 0 ? ctl_now_ms() - closed_at_ms : 0;
+    remove_leftovers(m, &m->source);
+    if (m->code == EXIT_DONE)
+        report_result(m, closed_ms);
+    else if (mover_has_status(&m->source, "SEALED"))
+        show_error("the source refuses the namespace until you repeat or --abandon this");
+}
+
+/* Before the seal the source needs no consent, so a target that is down cannot keep it closed. */
+void move_abandon_transfer(struct mover *m)
+{
+    struct side *source = &m->source, *target = &m->target;
+    read_state(m, source);
+    if (mover_has_status(source, "LEAVING") || mover_has_status(source, "CLOSED"))
+        take_step(m, source, "stay", NULL);
+    if (m->code != EXIT_DONE)
+        return;
+    read_state(m, target);
+    if (mover_has_status(source, "MOVED") || mover_has_status(source, "ARRIVING") ||
+        (m->code == EXIT_DONE && has_opened(m))) {
+        mover_fail(m, "the namespace is open in cluster %s: finish the move, then move it back",
+                   mover_get_text(source->state, "cluster"));
+        return;
+    }
+    if (mover_has_status(target, "ARRIVING") && names_cluster(target, "cluster", source))
+        take_step(m, target, "discard", NULL);
+    const bool discarded =
+        mover_has_status(target, "MOVED") && get_number(target, "id") == get_number(source, "id");
+    if (discarded)
+        remove_leftovers(m, target);
+    if (m->force)
+        m->code = EXIT_DONE;
+    if (mover_has_status(source, "SEALED") && !discarded && !m->force) {
+        m->code = EXIT_DONE;
+        mover_fail(
+            m, "the target has not confirmed that it will never open the namespace. If it is lost for good, "
+               "add --force.");
+    } else if (mover_has_status(source, "SEALED")) {
+        take_step(m, source, "stay", json_pack("{sb}", "force", true));
+    }
+    remove_leftovers(m, source);
+    if (m->code == EXIT_DONE && source->ctl.json)
+        show_json(source->state);
+    if (mover_has_status(source, "SERVED"))
+        mover_say(m, "the namespace stays in the source");
+}

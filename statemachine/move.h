@@ -1,0 +1,14 @@
+/* What the node asks about namespaces that move between clusters (shared/move_state.h). */
+#ifndef STATEMACHINE_MOVE_H
+#define STATEMACHINE_MOVE_H
+
+#include "common/codec/prepared.h"
+#include "statemachine/statemachine.h"
+
+/* Does this cluster hold the namespace?  OK, or NAMESPACE_CLOSED or NAMESPACE_MOVED with a message in `*why`,
+ * which is borrowed until the next call. */
+int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why);
+/* Is this cluster responsible for a prepared branch?  Its tag decides, unless its namespace has moved. */
+bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id);
+
+#endif /* STATEMACHINE_MOVE_H */

@@ -1,0 +1,344 @@
+/* Reads a leaving namespace page by page, without changing the state.
+ *
+ * While the source serves, the export scans the finished transactions, and then follows the stored responses
+ * and the log of changes, which are both in the order of time.  What can change in other ways is small, and is
+ * read once the namespace is sealed. */
+#include <sys/param.h>
+
+#include "statemachine/move/page.h"
+#include "statemachine/resources/resource.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/transactions/txn.h"
+
+/* These bound the work of a page on the loops of both clusters. */
+#define PAGE_BYTES     (128u << 10)
+#define PAGE_VISITS    2000u
+#define FRAGMENT_BYTES (1u << 20)
+
+static_assert((PAGE_BYTES + FRAGMENT_BYTES + 4 * MOVE_CURSOR_BYTES_MAX) / 3 * 4 < MOVE_PAGE_BYTES_MAX,
+              "the largest page fits its field");
+
+enum { PART_REMOVAL, PART_TXN_ROWS, PART_BRANCH_ROWS, PART_HEAD };
+
+struct exporter {
+    struct apply *a;
+    struct assent_bytes ns;
+    struct move move;
+    struct page_cursor at;
+    struct codec_writer records, value;
+    uint32_t count, visits;
+    bool caught_up; /* with a namespace that is not sealed yet */
+};
+
+/* Unless stated otherwise, the functions below return false when the page is full. */
+
+static bool count_visit(struct exporter *e)
+{
+    return e->visits++ < PAGE_VISITS && codec_written(&e->records).size < PAGE_BYTES;
+}
+
+static void set_key(struct store_key *k, struct assent_bytes key)
+{
+    key_init(k);
+    key_tail(k, key);
+}
+
+static bool write_record(struct exporter *e, enum record_kind kind, struct assent_bytes key,
+                         struct assent_bytes row)
+{
+    if (!count_visit(e))
+        return false;
+    page_convert_times(kind, key, row, e->a->wall, wall_of, &e->value);
+    const struct assent_bytes value = codec_written(&e->value);
+    const bool is_large = value.size > FRAGMENT_BYTES;
+    e->count++;
+    codec_list(&e->records, is_large ? RECORD_TOTAL + 1 : RECORD_VALUE + 1);
+    codec_uint(&e->records, kind);
+    codec_bin(&e->records, key);
+    if (!is_large) {
+        codec_bin(&e->records, value);
+        return true;
+    }
+    const uint64_t hash = store_hash(value, store_hash(key, kind));
+    const uint64_t offset = hash == e->at.row_hash && e->at.offset < value.size ? e->at.offset : 0;
+    const size_t size = MIN(FRAGMENT_BYTES, value.size - offset);
+    codec_bin(&e->records, (struct assent_bytes){value.base + offset, size});
+    codec_uint(&e->records, offset);
+    codec_uint(&e->records, value.size);
+    e->at.row_hash = hash;
+    e->at.offset = offset + size;
+    return e->at.offset == value.size;
+}
+
+/* Position a cursor on the first key after `last`. */
+static bool seek_after(struct store_cursor *cursor, const struct store_key *last, struct assent_bytes *key,
+                       struct assent_bytes *value)
+{
+    struct store_key from = *last;
+    key_u8(&from, 0);
+    return store_cursor_seek(cursor, key_bytes(&from), key, value);
+}
+
+/* The rows with a prefix after `*last`, except heads of transactions. */
+static bool export_rows(struct exporter *e, enum store_table table, struct assent_bytes prefix,
+                        enum record_kind kind, struct store_key *last)
+{
+    struct store_cursor cursor;
+    struct assent_bytes key, value;
+    store_cursor_open_prefix(&cursor, e->a->txn, table, prefix);
+    bool found = seek_after(&cursor, last, &key, &value);
+    for (; found; found = store_cursor_next(&cursor, &key, &value)) {
+        if (!(table == STORE_TXNS && txn_find_head(key).size > 0) && !write_record(e, kind, key, value))
+            break;
+        set_key(last, key);
+    }
+    store_cursor_close(&cursor);
+    if (!found)
+        key_init(last);
+    return !found;
+}
+
+/* ---- transactions ---- */
+
+/* The one that the cursor names, if any.  It begins again if it has changed since the previous page.  One that
+ * is unfinished or flagged will be in the log of changes. */
+static bool export_transaction(struct exporter *e)
+{
+    struct page_cursor *at = &e->at;
+    const struct assent_bytes xid = key_bytes(&at->xid);
+    struct store_key prefix = {.size = 0};
+    struct txn t;
+    if (xid.size == 0)
+        return true;
+    const struct assent_bytes head = txn_row_get(e->a->txn, xid, TXN_ROW_HEAD);
+    const uint64_t hash = store_hash(head, 0);
+    if (head.size > 0)
+        txn_decode(&t, head);
+    if (at->part == PART_REMOVAL || hash != at->head_hash) {
+        if (!write_record(e, RECORD_REMOVE_TXN, xid, bytes_of("")))
+            return false;
+        at->part = PART_TXN_ROWS;
+        at->head_hash = hash;
+        key_init(&at->row);
+    }
+    key_text(&prefix, xid);
+    if (head.size > 0 && txn_ended(t.status) && t.outcome == TXN_OUTCOME_NONE) {
+        if (at->part == PART_TXN_ROWS &&
+            export_rows(e, STORE_TXNS, key_bytes(&prefix), RECORD_TXN_ROW, &at->row))
+            at->part = PART_BRANCH_ROWS;
+        if (at->part == PART_BRANCH_ROWS &&
+            export_rows(e, STORE_BRANCHES, key_bytes(&prefix), RECORD_BRANCH_ROW, &at->row))
+            at->part = PART_HEAD;
+        key_u8(&prefix, TXN_ROW_HEAD);
+        if (at->part != PART_HEAD || !write_record(e, RECORD_TXN_ROW, key_bytes(&prefix), head))
+            return false;
+    }
+    at->part = PART_REMOVAL;
+    key_init(&at->xid);
+    return true;
+}
+
+/* The xids of the default namespace have no prefix, so the scan steps over those of the others. */
+static bool scan_transactions(struct exporter *e)
+{
+    struct store_key prefix = {.size = 0};
+    struct store_cursor cursor;
+    struct assent_bytes key, xid, ns;
+    bool done = false;
+    if (e->ns.size > 0) {
+        key_tail(&prefix, e->ns);
+        key_u8(&prefix, NAMESPACE_MARK);
+    }
+    store_cursor_open_prefix(&cursor, e->a->txn, STORE_TXNS, key_bytes(&prefix));
+    while (export_transaction(e) && count_visit(e)) {
+        done = !seek_after(&cursor, &e->at.key, &key, NULL) || !key_take_text(&key, &xid);
+        if (done)
+            break;
+        (void)scoped_name(xid, &ns);
+        const bool is_own = bytes_equal(ns, e->ns);
+        set_key(&e->at.key, is_own ? xid : ns);
+        key_u8(&e->at.key, is_own ? 0 : NAMESPACE_MARK);
+        key_u8(&e->at.key, UINT8_MAX); /* above every kind of row, and every text */
+        if (is_own)
+            set_key(&e->at.xid, xid);
+    }
+    store_cursor_close(&cursor);
+    return done;
+}
+
+static bool follow_responses(struct exporter *e)
+{
+    struct store_key name;
+    struct assent_bytes ns;
+    int64_t time_us = (int64_t)MIN(e->at.response_us, INT64_MAX - 1);
+    while (session_find_next_key(e->a->txn, &time_us, &name)) {
+        (void)scoped_name(key_bytes(&name), &ns);
+        if (bytes_equal(ns, e->ns) ? !write_record(e, RECORD_RESPONSE, key_bytes(&name),
+                                                   session_load_key(e->a->txn, key_bytes(&name)))
+                                   : !count_visit(e))
+            return false;
+        e->at.response_us = (uint64_t)time_us;
+    }
+    return true;
+}
+
+static bool follow_transactions(struct exporter *e)
+{
+    struct store_key prefix;
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    bool done = false;
+    (void)move_make_prefix(&prefix, MOVE_KEY_CHANGE, e->ns);
+    if (e->at.change.size == 0) { /* an abandoned move may have left earlier ones */
+        e->at.change = prefix;
+        key_u64(&e->at.change, (uint64_t)e->move.began_us);
+    }
+    store_cursor_open_prefix(&cursor, e->a->txn, STORE_AUDIT, key_bytes(&prefix));
+    while (export_transaction(e)) {
+        done = !seek_after(&cursor, &e->at.change, &key, NULL);
+        if (done)
+            break;
+        set_key(&e->at.change, key);
+        (void)row_take(&key, prefix.size + sizeof(uint64_t));
+        set_key(&e->at.xid, key);
+    }
+    store_cursor_close(&cursor);
+    return done;
+}
+
+static bool follow_changes(struct exporter *e)
+{
+    e->caught_up = export_transaction(e) && follow_responses(e) && follow_transactions(e);
+    return e->caught_up && e->move.status == MOVE_SEALED;
+}
+
+/* ---- what a sealed namespace has besides ---- */
+
+/* The cluster that has a sequence or clock of this one. */
+static uint64_t find_holder(const struct exporter *e, enum store_table table, struct assent_bytes name)
+{
+    struct store_key owner;
+    struct move m;
+    if (table == STORE_SEQUENCES && move_find_sequence_owner(e->a->txn, name, &owner) &&
+        move_load(e->a->txn, key_bytes(&owner), 0, &m) && m.status == MOVE_MOVED)
+        return m.peer;
+    return names_load_identity(e->a->txn);
+}
+
+/* Nobody knows which of them the namespace has used, so the target must refuse all. */
+static bool export_names(struct exporter *e, enum store_table table)
+{
+    struct store_cursor cursor;
+    struct assent_bytes key, row;
+    bool done = false;
+    store_cursor_open(&cursor, e->a->txn, table);
+    while (count_visit(e)) {
+        struct store_key from = e->at.key, name, k, holder = {.size = 0};
+        key_u8(&from, 1); /* above the rows of this name, below every longer one */
+        done = !store_cursor_seek(&cursor, key_bytes(&from), &key, NULL);
+        if (done)
+            break;
+        set_key(&name, bytes_take_to(&key, 0));
+        key_u64(&holder, find_holder(e, table, key_bytes(&name)));
+        if (!store_get(e->a->txn, STORE_AUDIT, move_make_elsewhere_key(&k, e->ns, table, key_bytes(&name)),
+                       &row) &&
+            !write_record(e, RECORD_ELSEWHERE, key_bytes(&k), key_bytes(&holder)))
+            break;
+        e->at.key = name;
+    }
+    store_cursor_close(&cursor);
+    return done;
+}
+
+static bool export_end(struct exporter *e)
+{
+    struct store_key value = {.size = 0};
+    key_u64(&value, e->move.token);
+    key_u64(&value, resources_tag(e->a->txn));
+    for (uint32_t i = 0; i < e->move.tag_count; i++)
+        key_u64(&value, e->move.tags[i]);
+    return write_record(e, RECORD_END, bytes_of(""), key_bytes(&value));
+}
+
+enum stage {
+    STAGE_SCAN,
+    STAGE_CHANGES,
+    STAGE_BUSINESS,
+    STAGE_TOPICS,
+    STAGE_STATISTICS,
+    STAGE_LAMPORT,
+    STAGE_SEQUENCES,
+    STAGE_VECTORS,
+    STAGE_VERSIONS,
+    STAGE_ELSEWHERE,
+    STAGE_END,
+    STAGE_NR
+};
+
+/* False: the stage continues on the next page. */
+static bool export_stage(struct exporter *e)
+{
+    struct store_key prefix = {.size = 0};
+    key_text(&prefix, e->ns);
+    switch ((enum stage)e->at.stage) {
+    case STAGE_SCAN:
+        return scan_transactions(e);
+    case STAGE_CHANGES:
+        return follow_changes(e);
+    case STAGE_BUSINESS:
+        return export_rows(e, STORE_BUSINESS, key_bytes(&prefix), RECORD_BUSINESS, &e->at.key);
+    case STAGE_TOPICS:
+        return export_rows(e, STORE_TOPICS, key_bytes(&prefix), RECORD_TOPIC, &e->at.key);
+    case STAGE_STATISTICS:
+        return export_rows(e, STORE_STATISTICS, key_bytes(&prefix), RECORD_STATISTICS, &e->at.key);
+    case STAGE_LAMPORT:
+        return export_rows(e, STORE_LAMPORT, bytes_of(""), RECORD_LAMPORT, &e->at.key);
+    case STAGE_SEQUENCES:
+        return export_names(e, STORE_SEQUENCES);
+    case STAGE_VECTORS:
+        return export_names(e, STORE_VECTORS);
+    case STAGE_VERSIONS:
+        return export_names(e, STORE_VERSIONS);
+    case STAGE_ELSEWHERE:
+        return export_rows(e, STORE_AUDIT, move_make_prefix(&prefix, MOVE_KEY_ELSEWHERE, e->ns),
+                           RECORD_ELSEWHERE, &e->at.key);
+    case STAGE_END:
+    case STAGE_NR:
+        break;
+    }
+    return export_end(e);
+}
+
+int query_move_export(struct apply *a)
+{
+    const struct assent_bytes after = arg_bytes(a->command, QUERY_MOVE_EXPORT_AFTER);
+    struct exporter e = {.a = a, .ns = a->command->session.ns};
+    struct codec_writer page;
+    (void)move_load(a->txn, e.ns, a->now_us, &e.move);
+    if (e.move.id != arg_uint(a->command, QUERY_MOVE_EXPORT_ID, 0) || e.move.status < MOVE_LEAVING ||
+        e.move.status > MOVE_SEALED)
+        return move_refuse_request(a, &e.move);
+    if (!page_read_cursor(after, e.ns, e.move.id, &e.at) ||
+        (e.at.stage > STAGE_CHANGES && e.move.status != MOVE_SEALED))
+        return refuse(a, ASSENT_INVALID, "after: the cursor that the target has for this move");
+    codec_writer_init(&e.records);
+    codec_writer_init(&e.value);
+    for (; e.at.stage < STAGE_NR && export_stage(&e); e.at.stage++)
+        key_init(&e.at.key);
+    codec_writer_init(&page);
+    codec_list(&page, PAGE_RECORDS + 1);
+    codec_uint(&page, PAGE_FORMAT);
+    codec_uint(&page, a->level);
+    codec_text(&page, after);
+    page_write_cursor(&e.at, e.ns, e.move.id, &page);
+    codec_list(&page, e.count);
+    codec_raw(&page, codec_written(&e.records));
+    codec_map(a->out, 2);
+    codec_pair_bool(a->out, "caughtUp", e.caught_up);
+    codec_cstr(a->out, "page");
+    page_encode(&page, e.ns, e.move.id, a->out);
+    codec_writer_close(&page);
+    codec_writer_close(&e.value);
+    codec_writer_close(&e.records);
+    return ASSENT_OK;
+}

@@ -1,0 +1,159 @@
+/* Which requests a moving namespace refuses, and with which message. */
+#include "statemachine/move/gate.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/codec/commands/all.h"
+#include "statemachine/admin/quota_check.h"
+#include "statemachine/move.h"
+#include "statemachine/shared/apply_clocks.h"
+#include "statemachine/shared/sm_private.h"
+#include "statemachine/transactions/fate.h"
+
+/* What a message has space for. */
+#define SHOWN_ENDPOINTS_BYTES 140
+
+/* The table of the sequence or clock that the first field names; STORE_META: the request uses none.  Events
+ * are stamped by a Lamport clock. */
+static const uint8_t command_tables[COMMAND_NR] = {
+    [COMMAND_SEQUENCE_NEXT] = STORE_SEQUENCES,    [COMMAND_LAMPORT_TICK] = STORE_LAMPORT,
+    [COMMAND_LAMPORT_SYNC] = STORE_LAMPORT,       [COMMAND_TIMESTAMP_EVENT] = STORE_LAMPORT,
+    [COMMAND_TIMESTAMP_SYNC] = STORE_LAMPORT,     [COMMAND_VECTOR_TICK] = STORE_VECTORS,
+    [COMMAND_VECTOR_SYNC] = STORE_VECTORS,        [COMMAND_VECTOR_JOIN] = STORE_VECTORS,
+    [COMMAND_VECTOR_RETIRE] = STORE_VECTORS,      [COMMAND_VECTOR_OBSERVE] = STORE_VECTORS,
+    [COMMAND_VERSION_INCREMENT] = STORE_VERSIONS, [COMMAND_VERSION_MERGE] = STORE_VERSIONS,
+    [COMMAND_VERSION_DECLARE] = STORE_VERSIONS,   [COMMAND_VERSION_RESOLVE] = STORE_VERSIONS,
+};
+static const uint8_t query_tables[QUERY_NR] = {
+    [QUERY_SEQUENCE] = STORE_SEQUENCES,       [QUERY_LAMPORT] = STORE_LAMPORT,
+    [QUERY_VECTOR] = STORE_VECTORS,           [QUERY_VERSION] = STORE_VERSIONS,
+    [QUERY_VERSION_HISTORY] = STORE_VERSIONS,
+};
+
+/* As many complete endpoints as fit. */
+static int measure_shown_endpoints(const char *endpoints)
+{
+    const size_t size = strlen(endpoints);
+    if (size <= SHOWN_ENDPOINTS_BYTES)
+        return (int)size;
+    const char *comma = memrchr(endpoints, ',', SHOWN_ENDPOINTS_BYTES + 1);
+    return comma != NULL ? (int)(comma - endpoints) : SHOWN_ENDPOINTS_BYTES;
+}
+
+static int refuse_namespace(struct apply *a, struct assent_bytes ns, const struct move *m)
+{
+    char name[sizeof "namespace " + NAMESPACE_BYTES_MAX] = "the default namespace";
+    if (ns.size > 0)
+        (void)snprintf(name, sizeof name, "namespace %.*s", (int)ns.size, (const char *)ns.base);
+    if (move_is_announced(m))
+        return refuse(a, ASSENT_NAMESPACE_MOVED, "%s has moved to cluster %016" PRIx64 " at %.*s", name,
+                      m->peer, measure_shown_endpoints(m->endpoints), m->endpoints);
+    return refuse(a, ASSENT_NAMESPACE_CLOSED,
+                  "%s is being moved %s cluster %016" PRIx64
+                  "; if that was interrupted, an operator must repeat 'assentctl namespace move'",
+                  name, m->status == MOVE_ARRIVING ? "here from" : "to", m->peer);
+}
+
+/* A counter that is used in two clusters would repeat its numbers. */
+static int check_counter(struct apply *a, enum store_table table, bool has_moved)
+{
+    const struct assent_bytes name = read_clock_name(a, 0);
+    struct assent_bytes row;
+    struct store_key k;
+    struct move m;
+    if (table == STORE_SEQUENCES && move_find_sequence_owner(a->txn, name, &k) &&
+        move_load(a->txn, key_bytes(&k), a->now_us, &m) && !move_is_served(&m))
+        return refuse(a, ASSENT_CONFLICT,
+                      "sequence %.*s has left for cluster %016" PRIx64 " with its namespace", (int)name.size,
+                      (const char *)name.base, m.peer);
+    if (!has_moved || table == STORE_LAMPORT ||
+        !store_get(a->txn, STORE_AUDIT, move_make_elsewhere_key(&k, a->command->session.ns, table, name),
+                   &row))
+        return ASSENT_OK;
+    return refuse(a, ASSENT_CONFLICT, "%.*s stayed in cluster %016" PRIx64 " when the namespace moved%s",
+                  (int)name.size, (const char *)name.base, row_take_u64(&row),
+                  table == STORE_SEQUENCES ? "; repeat the move with --sequences to bring it" : "");
+}
+
+static int check_request(struct apply *a, enum store_table table, bool may_begin)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct move m;
+    const bool has_moved = move_load(a->txn, ns, a->now_us, &m);
+    if (!move_is_served(&m) || (m.status == MOVE_CLOSED && may_begin && quota_begins_transaction(a)))
+        return refuse_namespace(a, ns, &m);
+    return table != STORE_META ? check_counter(a, table, has_moved) : ASSENT_OK;
+}
+
+static bool is_command_exempt(const struct apply *a)
+{
+    const struct command *c = a->command;
+    struct prepared_branch id;
+    struct move m;
+    switch (c->type) {
+    case COMMAND_TXN_RESOLVE: /* an id that names no namespace stays with the cluster that issued it */
+        return prepared_read(&id, arg_bytes(c, TXN_RESOLVE_PREPARED_ID)) && id.xid_size == 0 &&
+               fate_owns_prepared(a->txn, &id);
+    case COMMAND_BUSINESS_PAUSE:
+    case COMMAND_BUSINESS_RESUME:
+        return move_load(a->txn, c->session.ns, a->now_us, &m) && m.status == MOVE_ARRIVING;
+    default:
+        return command_schema(c->type)->internal ||
+               (command_schema(c->type)->needs.reach != REACH_NAMESPACE &&
+                command_tables[c->type] == STORE_META);
+    }
+}
+
+/* What stays at the source, and what the move itself reads. */
+static bool is_query_exempt(const struct command *c)
+{
+    switch (c->type) {
+    case QUERY_AUDIT:
+    case QUERY_MOVE:
+    case QUERY_PAUSES:
+    case QUERY_QUOTA:
+        return true;
+    case QUERY_TXN_COUNTS:
+        return arg_bool(c, QUERY_TXN_COUNTS_ALL, false);
+    case QUERY_TXN:
+        return arg_bool(c, QUERY_TXN_ARCHIVE, false);
+    case QUERY_TXN_LIST:
+        return arg_bool(c, QUERY_TXN_LIST_ARCHIVE, false);
+    default:
+        return query_schema(c->type)->needs.reach != REACH_NAMESPACE && query_tables[c->type] == STORE_META;
+    }
+}
+
+int move_check_command(struct apply *a)
+{
+    if (!a->sm->has_moves || is_command_exempt(a))
+        return ASSENT_OK;
+    return check_request(a, (enum store_table)command_tables[a->command->type], true);
+}
+
+int move_check_query(struct apply *a)
+{
+    if (!a->sm->has_moves || is_query_exempt(a->command))
+        return ASSENT_OK;
+    return check_request(a, (enum store_table)query_tables[a->command->type], false);
+}
+
+int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why)
+{
+    struct apply a;
+    struct move m;
+    if (!sm->has_moves || ns.size > NAMESPACE_BYTES_MAX || !move_load(sm_read(sm), ns, 0, &m) ||
+        move_is_served(&m))
+        return ASSENT_OK;
+    const int code = refuse_namespace(&a, ns, &m);
+    codec_writer_reset(&sm->answer);
+    codec_raw(&sm->answer, (struct assent_bytes){(const uint8_t *)a.detail, strlen(a.detail) + 1});
+    *why = (const char *)codec_written(&sm->answer).base;
+    return code;
+}
+
+bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id)
+{
+    return fate_owns_prepared(sm_read(sm), id);
+}

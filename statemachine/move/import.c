@@ -1,0 +1,175 @@
+/* Stores the pages of an arriving namespace.  Its transactions get their indexes and retention, but cause no
+ * event, count in no statistics and stay out of the archive: the source has done all that. */
+#include <stdlib.h>
+
+#include "statemachine/move/page.h"
+#include "statemachine/resources/resource.h"
+#include "statemachine/shared/session.h"
+#include "statemachine/shared/settings.h"
+#include "statemachine/shared/timer.h"
+#include "statemachine/shared/usage.h"
+#include "statemachine/transactions/txn_incarnation.h"
+#include "statemachine/transactions/txn_index.h"
+
+/* Its timer finds that it is gone, or that it has ended at another time. */
+static void remove_transaction(struct store_txn *store, struct assent_bytes xid)
+{
+    struct store_key prefix = {.size = 0};
+    uint32_t budget = UINT32_MAX;
+    struct txn t;
+    if (txn_load(store, xid, &t)) {
+        txn_unindex_incarnation(store, xid, &t);
+        txn_index_move(store, xid, &t, t.status, (enum txn_status)0);
+        txn_index_outcome(store, xid, &t, t.outcome, TXN_OUTCOME_NONE);
+    }
+    key_text(&prefix, xid);
+    (void)move_remove_rows(store, STORE_TXNS, key_bytes(&prefix), &budget);
+    (void)move_remove_rows(store, STORE_BRANCHES, key_bytes(&prefix), &budget);
+}
+
+static void index_transaction(struct apply *a, struct assent_bytes xid, struct assent_bytes head)
+{
+    struct txn t;
+    txn_decode(&t, head);
+    txn_index_move(a->txn, xid, &t, (enum txn_status)0, t.status);
+    txn_index_incarnation(a->txn, xid, &t);
+    timer_set_removal(a, t.finished_us + retention_us(a->txn), TIMER_RETENTION, xid);
+}
+
+static void raise_lamport(struct store_txn *store, struct assent_bytes name, struct assent_bytes value)
+{
+    struct assent_bytes own;
+    if (!store_get(store, STORE_LAMPORT, name, &own) || bytes_compare(own, value) < 0)
+        usage_put(store, STORE_LAMPORT, name, value);
+}
+
+static void finish_import(struct apply *a, struct move *m, struct assent_bytes value)
+{
+    m->token = row_take_u64(&value);
+    m->tag_count = 0;
+    while (value.size > 0 && m->tag_count < MOVE_TAGS_MAX) {
+        m->tags[m->tag_count] = row_take_u64(&value);
+        m->tag_count += m->tags[m->tag_count] != 0 && m->tags[m->tag_count] != resources_tag(a->txn);
+    }
+    m->complete = true;
+}
+
+static void store_record(struct apply *a, struct move *m, enum record_kind kind, struct assent_bytes key,
+                         struct assent_bytes value)
+{
+    static const enum store_table tables[RECORD_KIND_NR] = {
+        [RECORD_TXN_ROW] = STORE_TXNS,          [RECORD_BRANCH_ROW] = STORE_BRANCHES,
+        [RECORD_BUSINESS] = STORE_BUSINESS,     [RECORD_TOPIC] = STORE_TOPICS,
+        [RECORD_STATISTICS] = STORE_STATISTICS,
+    };
+    if (kind == RECORD_REMOVE_TXN)
+        remove_transaction(a->txn, key);
+    else if (kind == RECORD_RESPONSE)
+        session_import_key(a, key, value);
+    else if (kind == RECORD_LAMPORT)
+        raise_lamport(a->txn, key, value);
+    else if (kind == RECORD_END)
+        finish_import(a, m, value);
+    else if (kind != RECORD_ELSEWHERE)
+        usage_put(a->txn, tables[kind], key, value);
+    else if (row_take_u64(&(struct assent_bytes){value.base, value.size}) != names_load_identity(a->txn))
+        store_put(a->txn, STORE_AUDIT, key, value);
+    if (kind == RECORD_TXN_ROW && txn_find_head(key).size > 0)
+        index_transaction(a, txn_find_head(key), value);
+}
+
+/* Write the row up to this fragment to `out`.  False: more of it will follow. */
+static bool join_fragments(struct apply *a, const struct codec_node *record, struct codec_writer *out)
+{
+    struct store_key k;
+    struct assent_bytes earlier;
+    (void)move_make_prefix(&k, MOVE_KEY_FRAGMENTS, a->command->session.ns);
+    codec_writer_reset(out);
+    if (codec_as_uint(codec_at(record, RECORD_OFFSET)) > 0 &&
+        store_get(a->txn, STORE_AUDIT, key_bytes(&k), &earlier))
+        codec_raw(out, earlier);
+    codec_raw(out, codec_as_bytes(codec_at(record, RECORD_VALUE)));
+    const bool complete = codec_written(out).size == codec_as_uint(codec_at(record, RECORD_TOTAL));
+    if (complete)
+        store_del(a->txn, STORE_AUDIT, key_bytes(&k));
+    else
+        store_put(a->txn, STORE_AUDIT, key_bytes(&k), codec_written(out));
+    return complete;
+}
+
+static void store_records(struct apply *a, struct move *m, const struct codec_node *records)
+{
+    struct codec_writer joined, converted;
+    codec_writer_init(&joined);
+    codec_writer_init(&converted);
+    for (uint32_t i = 0; i < codec_size(records); i++) {
+        const struct codec_node *record = codec_at(records, i);
+        const enum record_kind kind = (enum record_kind)codec_as_uint(codec_at(record, RECORD_KIND));
+        const struct assent_bytes key = codec_as_bytes(codec_at(record, RECORD_KEY));
+        const bool is_fragment = codec_size(record) > RECORD_TOTAL;
+        if (is_fragment && !join_fragments(a, record, &joined))
+            continue;
+        page_convert_times(
+            kind, key, is_fragment ? codec_written(&joined) : codec_as_bytes(codec_at(record, RECORD_VALUE)),
+            a->wall, wall_find_elapsed, &converted);
+        store_record(a, m, kind, key, codec_written(&converted));
+    }
+    codec_writer_close(&converted);
+    codec_writer_close(&joined);
+}
+
+static struct assent_bytes load_cursor(const struct apply *a, struct store_key *k)
+{
+    struct assent_bytes cursor = {NULL, 0};
+    (void)store_get(a->txn, STORE_META, move_make_meta_key(k, MOVE_CURSOR_PREFIX, a->command->session.ns),
+                    &cursor);
+    return cursor;
+}
+
+/* A page that does not begin at the cursor is a repetition, and changes nothing. */
+static int import_page(struct apply *a, struct move *m, const struct codec_node *page)
+{
+    struct store_key k;
+    if (codec_kind(page) != CODEC_LIST || codec_size(page) != PAGE_RECORDS + 1)
+        return refuse(a, ASSENT_INVALID, "page: it is damaged, or belongs to another move");
+    if (codec_as_uint(codec_at(page, PAGE_FORMAT_AT)) != PAGE_FORMAT ||
+        codec_as_uint(codec_at(page, PAGE_LEVEL)) > a->level)
+        return refuse(a, ASSENT_CONFLICT, "the source works at a higher feature level than this cluster");
+    if (!m->complete && bytes_equal(codec_as_bytes(codec_at(page, PAGE_FROM)), load_cursor(a, &k))) {
+        store_records(a, m, codec_at(page, PAGE_RECORDS));
+        store_put(a->txn, STORE_META, key_bytes(&k), codec_as_bytes(codec_at(page, PAGE_TO)));
+        move_save(a, a->command->session.ns, m);
+    }
+    return move_respond(a, m);
+}
+
+int move_import(struct apply *a)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct codec_arena arena;
+    struct move m;
+    void *memory = NULL;
+    (void)move_load(a->txn, ns, a->now_us, &m);
+    if (m.status != MOVE_ARRIVING || m.id != arg_uint(a->command, MOVE_IMPORT_ID, 0) || m.has_leftovers)
+        return move_refuse_request(a, &m);
+    codec_arena_init(&arena);
+    const int rv =
+        import_page(a, &m, page_decode(arg_bytes(a->command, MOVE_IMPORT_PAGE), ns, m.id, &arena, &memory));
+    codec_arena_close(&arena);
+    free(memory);
+    return rv;
+}
+
+void move_reset_import(struct apply *a)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct page_cursor cursor;
+    struct store_key k;
+    struct move m;
+    (void)move_load(a->txn, ns, a->now_us, &m);
+    if (page_read_cursor(load_cursor(a, &k), ns, m.id, &cursor) && cursor.xid.size > 0 &&
+        txn_row_get(a->txn, key_bytes(&cursor.xid), TXN_ROW_HEAD).size == 0)
+        remove_transaction(a->txn, key_bytes(&cursor.xid));
+    store_del(a->txn, STORE_META, key_bytes(&k));
+    store_del(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_FRAGMENTS, ns));
+}

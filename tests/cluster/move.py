@@ -1,0 +1,164 @@
+"""`assentctl namespace move` between two secured clusters that share a database, and its page as written.
+
+    python3 move.py SOURCES BUILD"""
+import json
+import os
+import subprocess
+import sys
+from typing import Any
+
+TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path += [f"{TESTS}/lib", f"{TESTS}/docs"]
+from commands import blocks_of, differs  # noqa: E402
+from databases import Postgres  # noqa: E402
+from nodes import Cluster  # noqa: E402
+from processes import PATIENCE_S, until  # noqa: E402
+
+SOURCES, BUILD = map(os.path.abspath, sys.argv[1:])
+WHY = {"by": "ann", "reason": "a test"}
+SHOP = {"X-Assent-Namespace": "shop"}
+
+
+def move(source: Cluster, target: Cluster, *more: str, namespace: str = "shop") -> subprocess.CompletedProcess[str]:
+    return source.ctl("namespace", "move", namespace, "--to", target.nodes[0].url, *more)
+
+
+def expect(done: subprocess.CompletedProcess[str], status: int, *texts: str) -> None:
+    output = done.stdout + done.stderr
+    assert done.returncode == status and all(text in " ".join(output.split()) for text in texts), done
+
+
+def submit(cluster: Cluster, bank: str, xid: str) -> Any:
+    return cluster.call("POST", "/transaction/saga?waitMs=9000", {"xid": xid, "steps": [
+        {"actionUrl": f"http://{bank}/action", "payload": {"account": "alice", "amount": -1}}]}, "shop")
+
+
+def read_status(cluster: Cluster) -> str:
+    return cluster.call("GET", "/namespace/move", None, "shop")["status"]
+
+
+def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres) -> None:
+    old.call("PUT", "/resource/db", pg.resource)
+    old.call("PUT", "/resource/unused", {"kind": "application"})
+    token = old.write_file("token", old.ctl("identity", "add", "app", "--role", "client@shop", check=True).stdout)
+    old.call("POST", "/sequence/invoices", {"count": 3}, "shop")
+    done = move(old, new, "--sequences", "invoices,typo")
+    expect(done, 1, "lacks the source's encryption key 1", "lacks the source's branch-secret for http://signed",
+           "lacks the postgresql resource db", "resource unused", "lacks the identity app", "has no sequence typo")
+    assert max(map(len, (done.stdout + done.stderr).splitlines())) <= 80, done
+    assert read_status(old) == read_status(new) == "SERVED"
+
+    pg.execute("create database other")
+    new.call("PUT", "/resource/db", pg.resource | {"database": "other"})
+    new.ctl("identity", "add", "app", "--role", "client@shop", check=True)
+    old.call("POST", "/resource/db/test", {})
+    expect(move(old, new, "--follow", "--dry-run"), 1, "db leads to another database", "app has other credentials")
+    expect(move(old, old), 1, "own cluster")
+
+    new.call("DELETE", "/resource/db")
+    new.call("PUT", "/resource/db", pg.resource)
+    new.ctl("identity", "token", "app", "--existing", str(token), check=True)
+    new.nodes[0].stop()
+    new.options += ["--seal-key-file", old.folder / "keys", "--branch-secret", f"http://signed={old.folder}/secret"]
+    new.start()
+    expect(move(old, new, "--follow", "--dry-run", "--without", "unused"), 0, "can move", "these sequences stay")
+    old.call("DELETE", "/resource/unused")
+
+
+def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster) -> None:
+    old.call("POST", "/transaction/begin", {"xid": "slow", "timeoutMs": 0}, "shop")
+    expect(move(old, new, "--wait", "100ms"), 1, "slow ACTIVE", "1 transactions have not finished")
+    assert (read_status(old), read_status(new)) == ("LEAVING", "ARRIVING")
+    old.call("POST", "/transaction/commit", {"xid": "slow"}, "shop")
+    expect(move(old, new, "--abandon"), 0, "stays in the source")
+    assert (read_status(old), read_status(new)) == ("SERVED", "MOVED")
+    expect(move(new, old), 1, "does not have the namespace")
+
+
+def run_page(old: Cluster, new: Cluster) -> None:
+    environment = {"PATH": f"{BUILD}/client/ctl:{os.environ['PATH']}", "OLD": old.nodes[0].url, "NEW": new.nodes[0].url,
+                   "NAMESPACE": "shop", "SEQUENCES": "invoices", "ASSENT_CA_FILE": str(old.ca), "ASSENT_TOKEN": old.token}
+    blocks = blocks_of(f"{SOURCES}/docs/how-to/move-a-namespace.md", "move-a-namespace.md")
+    assert len(blocks) == 2
+    for block in blocks:
+        script = f'assentctl() {{ command assentctl --timeout {PATIENCE_S} "$@"; }}\n{block.commands}'
+        done = subprocess.run(["bash", "-ec", script], env=environment, capture_output=True, text=True,
+                              timeout=2 * PATIENCE_S, check=False)
+        assert done.returncode == 0 and not differs(block.shown, done.stdout.splitlines()), done
+
+
+def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Postgres, bank: str) -> None:
+    assert submit(old, bank, "order-1")["status"] == "COMMITTED"
+    original = old.call("GET", "/transaction/order-1", None, "shop")
+    old.call("POST", "/quota", {"openTransactions": 50}, "shop")
+    old.call("POST", "/business/refund/pause", WHY, "shop")
+    old.call("POST", "/call-limits", {"prefix": "http://slow/", "concurrency": 2})
+    old.call("POST", "/settings", {"retentionMs": 30 * 86400000, **WHY})
+    table = old.call("POST", "/resource/db/outbox/create", {}, "shop")["table"]
+    tag = old.call("GET", "/resource/db/kind")["tag"]
+    run_page(old, new)
+
+    assert submit(new, bank, "order-1")["created"] is False
+    copy = new.call("GET", "/transaction/order-1", None, "shop")
+    assert copy["branches"][0]["payload"] == {"account": "alice", "amount": -1}, copy
+    assert abs(copy["createdUs"] - original["createdUs"]) < 60e6, (copy, original)
+    assert new.call("POST", "/sequence/invoices", {}, "shop")["first"] == 4
+    assert new.call("GET", "/quota", None, "shop")["limits"]["openTransactions"] == 50
+    assert [pause["businessType"] for pause in new.call("GET", "/pauses")["pauses"]] == ["refund"]
+    assert new.call("GET", "/call-limits") == old.call("GET", "/call-limits")
+    assert new.call("GET", "/settings")["retentionMs"] == 30 * 86400000
+    for cluster, step in (old, "retire"), (new, "open"):
+        assert any(act["subject"].startswith(step) for act in cluster.call("GET", "/audit", None, "shop")["acts"])
+
+    for method, path in ("POST", "/api/v1/transaction/begin"), ("GET", "/api/v1/events"), \
+            ("POST", "/api/v1/resource/db/outbox/create"), ("GET", "/api/v1/transaction/status/order-1"):
+        status, text = old.nodes[0].request(method, path, {} if method == "POST" else None, SHOP)
+        assert status == 410 and new.nodes[0].url in json.loads(text)["error"]["message"], (path, status, text)
+    status, text = old.nodes[0].request("POST", "/api/dtmsvr/prepare", {"gid": "g", "trans_type": "tcc"}, SHOP)
+    assert status == 500 and "has moved to cluster" in text, (status, text)
+
+    pg.execute(f"insert into {table} (xid, url, payload) values ('row-1', 'http://{bank}/action', "
+               """'{"account": "alice", "amount": 5}')""")
+    until(lambda: new.call("GET", "/transaction/status/row-1", None, "shop")["status"] == "COMMITTED",
+          "the target drains the outbox", tolerate=AssertionError)
+    assert old.call("GET", "/outboxes")["outboxes"] == []
+
+    for namespace in "shop", "bank":
+        pg.execute(f"begin; prepare transaction 'assent:{tag}:{namespace}@late:b'")
+    until(lambda: pg.execute("select count(*) from pg_prepared_xacts") == "0", "both orphans are rolled back")
+    until(lambda: "shop@late" in new.nodes[0].read_log() and "bank@late" in old.nodes[0].read_log(), "each logs its own")
+    assert "bank@late" not in new.nodes[0].read_log() and "shop@late" not in old.nodes[0].read_log()
+    expect(move(old, new, "--abandon"), 1, "is open in cluster")
+    expect(move(old, new), 0, "the namespace is in cluster")
+
+
+def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> None:
+    new.call("PUT", "/archive", {"resource": "db", "keepMs": 0})
+    assert submit(new, bank, "order-2")["status"] == "COMMITTED"
+    until(lambda: new.call("GET", "/transaction/order-2?archive=false", None, "shop").get("detailsOmitted"), "it shrinks")
+    expect(move(new, old), 0, "history stays in the source's archive")
+    assert [submit(old, bank, f"order-{n}").get("created", True) for n in (1, 2, 3)] == [False, False, True]
+    assert old.call("POST", "/sequence/invoices", {}, "shop")["first"] == 5
+    assert new.call("GET", "/transaction/order-2?archive=true", None, "shop")["branches"]
+    assert [outbox["namespace"] for outbox in old.call("GET", "/outboxes")["outboxes"]] == ["shop"]
+
+
+def main() -> None:
+    old = Cluster(BUILD, 1, ["--orphan-after-ms", "1000"], secure=True)
+    new = Cluster(BUILD, 1, old.options)
+    new.tls, new.token, new.ca = old.tls, old.token, old.ca
+    (new.folder / "certs").symlink_to(old.ca.parent)
+    subprocess.run([f"{BUILD}/client/ctl/assentctl", "key", "new", old.folder / "keys"], check=True)
+    old.options += ["--seal-key-file", "keys", "--branch-secret", f"http://signed={old.write_file('secret', 's' * 32)}"]
+    with Postgres() as pg, old, new:
+        bank = old.start_bank("alice=1000")[1]
+        for cluster in old, new:
+            until(lambda cluster=cluster: cluster.nodes[0].read_view().get("featureLevel", 0) >= 17, "the level rises")
+        the_check_names_all_that_is_missing(old, new, pg)
+        an_open_transaction_keeps_the_namespace(old, new)
+        the_namespace_moves_with_all_that_it_has(old, new, pg, bank)
+        archived_transactions_move_back(old, new, bank)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,498 @@
+/* Moves of a namespace between two state machines, step by step and page by page. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/codec/bytes.h"
+#include "sm_harness.h"
+#include "statemachine/move.h"
+
+#define PAGES_MAX 500
+#define DAY_MS    (INT64_C(24) * 3600 * 1000)
+#define WALL_US   INT64_C(1800000000000000)
+#define SAGA      "'steps':[{}]"
+
+static struct sm_harness a, b;
+static uint64_t id, origin;
+
+__attribute__((format(printf, 4, 0))) static int send_request(struct sm_harness *h, bool query, uint32_t type,
+                                                              const char *format, va_list list)
+{
+    char *args;
+    assert_true(vasprintf(&args, format, list) >= 0);
+    const int code = (query ? sm_ask : sm_run)(h, type, args);
+    free(args);
+    return code;
+}
+
+__attribute__((format(printf, 3, 4))) static int run(struct sm_harness *h, uint32_t type, const char *format,
+                                                     ...)
+{
+    va_list list;
+    va_start(list, format);
+    const int code = send_request(h, false, type, format, list);
+    va_end(list);
+    return code;
+}
+
+__attribute__((format(printf, 3, 4))) static int ask(struct sm_harness *h, uint32_t type, const char *format,
+                                                     ...)
+{
+    va_list list;
+    va_start(list, format);
+    const int code = send_request(h, true, type, format, list);
+    va_end(list);
+    return code;
+}
+
+#define OK(call) assert_int_equal(call, ASSENT_OK)
+
+static void select_namespace(const char *ns)
+{
+    a.session.ns = b.session.ns = bytes_of(ns);
+}
+
+static void advance_both(int64_t ms)
+{
+    sm_advance(&a, ms);
+    sm_advance(&b, ms);
+}
+
+/* The two have different elapsed times, and the target's tokens are far behind. */
+static void start_cluster(struct sm_harness *h, uint64_t draw, int64_t behind_us, int64_t tokens_ahead_us)
+{
+    sm_harness_open(h);
+    h->now_us = WALL_US - behind_us;
+    h->walled = true;
+    h->apart_us = behind_us;
+    for (uint32_t level = 2; level <= LEVEL_NEWEST; level++)
+        OK(run(h, COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':%llu,'cluster':1,'incarnation':1,'wallUs':%lld}",
+               level, (unsigned long long)draw, (long long)(WALL_US + tokens_ahead_us)));
+    OK(run(h, COMMAND_RESOURCE_PUT, "{'resource':'db','kind':'application'}"));
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    start_cluster(&a, 0xa, 0, DAY_MS * 1000);
+    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0);
+    advance_both(60000);
+    select_namespace("shop");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    sm_reincarnate(&b); /* which verifies the totals of the store */
+    sm_harness_close(&a);
+    sm_harness_close(&b);
+    return 0;
+}
+
+static struct sm_harness *get_peer(const struct sm_harness *h)
+{
+    return h == &a ? &b : &a;
+}
+
+static int take_step(struct sm_harness *h, const char *step, const char *more)
+{
+    return run(
+        h, COMMAND_MOVE_STEP,
+        "{'step':'%s','id':%llu,'origin':%llu,'cluster':'000000000000000%c','endpoints':'http://%c:1'%s}",
+        step, (unsigned long long)id, (unsigned long long)origin, h == &a ? 'b' : 'a', h == &a ? 'b' : 'a',
+        more);
+}
+
+static void remove_leftovers(struct sm_harness *h)
+{
+    do
+        OK(take_step(h, "clean", ""));
+    while (sm_bool(h, "hasLeftovers"));
+}
+
+static void begin_move(struct sm_harness *from, const char *more)
+{
+    OK(take_step(from, "leave", more));
+    id = sm_uint(from, "id");
+    origin = sm_uint(from, "origin");
+    OK(take_step(get_peer(from), "arrive", ""));
+    remove_leftovers(get_peer(from));
+}
+
+/* Each page is imported twice, as after an unknown outcome. */
+static bool copy_page(struct sm_harness *from)
+{
+    struct sm_harness *to = get_peer(from);
+    OK(ask(to, QUERY_MOVE, "{}"));
+    OK(ask(from, QUERY_MOVE_EXPORT, "{'id':%llu,'after':'%s'}", (unsigned long long)id,
+           sm_text(to, "cursor")));
+    for (int i = 0; i < 2; i++)
+        OK(run(to, COMMAND_MOVE_IMPORT, "{'id':%llu,'page':'%s'}", (unsigned long long)id,
+               sm_text(from, "page")));
+    return sm_bool(from, "caughtUp");
+}
+
+static void seal_and_copy(struct sm_harness *from)
+{
+    OK(take_step(from, "close", ""));
+    OK(take_step(from, "seal", ""));
+    assert_string_equal(sm_text(from, "status"), "SEALED");
+    int pages = 0;
+    do
+        (void)copy_page(from);
+    while (!sm_bool(get_peer(from), "complete") && ++pages < PAGES_MAX);
+}
+
+static void finish_move(struct sm_harness *from, const char *sequences)
+{
+    seal_and_copy(from);
+    OK(take_step(get_peer(from), "open", sequences));
+    OK(take_step(from, "retire", ""));
+    remove_leftovers(from);
+}
+
+static int submit_saga(struct sm_harness *h, const char *xid)
+{
+    return run(h, COMMAND_SAGA_SUBMIT, "{'xid':'%s'," SAGA "}", xid);
+}
+
+static int run_keyed(struct sm_harness *h, const char *key, uint32_t type, const char *args)
+{
+    h->session.kind = SESSION_KEY;
+    h->session.key = bytes_of(key);
+    const int code = sm_run(h, type, args);
+    h->session.kind = SESSION_NONE;
+    return code;
+}
+
+/* The caller frees it. */
+static char *make_text(size_t size, char letter)
+{
+    char *text = calloc(size + 1, 1);
+    assert_non_null(text);
+    return memset(text, letter, size);
+}
+
+static uint64_t measure_usage(struct sm_harness *h)
+{
+    OK(ask(h, QUERY_QUOTA, "{}"));
+    return sm_uint(h, "usage.storedBytes");
+}
+
+/* ---- the tests ---- */
+
+static void repetitions_get_their_results(void **state)
+{
+    (void)state;
+    OK(submit_saga(&a, "order-1"));
+    OK(run_keyed(&a, "key", COMMAND_SAGA_SUBMIT, "{" SAGA "}"));
+    char *response = strdup(sm_json(&a));
+    OK(run(&a, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://x/1'}"));
+    OK(run(&a, COMMAND_BUSINESS_PUT,
+           "{'businessType':'pay','mode':'SAGA','steps':[{'actionUrl':'http://x/2'}]}"));
+    OK(ask(&a, QUERY_TOPICS, "{}"));
+    char *topics = strdup(sm_json(&a));
+    begin_move(&a, "");
+    finish_move(&a, "");
+
+    OK(submit_saga(&b, "order-1"));
+    assert_false(sm_bool(&b, "created"));
+    assert_int_equal(run(&b, COMMAND_SAGA_SUBMIT, "{'xid':'order-1','steps':[{},{}]}"), ASSENT_EXISTS);
+    OK(run_keyed(&b, "key", COMMAND_SAGA_SUBMIT, "{" SAGA "}"));
+    assert_string_equal(sm_json(&b), response);
+    OK(ask(&b, QUERY_TOPICS, "{}"));
+    assert_string_equal(sm_json(&b), topics);
+    OK(ask(&b, QUERY_BUSINESS, "{'businessType':'pay'}"));
+    OK(ask(&b, QUERY_STATISTICS, "{}"));
+    assert_int_equal(sm_uint(&b, "committed"), 2);
+
+    assert_int_equal(submit_saga(&a, "order-1"), ASSENT_NAMESPACE_MOVED);
+    assert_string_equal(sm_detail(&a), "namespace shop has moved to cluster 000000000000000b at http://b:1");
+    assert_int_equal(ask(&a, QUERY_TXN_STATUS, "{'xid':'order-2'}"), ASSENT_NAMESPACE_MOVED);
+    assert_int_equal(run(&a, COMMAND_TXN_RESOLVE, "{'xid':'order-2'}"), ASSENT_NAMESPACE_MOVED);
+    OK(ask(&a, QUERY_TXN, "{'xid':'order-1','archive':true}"));
+    OK(ask(&a, QUERY_AUDIT, "{}"));
+    OK(ask(&a, QUERY_NAMESPACES, "{}"));
+    assert_int_equal(sm_count(&a, "namespaces"), 0);
+
+    advance_both(8 * DAY_MS); /* the copies expire as the originals do */
+    for (int i = 0; i < 3; i++)
+        OK(run(&b, COMMAND_TICK, "{}"));
+    assert_int_equal(ask(&b, QUERY_TXN, "{'xid':'order-1'}"), ASSENT_TXN_NOT_FOUND);
+    OK(run_keyed(&b, "key", COMMAND_TXN_BEGIN, "{}"));
+    free(topics);
+    free(response);
+}
+
+static void only_one_cluster_serves(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'open'}"));
+    begin_move(&a, "");
+    assert_int_equal(submit_saga(&b, "early"), ASSENT_NAMESPACE_CLOSED);
+    assert_true(copy_page(&a));
+    assert_int_equal(take_step(&b, "open", ""), ASSENT_CONFLICT);
+    assert_int_equal(take_step(&a, "seal", ""), ASSENT_CONFLICT);
+    assert_int_equal(take_step(&a, "retire", ""), ASSENT_CONFLICT);
+
+    OK(take_step(&a, "close", ",'closeMs':1000"));
+    assert_int_equal(run_keyed(&a, "key", COMMAND_SAGA_SUBMIT, "{" SAGA "}"), ASSENT_NAMESPACE_CLOSED);
+    OK(run(&a, COMMAND_SAGA_SUBMIT, "{'xid':'nested','parent':'open'," SAGA "}"));
+    OK(take_step(&a, "seal", ""));
+    assert_string_equal(sm_text(&a, "status"), "CLOSED");
+    advance_both(1000); /* nobody has come back */
+    OK(run_keyed(&a, "key", COMMAND_SAGA_SUBMIT, "{" SAGA "}"));
+
+    OK(run(&a, COMMAND_TXN_ROLLBACK, "{'xid':'open','outcome':'HEURISTIC','reason':'r'}"));
+    OK(take_step(&a, "close", ""));
+    OK(take_step(&a, "seal", ""));
+    assert_int_equal(sm_uint(&a, "flagged"), 1);
+    assert_string_equal(sm_text(&a, "status"), "CLOSED");
+    OK(run(&a, COMMAND_TXN_ACT,
+           "{'xid':'open','act':'settle','decision':'reviewed','by':'ann','reason':'r'}"));
+    seal_and_copy(&a);
+    assert_int_equal(ask(&a, QUERY_TXN_STATUS, "{'xid':'open'}"), ASSENT_NAMESPACE_CLOSED);
+    assert_int_equal(take_step(&a, "stay", ""), ASSENT_CONFLICT);
+    assert_int_equal(take_step(&a, "reopen", ""), ASSENT_CONFLICT);
+    OK(take_step(&b, "open", ""));
+    assert_int_equal(take_step(&b, "discard", ""), ASSENT_CONFLICT);
+    assert_int_equal(take_step(&b, "arrive", ""), ASSENT_CONFLICT);
+    OK(ask(&b, QUERY_TXN_STATUS, "{'xid':'nested'}"));
+    assert_string_equal(sm_text(&b, "status"), "ROLLED_BACK");
+
+    select_namespace("bank");
+    OK(submit_saga(&a, "other"));
+}
+
+static void an_abandoned_move_never_opens(void **state)
+{
+    (void)state;
+    OK(submit_saga(&a, "order-1"));
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    OK(run(&a, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://x/1'}"));
+    begin_move(&a, ",'sequences':{'invoices':0}");
+    seal_and_copy(&a);
+    OK(take_step(&b, "discard", ""));
+    assert_int_equal(take_step(&b, "open", ""), ASSENT_CONFLICT);
+    assert_int_equal(take_step(&b, "arrive", ""), ASSENT_CONFLICT);
+    assert_int_equal(submit_saga(&b, "order-1"), ASSENT_NAMESPACE_MOVED);
+    OK(take_step(&a, "stay", ",'force':true"));
+    assert_int_equal(sm_count(&a, "sequences"), 0);
+    OK(submit_saga(&a, "order-2"));
+    OK(run(&a, COMMAND_TOPIC_REMOVE, "{'topic':'t'}"));
+
+    begin_move(&a, "");
+    finish_move(&a, "");
+    assert_int_equal(ask(&b, QUERY_TOPICS, "{'topic':'t'}"), ASSENT_NOT_FOUND);
+    OK(ask(&b, QUERY_NAMESPACE, "{}"));
+    assert_int_equal(sm_uint(&b, "total"), 2);
+}
+
+static void a_namespace_in_use_is_not_overwritten(void **state)
+{
+    (void)state;
+    OK(submit_saga(&b, "own"));
+    OK(take_step(&a, "leave", ""));
+    id = origin = sm_uint(&a, "id");
+    assert_int_equal(take_step(&b, "arrive", ""), ASSENT_CONFLICT);
+    assert_int_equal(
+        run(&a, COMMAND_MOVE_STEP, "{'step':'leave','cluster':'000000000000000c','endpoints':'x'}"),
+        ASSENT_CONFLICT);
+    assert_int_equal(
+        run(&b, COMMAND_MOVE_STEP, "{'step':'leave','cluster':'000000000000000b','endpoints':'x'}"),
+        ASSENT_INVALID);
+}
+
+static void damaged_pages_are_refused(void **state)
+{
+    (void)state;
+    OK(submit_saga(&a, "order-1"));
+    begin_move(&a, "");
+    OK(ask(&a, QUERY_MOVE_EXPORT, "{'id':%llu}", (unsigned long long)id));
+    char *page = strdup(sm_text(&a, "page"));
+    for (size_t i = 0; i < strlen(page) - 4; i += 7) {
+        const char intact = page[i];
+        page[i] = intact == 'A' ? 'B' : 'A';
+        assert_int_equal(
+            run(&b, COMMAND_MOVE_IMPORT, "{'id':%llu,'page':'%s'}", (unsigned long long)id, page),
+            ASSENT_INVALID);
+        page[i] = intact;
+    }
+    assert_int_equal(ask(&a, QUERY_MOVE_EXPORT, "{'id':%llu,'after':'%.400s'}", (unsigned long long)id, page),
+                     ASSENT_INVALID);
+    assert_int_equal(run(&a, COMMAND_MOVE_IMPORT, "{'id':%llu,'page':'%s'}", (unsigned long long)id, page),
+                     ASSENT_CONFLICT);
+    free(page);
+}
+
+static void numbers_never_repeat(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices','count':3}"));
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'forgotten','count':5}"));
+    OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c','count':9}"));
+    OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
+    OK(run(&a, COMMAND_VERSION_INCREMENT, "{'node':'n'}"));
+    OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'t'}"));
+    OK(run(&a, COMMAND_FREEZE, "{'xid':'t','resource':'r'}"));
+    const uint64_t token = sm_uint(&a, "token");
+    assert_true(token > WALL_US);
+    OK(run(&a, COMMAND_TXN_COMMIT, "{'xid':'t'}"));
+    begin_move(&a, ",'sequences':{'invoices':0}");
+    finish_move(&a, ",'sequences':{'invoices':3}");
+
+    OK(run(&b, COMMAND_TXN_BEGIN, "{'xid':'u'}"));
+    OK(run(&b, COMMAND_FREEZE, "{'xid':'u','resource':'r'}"));
+    assert_true(sm_uint(&b, "token") > token);
+    OK(run(&b, COMMAND_TXN_COMMIT, "{'xid':'u'}"));
+    OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_int_equal(sm_uint(&b, "first"), 4);
+    OK(run(&b, COMMAND_LAMPORT_TICK, "{'clock':'c'}"));
+    assert_int_equal(sm_uint(&b, "value"), 10);
+    assert_int_equal(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'forgotten'}"), ASSENT_CONFLICT);
+    assert_int_equal(run(&b, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"), ASSENT_CONFLICT);
+    assert_int_equal(run(&b, COMMAND_VERSION_INCREMENT, "{'node':'n'}"), ASSENT_CONFLICT);
+    OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"));
+    assert_int_equal(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c'}"), ASSENT_NAMESPACE_MOVED);
+
+    select_namespace("bank");
+    assert_int_equal(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"), ASSENT_CONFLICT);
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'forgotten'}"));
+    select_namespace("shop");
+    OK(take_step(&a, "leave", ",'sequences':{'forgotten':0}"));
+    assert_int_equal(sm_uint(&a, "sequences.forgotten"), 6);
+    OK(take_step(&b, "open", ",'sequences':{'invoices':3,'forgotten':6}"));
+    assert_int_equal(sm_uint(&b, "sequences.invoices"), 4);
+
+    begin_move(&b, "");
+    finish_move(&b, ",'sequences':{'invoices':4,'forgotten':6}");
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+    assert_int_equal(sm_uint(&a, "first"), 5);
+    OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
+    assert_int_equal(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"), ASSENT_CONFLICT);
+}
+
+static bool owns_branch(struct sm_harness *h, const char *prepared_id)
+{
+    struct prepared_branch branch;
+    assert_true(prepared_read(&branch, bytes_of(prepared_id)));
+    return sm_owns_prepared(h->sm, &branch);
+}
+
+static void each_branch_has_one_owner(void **state)
+{
+    static const char shop[] = "assent:00000000000a:shop@x:b", bank[] = "assent:00000000000a:bank@x:b";
+    (void)state;
+    OK(run(&a, COMMAND_TXN_BEGIN,
+           "{'xid':'an-xid-that-prepared-ids-leave-out','mode':'XA',"
+           "'branches':[{'branch':'b','resource':'db'}]}"));
+    char *indexed = strdup(sm_text(&a, "preparedIds.b"));
+    OK(run(&a, COMMAND_TXN_ROLLBACK, "{'xid':'an-xid-that-prepared-ids-leave-out'}"));
+    OK(run(&a, COMMAND_TXN_FINISHED, "{'xid':'an-xid-that-prepared-ids-leave-out','branch':'b'}"));
+    begin_move(&a, "");
+    assert_true(copy_page(&a));
+    assert_true(owns_branch(&a, shop) && owns_branch(&a, indexed));
+    assert_false(owns_branch(&b, shop) || owns_branch(&b, indexed));
+    finish_move(&a, "");
+    assert_true(owns_branch(&b, shop) && owns_branch(&b, indexed) && owns_branch(&a, bank));
+    assert_false(owns_branch(&a, shop) || owns_branch(&a, indexed) || owns_branch(&b, bank));
+    OK(run(&b, COMMAND_TXN_RESOLVE, "{'preparedId':'%s'}", indexed));
+    assert_string_equal(sm_text(&b, "status"), "ROLLED_BACK");
+    begin_move(&b, "");
+    finish_move(&b, "");
+    assert_true(owns_branch(&a, shop) && owns_branch(&a, "assent:00000000000b:shop@x:b"));
+    assert_false(owns_branch(&b, shop) || owns_branch(&b, "assent:00000000000b:shop@x:b"));
+    free(indexed);
+}
+
+static void large_rows_take_several_pages(void **state)
+{
+    (void)state;
+    char *payload = make_text(ASSENT_PAYLOAD_BYTES_MAX - 2, 'p');
+    OK(run(
+        &a, COMMAND_BUSINESS_PUT,
+        "{'businessType':'big','mode':'SAGA','steps':[{'payload':'%s'},{'payload':'%s'},{'payload':'%s'}]}",
+        payload, payload, payload));
+    OK(run(&a, COMMAND_BUSINESS_EXECUTE, "{'businessType':'big','xid':'order-1'}"));
+    begin_move(&a, "");
+    assert_false(copy_page(&a));
+    assert_false(copy_page(&a));
+    OK(take_step(&b, "discard", "")); /* in the middle of a transaction */
+    OK(take_step(&a, "stay", ""));
+    assert_true(measure_usage(&b) < 10000);
+    begin_move(&a, "");
+    finish_move(&a, "");
+    OK(run(&b, COMMAND_BUSINESS_EXECUTE, "{'businessType':'big','xid':'order-1'}"));
+    assert_false(sm_bool(&b, "created"));
+    assert_in_range(measure_usage(&b), 6 * ASSENT_PAYLOAD_BYTES_MAX, 6 * ASSENT_PAYLOAD_BYTES_MAX + 10000);
+    free(payload);
+}
+
+/* Transactions begin, end and turn back while pages are copied.  The namespaces sort around the default one. */
+static void the_copy_follows_every_change(void **state)
+{
+    static const char *const namespaces[] = {"", "m", "t1"};
+    enum { XIDS = 60, ROUNDS = 30 };
+    char *payload = make_text(20000, 'p'), *originals[XIDS];
+    unsigned seed = 1;
+    (void)state;
+    for (int round = 0; round < ROUNDS; round++) {
+        for (int i = 0; i < 12; i++) {
+            const int n = rand_r(&seed) % XIDS;
+            select_namespace(namespaces[rand_r(&seed) % 4 % 3]);
+            if (n % 3 == 0)
+                (void)run(&a, COMMAND_TXN_BEGIN, "{'xid':'t%d','timeoutMs':0,'customData':'%s'}", n, payload);
+            else if (rand_r(&seed) % 4 > 0)
+                (void)run(&a, COMMAND_SAGA_SUBMIT,
+                          "{'xid':'t%d','parent':'t%d','businessKey':'k','steps':[{'payload':'%s'}]}", n,
+                          n - n % 3, payload);
+            else
+                (void)run(&a, n % 2 ? COMMAND_TXN_COMMIT : COMMAND_TXN_ROLLBACK, "{'xid':'t%d'}", n - n % 3);
+        }
+        select_namespace("");
+        if (round == ROUNDS / 2)
+            begin_move(&a, "");
+        if (round >= ROUNDS / 2)
+            (void)copy_page(&a);
+    }
+    for (int n = 0; n < XIDS; n += 3)
+        (void)run(&a, COMMAND_TXN_ROLLBACK, "{'xid':'t%d'}", n);
+    for (int n = 0; n < XIDS; n++)
+        originals[n] = ask(&a, QUERY_TXN, "{'xid':'t%d'}", n) == ASSENT_OK ? strdup(sm_json(&a)) : NULL;
+    OK(ask(&a, QUERY_TXN_LIST, "{'businessKey':'k'}"));
+    const uint32_t listed = sm_count(&a, "transactions");
+    assert_true(listed > 10);
+    finish_move(&a, "");
+    for (int n = 0; n < XIDS; n++) {
+        assert_int_equal(ask(&b, QUERY_TXN, "{'xid':'t%d'}", n),
+                         originals[n] != NULL ? ASSENT_OK : ASSENT_TXN_NOT_FOUND);
+        if (originals[n] != NULL)
+            assert_string_equal(sm_json(&b), originals[n]);
+        free(originals[n]);
+    }
+    OK(ask(&b, QUERY_TXN_LIST, "{'businessKey':'k'}"));
+    assert_int_equal(sm_count(&b, "transactions"), listed);
+    OK(ask(&b, QUERY_NAMESPACES, "{}"));
+    assert_int_equal(sm_count(&b, "namespaces"), 1);
+    free(payload);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(repetitions_get_their_results), TEST(only_one_cluster_serves),
+        TEST(an_abandoned_move_never_opens), TEST(a_namespace_in_use_is_not_overwritten),
+        TEST(damaged_pages_are_refused),     TEST(numbers_never_repeat),
+        TEST(each_branch_has_one_owner),     TEST(large_rows_take_several_pages),
+        TEST(the_copy_follows_every_change),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
