@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/codec/bytes.h"
+#include "node/leader/checks/proposal.h"
 #include "node/leader/checks/repeat_check.h"
 #include "node/replica/context.h"
 #include "statemachine/backlog.h"
@@ -21,8 +22,7 @@
 struct throttle_ticket {
     STAILQ_ENTRY(throttle_ticket) link;
     struct throttle *throttle;
-    struct raftlog_propose propose, *req;
-    raftlog_propose_cb cb;
+    struct wrapped_proposal proposal;
     uint64_t arrived_ms;
     size_t size;
     uint8_t command[];
@@ -63,10 +63,7 @@ static bool has_capacity(const struct throttle *t)
 
 static void end_ticket(struct throttle_ticket *ticket, int status, struct assent_bytes result)
 {
-    ticket->req->index = ticket->propose.index;
-    ticket->req->term = ticket->propose.term;
-    ticket->req->slot = ticket->propose.slot;
-    ticket->cb(ticket->req, status, result);
+    proposal_finish(&ticket->proposal, status, result);
     free(ticket);
 }
 
@@ -85,7 +82,8 @@ static void on_applied(struct raftlog_propose *req, int status, struct assent_by
 
 static int admit_ticket(struct throttle_ticket *ticket, struct assent_bytes command)
 {
-    const int status = repeat_check_propose(ticket->throttle->node, &ticket->propose, command, on_applied);
+    const int status =
+        repeat_check_propose(ticket->throttle->node, &ticket->proposal.inner, command, on_applied);
     ticket->throttle->admitted += status == ASSENT_OK;
     return status;
 }
@@ -165,9 +163,7 @@ int throttle_propose(struct node *node, struct raftlog_propose *req, struct asse
     if (ticket == NULL)
         return ASSENT_NOMEM;
     *ticket = (struct throttle_ticket){.throttle = t,
-                                       .propose.data = ticket,
-                                       .req = req,
-                                       .cb = cb,
+                                       .proposal = proposal_wrap(req, cb, ticket),
                                        .arrived_ms = uv_now(node->loop),
                                        .size = command.size};
     if (!waits) {

@@ -1,7 +1,9 @@
 /* Proposes one message for each fetched row, all at once, and plans what becomes of the rows.
  *
  * The state machine may refuse a row.  The later rows of its key must not pass it, so each command names the
- * row before it in the batch, and is refused unless that one has become a message. */
+ * row before it in the batch, and is refused unless that one has become a message.
+ *
+ * Rows wait for admission as other new transactions do, so a backlog has at most one batch in that queue. */
 #include "node/leader/outbox/relay_private.h"
 
 #include <stdio.h>
@@ -10,7 +12,7 @@
 #include <xxhash.h>
 
 #include "common/codec/bytes.h"
-#include "node/leader/checks/repeat_check.h"
+#include "node/leader/checks/throttle.h"
 #include "node/replica/context.h"
 
 struct entry {
@@ -35,7 +37,7 @@ static void finish_batch(struct relay_table *t)
     free(batch);
 }
 
-/* Would the same row be refused again? */
+/* Would the same row be refused again, also by a cluster to which its namespace has moved? */
 static bool is_permanent(int code)
 {
     return code == ASSENT_INVALID || code == ASSENT_MALFORMED || code == ASSENT_TOO_LARGE ||
@@ -60,7 +62,7 @@ static void on_applied(struct raftlog_propose *req, int status, struct assent_by
 {
     struct entry *entry = req->data;
     struct relay_table *t = entry->table;
-    struct result result = {.code = status};
+    struct result result = {.code = status, .detail = bytes};
     if (!relay_take_callback(t))
         return;
     struct node *node = t->relay->node;
@@ -88,10 +90,12 @@ static bool propose_row(struct relay_table *t, struct entry *entry, const struct
     if (status == ASSENT_OK)
         status = upgrade_check(&node->upgrade, codec_written(command));
     if (status == ASSENT_OK)
+        status = throttle_check(node, codec_written(command), &why);
+    if (status == ASSENT_OK)
         status = room_check(node, codec_written(command), &why);
     entry->propose.data = entry;
     if (status == ASSENT_OK)
-        status = repeat_check_propose(node, &entry->propose, codec_written(command), on_applied);
+        status = throttle_propose(node, &entry->propose, codec_written(command), on_applied);
     if (status == ASSENT_OK)
         t->callbacks++;
     else

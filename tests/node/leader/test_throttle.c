@@ -2,11 +2,14 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
 
+#include "common/codec/bytes.h"
 #include "node/leader/checks/throttle.h"
+#include "node/leader/outbox/relay_private.h"
 #include "nodes.h"
 
 #define BEHIND "the state store is behind"
@@ -162,6 +165,40 @@ static void a_stop_ends_the_waiting_ones(void **state)
     client_close(&first);
 }
 
+/* Two rows of one key, as the relay has fetched them. */
+static void submit_rows(struct relay_table *t)
+{
+    enum { COLUMNS = OUTBOX_PARENT_BRANCH + 1 };
+    struct assent_bytes cells[2 * COLUMNS] = {{NULL, 0}};
+    for (size_t row = 0; row < 2; row++) {
+        cells[row * COLUMNS + OUTBOX_XID] = bytes_of(row == 0 ? "first" : "second");
+        cells[row * COLUMNS + OUTBOX_URL] = bytes_of("http://127.0.0.1:1/events");
+        cells[row * COLUMNS + OUTBOX_KEY] = bytes_of("k");
+        cells[row * COLUMNS + OUTBOX_OPTIONS] = bytes_of("{\"delayMs\":3600000}");
+    }
+    batch_submit(t, &(struct databases_answer){.rows = 2, .columns = COLUMNS, .cells = cells});
+}
+
+static void rows_of_an_outbox_wait_too_and_are_not_parked(void **state)
+{
+    struct relay_table t = {.relay = h.node[0].relay, .table.stored.resource = "shop"};
+    (void)state;
+    behind = true;
+    submit_rows(&t);
+    assert_int_equal(h.node[0].throttle->waiting, 2);
+    harness_until(&h, t.callbacks == 0);
+    assert_has(t.error, BEHIND);
+    assert_int_equal(t.n_changes, 0);
+    submit_rows(&t);
+    behind = false;
+    harness_until(&h, t.callbacks == 0);
+    assert_string_equal(t.error, "");
+    assert_int_equal(t.n_changes, 2);
+    assert_string_equal(t.changes[1].xid, "second");
+    assert_int_equal(t.changes[1].to, OUTBOX_SUBMITTED);
+    free(t.changes);
+}
+
 static void the_limit_follows_the_loop_and_level_0(void **state)
 {
     uint32_t limit = THROTTLE_LIFTED;
@@ -186,6 +223,7 @@ int main(void)
         CASE(the_queue_is_bounded_in_bytes),
         CASE(the_limit_bounds_what_is_proposed),
         CASE(waiting_transactions_go_to_the_next_leader),
+        CASE(rows_of_an_outbox_wait_too_and_are_not_parked),
         cmocka_unit_test_setup(a_stop_ends_the_waiting_ones, start_nodes),
         cmocka_unit_test(the_limit_follows_the_loop_and_level_0),
     };
