@@ -56,7 +56,8 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
 
 /* As sm_outbox_next(), among the outboxes that this COMMAND_RESOURCE_REMOVE would unregister. */
 bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes command, struct sm_outbox *outbox);
-/* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set. */
+/* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set.
+ * The resource's database may have a table that is not registered there; then `owner` is empty. */
 bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes command, struct sm_outbox *out,
                               char key[ASSENT_NAME_BYTES_MAX + 1]);
 

@@ -121,6 +121,7 @@ enum task_state {
 enum task_identification {
     IDENTIFY_NEVER,
     IDENTIFY_REPORT, /* reads and reports it, and runs in any database */
+    IDENTIFY_VERIFY, /* as the next, but leaves a database without one as it is, as a restore needs it */
     IDENTIFY_REQUIRE /* also creates it, and fails in another database than that of the open branches */
 };
 

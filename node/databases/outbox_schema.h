@@ -81,6 +81,38 @@
     "exists (select 1 from pg_trigger join pg_proc p on p.oid = tgfoid "                                     \
     "where tgrelid = '{table}'::regclass and tgname = 'assent_outbox_stamp' and prosrc ~ 'raise exception')"
 
+#define DEFINE_TRIGGERS                                                                                      \
+    "create table if not exists " STAMPS                                                                     \
+    " (inserted bigint constraint assent_inserted_{table} primary key, "                                     \
+    "position bigint, pass int, xid varchar(128) collate \"C\") " POSTGRESQL_OPTIONS                         \
+    "comment on table " STAMPS " is " COMMENT "; " DEFINE_STAMP DEFINE_RECHECK DEFINE_RESTAMP                \
+    "revoke all on function assent_stamp_{table}, assent_recheck_{table}, assent_restamp_{table} "           \
+    "from public; drop trigger if exists assent_outbox_stamp on {table}; "                                   \
+    "drop trigger if exists assent_outbox_stamp on " STAMPS "; "                                             \
+    "create constraint trigger assent_outbox_stamp after insert on {table} "                                 \
+    "deferrable initially deferred for each row execute function assent_stamp_{table}(); "                   \
+    "create constraint trigger assent_outbox_stamp after insert or update of pass on " STAMPS " "            \
+    "deferrable initially deferred for each row execute function assent_recheck_{table}(); "
+
+/* A restore creates the triggers after it has loaded all tables.  Until then rows may lack their stamps. */
+#define POSTGRESQL_LACKS_TRIGGERS                                                                            \
+    "(select count(*) < 2 from pg_trigger where tgname = 'assent_outbox_stamp' "                             \
+    "and tgrelid in ('{table}'::regclass, to_regclass('" STAMPS "')))"
+#define POSTGRESQL_CHECK_TRIGGERS                                                                            \
+    "if " POSTGRESQL_LACKS_TRIGGERS " then raise exception '{table} lacks the triggers that order its "      \
+    "rows; unless it is being restored, `assentctl outbox claim` creates them'; end if; "
+
+/* While the table is in service, this view makes DROP TABLE fail.  Tools that generate migrations ignore
+ * views.  The table works without it. */
+#define PROTECTION "assent_do_not_drop_{table}"
+#define PROTECT_TABLES                                                                                       \
+    "begin if to_regclass('" PROTECTION "') is null then "                                                   \
+    "execute format('create view %s." PROTECTION " as select 1 as unused "                                   \
+    "from {table}, " STAMPS ", " OWNERS " where false', " POSTGRESQL_SCHEMA "); end if; "                    \
+    "exception when insufficient_privilege or duplicate_table or unique_violation then null; end; "
+#define UNPROTECT_TABLES                                                                                     \
+    "begin drop view if exists " PROTECTION "; exception when insufficient_privilege then null; end; "
+
 #define POSTGRESQL_OPTIONS "with (autovacuum_vacuum_scale_factor = 0.02, vacuum_truncate = false); "
 #define POSTGRESQL_CREATE                                                                                    \
     "select pg_advisory_xact_lock(hashtext('assent guard')); do $do$ begin "                                 \
@@ -103,17 +135,7 @@
     "create index assent_next_{table} on {table} (state, position); "                                        \
     "create index assent_held_{table} on {table} (ordering_key, state, position) "                           \
     "where state in ('held', 'parked', 'waiting'); "                                                         \
-    "drop table if exists " STAMPS "; "                                                                      \
-    "create table " STAMPS " (inserted bigint constraint assent_inserted_{table} primary key, "              \
-    "position bigint, pass int, xid varchar(128) collate \"C\") " POSTGRESQL_OPTIONS                         \
-    "comment on table " STAMPS " is " COMMENT "; " DEFINE_STAMP DEFINE_RECHECK DEFINE_RESTAMP                \
-    "revoke all on function assent_stamp_{table}, assent_recheck_{table}, assent_restamp_{table} "           \
-    "from public; "                                                                                          \
-    "create constraint trigger assent_outbox_stamp after insert on {table} "                                 \
-    "deferrable initially deferred for each row execute function assent_stamp_{table}(); "                   \
-    "create constraint trigger assent_outbox_stamp after insert or update of pass on " STAMPS " "            \
-    "deferrable initially deferred for each row execute function assent_recheck_{table}(); "                 \
-    "end if; end $do$"
+    "drop table if exists " STAMPS "; " DEFINE_TRIGGERS "end if; end $do$"
 
 /* ---- MariaDB and MySQL ---- */
 
@@ -122,6 +144,9 @@
 #define MARIADB_IS_RETIRED                                                                                   \
     "exists (select 1 from information_schema.table_constraints where table_schema = database() "            \
     "and table_name = '{table}' and constraint_name = '" MARIADB_REFUSAL "')"
+
+#define MARIADB_NEXT_ROW "(state, position)"
+#define MARIADB_HELD_KEY "(state, ordering_key, position)"
 
 /* AUTO_INCREMENT is the sequence.  A library takes the position again just before the commit. */
 #define MARIADB_OPTIONS "engine = InnoDB charset = utf8mb4 collate = utf8mb4_bin comment = " COMMENT
@@ -132,7 +157,7 @@
     "parent_branch varchar(128), "                                                                           \
     "position bigint not null auto_increment, created_at datetime(6) not null default (utc_timestamp(6)), "  \
     "state varchar(9) not null default 'ready', owner varchar(16), error text, "                             \
-    "key stamp (position), key next_row (state, position), key held_key (state, ordering_key, position)) "   \
+    "key stamp (position), key next_row " MARIADB_NEXT_ROW ", key held_key " MARIADB_HELD_KEY ") "           \
     "row_format = dynamic " MARIADB_OPTIONS "; "                                                             \
     "create table if not exists " OWNERS " (namespace varbinary(47) primary key, "                           \
     "table_name varchar(64) not null unique, resource varchar(64) not null, "                                \

@@ -62,13 +62,19 @@
     "location = coalesce({0}, location), xid_prefix = {prefix}, owner = {owner}, cluster = {cluster}, "      \
     "restored_us = {restored}" OWN_ROW " and ({#1} or " MAY_CLAIM "); "                                      \
     "select case when owner = {owner} then 1 end, table_name from " OWNERS OWN_ROW
-/* It waits for the transactions that have used the table. */
+/* It waits for the transactions that have used the table.  So may `condition`, after the first SET. */
 #define MARIADB_ALTER_IF(condition, change)                                                                  \
-    "set lock_wait_timeout = 2, innodb_lock_wait_timeout = 2, @assent_change = if(" condition ", "           \
+    "set lock_wait_timeout = 2, innodb_lock_wait_timeout = 2; set @assent_change = if(" condition ", "       \
     "'alter table {table} " change "', 'do 0'); "                                                            \
     "prepare assent_change from @assent_change; execute assent_change; "
-#define IS_EMPTY       "not exists (select 1 from {table})"
-#define MAY_DRAIN(row) "select 1 from " OWNERS row " and " MAY_CLAIM
+/* A migration that was generated to drop the table fails at the index `stamp`, after it has dropped these. */
+#define MARIADB_RESTORE_INDEX(name, columns)                                                                 \
+    MARIADB_ALTER_IF("not exists (select 1 from information_schema.statistics where table_schema = "         \
+                     "database() and table_name = '{table}' and index_name = '" name "')",                   \
+                     "add key " name " " columns)
+#define REQUIRE_TRIGGERS "do $do$ begin " POSTGRESQL_CHECK_TRIGGERS "end $do$; "
+#define IS_EMPTY         "not exists (select 1 from {table})"
+#define MAY_DRAIN(row)   "select 1 from " OWNERS row " and " MAY_CLAIM
 /* A namespace could end the quoting of a DO block. */
 #define NAMED_ROW " where table_name = " QUALIFIED
 #define PEEK(bound)                                                                                          \
@@ -83,7 +89,9 @@
 #define STAMPED_POSITION                                                                                     \
     "coalesce((select s.position from " STAMPS " s where s.inserted = o.position), o.position)"
 #define FIND_KEY(position)                                                                                   \
-    "select state, " position ", xid from {table} o where state in ('ready', 'held', 'parked', 'waiting') "  \
+    "select state, " position ", xid from {table} o "                                                        \
+    "where state in ('ready', 'held', 'parked', 'waiting', 'submitted') "                                    \
+    "and (concat(state) <> 'submitted' or coalesce(owner, '') <> {owner}) "                                  \
     "and ordering_key = {0} and " position " <= {#1} order by 2 desc limit 1"
 #define LOOKUP_ROW                                                                                           \
     "select state, error from " OWNERS " a left join {table} o on xid = {0} and url <> '" OUTBOX_VOID_URL    \
@@ -94,25 +102,34 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_CREATE] = {POSTGRESQL_CREATE, MARIADB_CREATE},
     [OUTBOX_PROBE] = {"select 1 from {table} where false; select case when cluster = {cluster} then 1 end "
                       "from " OWNERS OWN_ROW " and not " MAY_CLAIM},
+    [OUTBOX_EXISTS] = {"select 1 where to_regclass('{table}') is not null",
+                       "select 1 from information_schema.tables where table_schema = database() "
+                       "and table_name = '{table}'"},
     [OUTBOX_FOREIGN] = {"select xid from " IN_ORDER "'submitted' and coalesce(owner, '') <> {owner} "
                         "order by position limit {#0}"},
     /* clang-format off */
     [OUTBOX_CLAIM] = {
-        "do $do$ begin if " POSTGRESQL_IS_RETIRED " then " DEFINE_STAMP "end if; end $do$; "
+        "do $do$ begin if {#1} and " POSTGRESQL_LACKS_TRIGGERS " then " DEFINE_TRIGGERS "end if; "
+        POSTGRESQL_CHECK_TRIGGERS "if " POSTGRESQL_IS_RETIRED " then " DEFINE_STAMP "end if; "
+        PROTECT_TABLES "end $do$; "
         CLAIM(QUALIFIED, "", "on conflict do nothing"),
         MARIADB_ALTER_IF(MARIADB_IS_RETIRED, "drop {check} " MARIADB_REFUSAL)
+        MARIADB_RESTORE_INDEX("next_row", MARIADB_NEXT_ROW)
+        MARIADB_RESTORE_INDEX("held_key", MARIADB_HELD_KEY)
         CLAIM("'{table}'", "ignore", "")},
     [OUTBOX_RELEASE] = {
         "set local synchronous_commit = on; do $do$ begin "
         "if exists (" MAY_DRAIN(NAMED_ROW) ") and " IS_EMPTY " then lock table {table} in share mode; "
         "delete from " OWNERS NAMED_ROW " and " MAY_CLAIM " and " IS_EMPTY "; "
-        "if found then " DEFINE_REFUSAL "end if; end if; end $do$; " MAY_DRAIN(OWN_ROW),
+        "if found then " DEFINE_REFUSAL UNPROTECT_TABLES "end if; end if; end $do$; "
+        MAY_DRAIN(OWN_ROW),
         MARIADB_ALTER_IF("exists (" MAY_DRAIN(OWN_ROW) ") and " IS_EMPTY " and not " MARIADB_IS_RETIRED,
                          "add constraint " MARIADB_REFUSAL " check (url is null)")
         "delete from " OWNERS OWN_ROW " and " MAY_CLAIM " and " MARIADB_IS_RETIRED "; " MAY_DRAIN(OWN_ROW)},
     /* A stamp only raises a position, so the order is final below the first row that still has one. */
     [OUTBOX_PEEK] = {
         "set transaction isolation level repeatable read; set local synchronous_commit = off; "
+        REQUIRE_TRIGGERS
         "update {table} o set position = " STAMPED_POSITION " where xid" FIRST_STAMPS("xid") "; "
         "delete from " STAMPS " where inserted" FIRST_STAMPS("inserted") "; "
         PEEK(" and position < coalesce((select min(inserted) from " STAMPS "), 9223372036854775807)")
@@ -143,7 +160,7 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
     [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
-    [OUTBOX_FIND_KEY] = {FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
+    [OUTBOX_FIND_KEY] = {REQUIRE_TRIGGERS FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
     [OUTBOX_LIST] = {LIST("'parked'") " union all " LIST("'waiting'") " order by position limit {#1}"},
     [OUTBOX_RETRY_ALL] = {COUNTED("update {table} {pg:|force index (next_row) }"
                                   "set state = 'ready', error = null where state = 'parked'")},
@@ -328,7 +345,7 @@ static struct databases_request *create_request(struct databases *db, const stru
     if (r == NULL)
         return NULL;
     r->repeatable = true;
-    r->identification = IDENTIFY_REQUIRE;
+    r->identification = IDENTIFY_VERIFY;
     r->copies = strdup(table->stored.identity);
     r->call.payload = bytes_of(r->copies != NULL ? r->copies : "");
     r->script.text.max = SQL_BYTES_MAX;
@@ -352,7 +369,8 @@ struct databases_request *outbox_table_run(struct databases *db, const struct ou
                                            enum outbox_statement statement, const struct assent_bytes *args,
                                            uint32_t n, databases_cb cb, void *data)
 {
-    const bool for_client = statement == OUTBOX_LOOKUP || statement == OUTBOX_FIND_KEY;
+    const bool for_client =
+        statement == OUTBOX_LOOKUP || statement == OUTBOX_FIND_KEY || statement == OUTBOX_EXISTS;
     struct writer w;
     struct databases_request *r =
         create_request(db, table, for_client ? LOOKUP_TIMEOUT_MS : TIMEOUT_MS, cb, data, &w);

@@ -117,6 +117,22 @@ class World:
             return True
         return False
 
+    def await_error(self, part: str) -> None:
+        until(lambda: part in self.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], f"the error has {part!r}")
+
+    def refuse_prepare(self, key: str, cause: str, cluster: Cluster | None = None, database: str | None = None) -> None:
+        """A prepared message may not pass the rows of its key."""
+        def is_refused() -> bool:
+            names = target.call("POST", "/resource/shop/outbox", {})
+            status, text = target.nodes[0].request("POST", "/api/v1/transaction/message/prepare", {
+                "steps": [{"actionUrl": self.receiver.url}], "resource": "shop", "databaseLocation": names["location"],
+                "databaseIdentity": self.database.execute("select identity from assent_database", database), "orderingKey": key})
+            assert status != 200, text
+            return bool(status == 503 and cause in text)
+
+        target = cluster or self.cluster
+        until(is_refused, f"the prepare is refused with {cause!r}")
+
     def list_rows(self) -> dict[str, Any]:
         return {row["xid"]: row for row in self.cluster.call("GET", "/resource/shop/outbox/rows")["rows"]}
 
@@ -371,10 +387,65 @@ def check_moved_resource(w: World) -> None:
     w.await_states()
 
 
+def check_restored_database(w: World) -> None:
+    """The database is restored beside the running cluster, with rows that wait."""
+    w.database.execute("create database restored")
+    w.cluster.call("PUT", "/resource/shop", w.database.resource | {"database": "restored"})
+    w.await_error("another database")
+    assert w.cluster.call("GET", "/outboxes")["outboxes"][0]["counted"] is False
+    assert w.cluster.ctl("outbox", "list", check=True).stdout.count("unknown") == 5
+    if w.is_postgresql:
+        with w.hold(w.insert("/dumped", 2, "k")):  # only the table of stamps has this order
+            w.database.execute(w.insert("/dumped", 1, "k"))
+        w.database.execute(w.database.dump("--section=pre-data", "--section=data"), "restored")  # which creates the identity
+        w.await_error("lacks the triggers")
+        w.refuse_prepare("k", "lacks the triggers", database="restored")
+        w.database.execute(w.database.dump("--section=post-data"), "restored")
+    else:
+        w.database.execute(w.insert("/dumped", 1, "k") + w.insert("/dumped", 2, "k"))
+        for table in "assent_outbox", "assent_outboxes", "assent_database":
+            w.database.execute(f"create table {table} like bank.{table}; insert into {table} select * from bank.{table}",
+                               "restored")
+    w.expect("/dumped", 1, 2)
+    until(lambda: w.cluster.call("GET", "/outboxes")["outboxes"][0]["counted"], "the rows are counted again")
+
+    # Here a sender has reached the empty database first, so it has another identity.
+    w.database.execute("update assent_database set identity = 'new';" + w.insert("/dumped", 3, "k"))
+    w.cluster.call("PUT", "/resource/shop", w.database.resource)
+    w.refuse_prepare("k", "outbox claim")
+    until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is claimed")
+    w.prefix = w.create()["xidPrefix"]
+    w.expect("/dumped", 1, 2, 3)
+    w.await_states()
+
+
+def check_dropped_table(w: World) -> None:
+    """A generated migration fails before it drops rows, and a table that is dropped all the same stays reported."""
+    migration = ["drop table assent_outbox"] if w.is_postgresql else [
+        "drop table assent_outboxes", *(f"drop index {name} on assent_outbox" for name in ("held_key", "next_row", "stamp"))]
+    try:
+        w.database.execute(";".join(migration))
+        raise AssertionError("the migration has succeeded")
+    except OSError as error:
+        assert ("assent_do_not_drop_assent_outbox" if w.is_postgresql else "auto column") in str(error), error
+    if w.is_postgresql:
+        w.database.execute("drop table assent_stamps_assent_outbox cascade")
+    for number in range(2):
+        if number:
+            w.database.execute("drop table assent_outbox cascade")
+            w.await_error("was dropped")
+            until(lambda: "was dropped" in w.cluster.ctl("outbox", "create", "shop").stderr, "no sender creates it again")
+        until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is repaired")
+        w.run(w.insert("/dropped", number, "k"))
+        w.expect("/dropped", *range(number + 1))
+        w.await_states()
+    w.prefix = w.create()["xidPrefix"]
+
+
 def check_retirement(w: World) -> None:
     """A table refuses rows if and only if no cluster drains it."""
     with w.hold(w.insert("/retired", "open", "k")):
-        assert w.cluster.ctl("outbox", "remove", "shop").returncode == 1
+        until(lambda: "open transaction of a sender" in w.cluster.ctl("outbox", "remove", "shop").stderr, "it names the cause")
     w.expect("/retired", "open")
     w.await_states()
     names = w.cluster.call("POST", "/resource/shop/outbox", {})
@@ -461,21 +532,22 @@ def check_other_clusters(w: World) -> None:
         w.await_states()
     w.cluster = original
     w.cluster.start()
-    w.run(w.insert("/claimed", 1))
+    w.run(w.insert("/claimed", 1, "c"))
     until(lambda: "another cluster" in w.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], "it has lost the table")
     assert w.cluster.nodes[0].read_metric("outbox_failing_tables") == 1
     with Cluster(w.build) as stranger:
         stranger.call("PUT", "/resource/shop", w.database.resource)
         assert "another cluster" in stranger.ctl("outbox", "create", "shop").stderr
         w.await_states(ready=1)
+        w.refuse_prepare("c", "outbox claim", stranger)
         stranger.ctl("outbox", "claim", "shop", check=True)
         w.expect("/claimed", 1)
     assert [headers["Assent-Incarnation"] for path, headers, _ in w.receiver.calls if path == "/claimed"] == [None]
 
 
 CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
-          check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_retirement, check_namespaces,
-          check_repeated_rows, check_restart, check_other_clusters]
+          check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
+          check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

@@ -258,12 +258,13 @@ SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
 SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
 SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UINT("examined"),
       UINT("deleted"), MAYBE(TEXT, "after"));
-SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"));
+SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"),
+      TEXT("identity"));
 SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"));
 SHAPE(outbox_removed, "OutboxRemoved", TEXT("resource"));
 SHAPE(outbox_notified, "OutboxNotified", TEXT("resource"), TEXT("xidPrefix"));
 SHAPE(outbox_backlog, "OutboxBacklog", TEXT("resource"), TEXT("namespace"), TEXT("table"), UINT("ready"),
-      UINT("held"), UINT("parked"), UINT("waiting"), UINT("oldestMs"), TEXT("lastError"));
+      UINT("held"), UINT("parked"), UINT("waiting"), UINT("oldestMs"), TEXT("lastError"), BOOL("counted"));
 SHAPE(outboxes, "Outboxes", LIST("outboxes", outbox_backlog));
 SHAPE(outbox_row, "OutboxRow", TEXT("xid"), WORD("state", "parked waiting"), TEXT("url"), TEXT("orderingKey"),
       TEXT("parent"), TEXT("lastError"), UINT("ageMs"), UINT("held"));

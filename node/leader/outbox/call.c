@@ -89,6 +89,11 @@ static bool take_response(struct call *c, const struct databases_answer *answer)
     return false;
 }
 
+static void refuse_foreign_table(struct call *c)
+{
+    finish_call(c, ASSENT_CONFLICT, NULL, RELAY_FOREIGN_ERROR);
+}
+
 static int run_statement(struct call *c, enum outbox_statement statement, const struct assent_bytes *args,
                          uint32_t n, databases_cb cb)
 {
@@ -122,7 +127,7 @@ static void on_claimed(void *data, const struct databases_answer *answer)
     if (!take_response(c, answer))
         return;
     if (*outbox_get_text(answer, 0, 0) == 0) {
-        finish_call(c, ASSENT_CONFLICT, NULL, RELAY_FOREIGN_ERROR);
+        refuse_foreign_table(c);
         return;
     }
     wake_table(c);
@@ -212,13 +217,16 @@ static void on_created(void *data, const struct databases_answer *answer)
 static void on_probed(void *data, const struct databases_answer *answer)
 {
     struct call *c = data;
-    if (answer->no_table && !c->created) {
+    if (answer->no_table && c->kind == OUTBOX_CALL_CREATE && c->table.stored.owner[0] != 0) {
+        /* A new table would hide the loss, or be in the way of a restore. */
+        finish_call(c, ASSENT_CONFLICT, NULL, RELAY_DROPPED_ERROR);
+    } else if (answer->no_table && !c->created) {
         c->created = true;
         continue_with(c, OUTBOX_CREATE, NULL, 0, on_created);
     } else if (!take_response(c, answer)) {
         return;
     } else if (answer->rows > 0 && c->kind != OUTBOX_CALL_CLAIM) {
-        finish_call(c, ASSENT_CONFLICT, NULL, RELAY_FOREIGN_ERROR);
+        refuse_foreign_table(c);
     } else if (c->table.stored.owner[0] == 0 || c->kind == OUTBOX_CALL_CLAIM) {
         propose_registration(c);
     } else {
@@ -249,7 +257,7 @@ static void on_identified(void *data, const struct databases_answer *answer)
     if (has_moved && c->kind != OUTBOX_CALL_CLAIM)
         finish_call(c, ASSENT_CONFLICT, NULL,
                     "the outbox table is in the resource's former database, and may still have rows; "
-                    "`assentctl outbox claim` gives it up");
+                    "`assentctl outbox claim` gives it up, or takes it if it was restored into this one");
     else
         continue_with(c, OUTBOX_PROBE, NULL, 0, on_probed);
 }
@@ -261,6 +269,8 @@ static void on_released(void *data, const struct databases_answer *answer)
     c->job.request = NULL;
     if (answer->rows > 0)
         finish_call(c, ASSENT_CONFLICT, NULL, "the table still has rows");
+    else if (answer->outcome == SM_OUTCOME_ONGOING)
+        finish_call(c, ASSENT_CONFLICT, NULL, relay_describe_release(answer));
     else if (answer->no_table || c->for_all || take_response(c, answer))
         propose_registration(c);
 }
@@ -273,7 +283,7 @@ static void respond_to_notification(struct relay_job *job)
     struct relay_table *t = relay_find_table(c->node->relay, &c->table.stored);
     struct codec_writer w;
     if (t != NULL && strcmp(t->error, RELAY_FOREIGN_ERROR) == 0) {
-        finish_call(c, ASSENT_CONFLICT, NULL, RELAY_FOREIGN_ERROR);
+        refuse_foreign_table(c);
         return;
     }
     if (t != NULL)
@@ -295,7 +305,7 @@ static void list_tables(struct relay_job *job)
     codec_cstr(&w, "outboxes");
     codec_list(&w, n);
     LIST_FOREACH (t, &c->node->relay->tables, link) {
-        codec_map(&w, 5 + OUTBOX_SUBMITTED);
+        codec_map(&w, 6 + OUTBOX_SUBMITTED);
         codec_pair_cstr(&w, "resource", t->table.stored.resource);
         codec_pair_cstr(&w, "namespace", t->table.stored.ns);
         codec_pair_cstr(&w, "table", t->table.name);
@@ -303,6 +313,7 @@ static void list_tables(struct relay_job *job)
             codec_pair_uint(&w, outbox_state_name(state), t->rows[state]);
         codec_pair_uint(&w, "oldestMs", t->oldest_ms);
         codec_pair_cstr(&w, "lastError", t->error);
+        codec_pair_bool(&w, "counted", t->has_counts);
     }
     finish_call(c, ASSENT_OK, &w, NULL);
 }

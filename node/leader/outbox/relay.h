@@ -42,6 +42,11 @@ struct relay_metrics {
     uint64_t submitted;
 };
 
+/* A namespace and resource whose database had no outbox table that the leader could read; see order.c. */
+struct relay_absence {
+    uint64_t hash, until_ms;
+};
+
 /* Embed it; all fields are private. */
 struct relay {
     struct node *node;
@@ -53,6 +58,7 @@ struct relay {
     LIST_HEAD(, relay_job) jobs;
     uint64_t submitted;
     uint32_t removals; /* under way; a claim meanwhile could leave an unregistered table open for rows */
+    struct relay_absence absences[64];
 };
 
 void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);

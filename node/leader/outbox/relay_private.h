@@ -13,6 +13,18 @@
 #define RELAY_FOREIGN_ERROR                                                                                  \
     "another cluster, or a restored copy of this one, drains the table; `assentctl outbox claim` takes it"
 
+#define RELAY_DROPPED_ERROR                                                                                  \
+    "a table of the outbox was dropped, perhaps with messages that were not delivered; restore it, or let "  \
+    "`assentctl outbox claim` create it again"
+
+/* Why OUTBOX_RELEASE has failed.  It waits for no other lock than that of the table. */
+static inline const char *relay_describe_release(const struct databases_answer *answer)
+{
+    return answer->outcome == SM_OUTCOME_ONGOING
+               ? "an open transaction of a sender has used the table; try again when it has ended"
+               : answer->error;
+}
+
 enum { RELAY_SWEPT_STATES = 3 };
 
 /* A table that this leader drains. */
@@ -44,6 +56,7 @@ struct relay_table {
     uint32_t n_changes, changes_capacity;
     struct relay_batch *batch;
     uint64_t rows[OUTBOX_SUBMITTED], oldest_ms;
+    bool has_counts;                /* these were read after the last failure of a statement */
     char error[OUTBOX_ERROR_BYTES]; /* of the last round */
 };
 

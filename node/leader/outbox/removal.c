@@ -8,14 +8,14 @@
 
 #include "common/codec/bytes.h"
 #include "node/leader/checks/commit_check.h"
+#include "node/leader/checks/proposal.h"
 #include "node/leader/outbox/relay_private.h"
 #include "node/replica/context.h"
 
 struct removal {
     struct relay_job job; /* the first member */
     struct node *node;
-    struct raftlog_propose *req, propose;
-    raftlog_propose_cb cb;
+    struct wrapped_proposal proposal;
     struct outbox_table table;
     size_t size;
     uint8_t command[];
@@ -24,10 +24,7 @@ struct removal {
 static void finish_removal(struct removal *removal, int status, struct assent_bytes result)
 {
     relay_end_removal(removal->node->relay, removal->table.stored.resource);
-    removal->req->index = removal->propose.index;
-    removal->req->term = removal->propose.term;
-    removal->req->slot = removal->propose.slot;
-    removal->cb(removal->req, status, result);
+    proposal_finish(&removal->proposal, status, result);
     free(removal);
 }
 
@@ -63,8 +60,7 @@ static int continue_removal(struct removal *removal)
         return ASSENT_NO_LEADER;
     if (sm_outbox_next_removed(node->sm, command, &next))
         return release_table(removal, &next);
-    removal->propose.data = removal;
-    const int status = commit_check_propose(node, &removal->propose, command, on_applied);
+    const int status = commit_check_propose(node, &removal->proposal.inner, command, on_applied);
     node_wake(node);
     return status;
 }
@@ -79,7 +75,7 @@ static void on_released(void *data, const struct databases_answer *answer)
     if (answer->rows > 0 || (answer->outcome != SM_OUTCOME_SUCCESS && !answer->no_table))
         (void)snprintf(message, sizeof message, "its table %s %s%.400s; `force` removes it all the same",
                        removal->table.name, answer->rows > 0 ? "still has rows" : "cannot be retired: ",
-                       answer->rows > 0 ? "" : answer->error);
+                       answer->rows > 0 ? "" : relay_describe_release(answer));
     else
         status = continue_removal(removal);
     if (status != ASSENT_OK)
@@ -100,8 +96,10 @@ int outbox_removal_propose(struct node *node, struct raftlog_propose *req, struc
     struct removal *removal = malloc(sizeof *removal + command.size);
     if (removal == NULL)
         return ASSENT_NOMEM;
-    *removal = (struct removal){
-        .job.cancel = cancel_removal, .node = node, .req = req, .cb = cb, .size = command.size};
+    *removal = (struct removal){.job.cancel = cancel_removal,
+                                .node = node,
+                                .proposal = proposal_wrap(req, cb, removal),
+                                .size = command.size};
     memcpy(removal->command, command.base, command.size);
     const int status = release_table(removal, &stored);
     if (status == ASSENT_OK)

@@ -42,7 +42,7 @@ static struct assent_bytes format_number(char out[NUMBER_BYTES], int64_t number)
 static void fail_round(struct relay_table *t, const char *error)
 {
     t->n_changes = 0;
-    t->doubts = false;
+    t->doubts = t->counted = t->has_counts = false;
     t->marked = true;
     memset(t->swept, 0, sizeof t->swept);
     relay_end_round(t, error);
@@ -69,7 +69,7 @@ static bool take_response(struct relay_table *t, const struct databases_answer *
 {
     t->request = NULL;
     if (answer->outcome != SM_OUTCOME_SUCCESS)
-        fail_round(t, answer->error);
+        fail_round(t, answer->no_table ? RELAY_DROPPED_ERROR : answer->error);
     return answer->outcome == SM_OUTCOME_SUCCESS;
 }
 
@@ -172,6 +172,7 @@ static void on_counted(void *data, const struct databases_answer *answer)
         total += t->rows[state] = strtoull(outbox_get_text(answer, 0, state), NULL, 10);
     t->oldest_ms = (uint64_t)MAX(0, strtoll(outbox_get_text(answer, 0, OUTBOX_SUBMITTED), NULL, 10));
     t->counted = total == 0;
+    t->has_counts = true;
     t->marked = true; /* a deposed leader may have written its last changes */
     peek_rows(t);
 }

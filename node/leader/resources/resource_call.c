@@ -517,11 +517,13 @@ static void on_outbox_set_up(void *data, const struct databases_answer *answer)
     struct codec_writer w;
     if (!succeeded(call, answer))
         return;
-    open_result(&w, 4);
+    log_write(&call->node->logger, LOG_WARNING, "outbox_sender_prepares", "resource=%s", call->name);
+    open_result(&w, 5);
     codec_pair_cstr(&w, "resource", call->name);
     codec_pair_text(&w, "guardTable", cell_of(answer, OUTBOX_GUARD_TABLE));
     codec_pair_text(&w, "identityTable", cell_of(answer, OUTBOX_IDENTITY_TABLE));
     codec_pair_text(&w, "location", cell_of(answer, OUTBOX_LOCATION));
+    codec_pair_text(&w, "identity", cell_of(answer, OUTBOX_IDENTITY));
     call->cb(call, ASSENT_OK, &w, NULL);
 }
 

@@ -73,7 +73,8 @@ int resource_call_list_tables(struct resource_call *call, struct node *node, str
 int resource_call_release(struct resource_call *call, struct node *node, struct assent_bytes resource,
                           struct assent_bytes prepared_id, resource_call_cb cb, const char **why);
 
-/* Set the database up for the messages of senders: {resource, guardTable, identityTable, location}.  Likewise. */
+/* Set the database up for the messages of senders: {resource, guardTable, identityTable, location,
+ * identity}.  Likewise. */
 int resource_call_set_up_outbox(struct resource_call *call, struct node *node, struct assent_bytes resource,
                                 resource_call_cb cb);
 

@@ -294,7 +294,12 @@ bool sm_outbox_find_overtaken(struct sm *sm, struct assent_bytes bytes, struct s
         return false;
     copy_text(key, ASSENT_NAME_BYTES_MAX + 1, t.ordering_key);
     binding_load(store, resource, &bound);
-    return sm_outbox_find(sm, command.session.ns, resource, &bound, out);
+    if (sm_outbox_find(sm, command.session.ns, resource, &bound, out))
+        return true;
+    begin_namespace(out, command.session.ns);
+    copy_text(out->resource, sizeof out->resource, resource);
+    sm_outbox_plan(sm, bound.identity, out);
+    return bound.identity[0] != 0 && sm_level(sm) >= LEVEL_OUTBOX_TABLES;
 }
 
 /* ---- the status of a row ---- */
