@@ -485,17 +485,110 @@ def test_an_account_without_the_privilege_prepares_its_messages(assent_client, r
         assert f"on {table}" in caplog.text
 
 
-def test_a_transaction_that_is_older_than_the_table_can_send(assent_client, resources, receiver):
-    """On MariaDB a send also leaves the last generated id alone."""
-    assent_client.request("POST", "resource/mariadb/outbox")
-    outbox, xids = assent.Outbox(assent_client, "mariadb"), []
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", *(["mysql"] if os.environ.get("ASSENT_ALL_STACKS") else [])])
+def test_a_transaction_that_is_older_than_all_tables_can_send(request, assent_client, receiver, name, monkeypatch):
+    """It prepares its message, with a warning.  On MariaDB a send also leaves the last generated id alone."""
+    monkeypatch.setattr("assent._outbox.warn_once", (warnings := []).append)
+    server, database, xids = request.getfixturevalue(name), f"new{secrets.token_hex(4)}", []
+    server.run(f"create database {database}")
+    assent_client.request("PUT", f"resource/{database}", server.resource | {"database": database})
+    engine = sqlalchemy.create_engine(sqlalchemy.make_url(server.url).set(database=database), isolation_level="REPEATABLE READ")
+    outbox = assent.Outbox(assent_client, database)
+    with engine.begin() as connection:
+        connection.execute(sqlalchemy.text("create table account (id int)"))
     for _ in range(2):
-        with open_session(resources[1]) as session, session.begin():
-            session.execute(sqlalchemy.text("select last_insert_id(7), count(*) from account"))
+        with orm.Session(engine) as session, session.begin():
+            generated = "7" if name == "postgresql" else "last_insert_id(7)"
+            session.execute(sqlalchemy.text(f"select {generated}, count(*) from account"))
             xids.append(outbox.send(session, receiver.url, 1, key="k"))
-            assert session.scalar(sqlalchemy.text("select last_insert_id()")) == 7
+            assert name == "postgresql" or session.scalar(sqlalchemy.text("select last_insert_id()")) == 7
+    engine.dispose()
     assert [(xid[:2] == "ob", assent_client.state(xid, wait=100).status) for xid in xids] == [
         (False, "COMMITTED"), (True, "COMMITTED")]
+    assert len(warnings) == 1 and "a restore of the cluster loses" in warnings[0]
+    for method, path in ("POST", f"resource/{database}/outbox/remove"), ("DELETE", f"resource/{database}"):
+        until(lambda: assent_client.request(method, path) or True, "it is removed", tolerate=assent.Error)
+
+
+def test_a_prepared_message_that_the_cluster_has_lost_is_reported(resources, receiver, old_node, caplog):
+    old_node.faults["transaction/message"] = refuse(404, "TXN_NOT_FOUND")
+    with assent.Client(old_node.url, timeout=90) as client:
+        with open_session(resources[0]) as session, session.begin():
+            xid = assent.Outbox(client, "postgresql").send(session, receiver.url, 1)
+        assert f"has lost the message {xid!r}" in caplog.text
+        del old_node.faults["transaction/message"]
+        client.request("POST", "transaction/message", {"xid": xid})
+        assert client.state(xid, wait=100).status == "COMMITTED"
+
+
+@pytest.mark.parametrize("status, code", [(503, "NAMESPACE_CLOSED"), (410, "NAMESPACE_MOVED")])
+def test_senders_insert_rows_while_their_table_changes_its_cluster(assent_client, resources, receiver, proxy, status, code,
+                                                                   monkeypatch):
+    """The proxy stands for the former cluster.  One sender has used the table before, and one starts during the move."""
+    monkeypatch.setattr("assent._outbox.ASK_SECONDS", 0.2)
+    with assent.Client(proxy.url, namespace=assent_client._transport.namespace, timeout=90) as client:
+        for server in resources:
+            def send(outbox, number):
+                with open_session(server) as session, session.begin():
+                    return outbox.send(session, receiver.url, number, key="k")
+
+            receiver.clear()
+            send(running := assent.Outbox(client, server.name), 0)
+            for verb in "create", "notify":
+                proxy.faults[f"resource/{server.name}/outbox/{verb}"] = refuse(status, code)
+            prefix = assent_client.request("POST", f"resource/{server.name}/outbox/claim")["xidPrefix"]
+            xids = [send(running, 1), send(assent.Outbox(client, server.name), 2)]
+            assert all(xid.startswith(prefix) for xid in xids) and assent_client.state(xids[1], wait=100).status == "COMMITTED"
+            assert receiver == [0, 1, 2]
+
+
+@pytest.mark.parametrize("sends_first", [True, False])
+def test_an_update_that_sqlalchemy_skips_is_reported(assent_client, resources, receiver, monkeypatch, sends_first):
+    def assign(balance, unlocked="warn", key="k", **options):
+        outbox = assent.Outbox(assent_client, "postgresql", unlocked=unlocked)
+        with open_session(resources[0]) as session, session.begin():
+            account = session.get(Account, account_id, **options)
+            if sends_first:
+                outbox.send(session, receiver.url, balance, key=key)
+            account.balance = balance
+            if not sends_first:
+                session.flush()
+                outbox.send(session, receiver.url, balance, key=key)
+
+    monkeypatch.setattr("assent._outbox.warn_once", (warnings := []).append)
+    resources[0].run("insert into account values (%s, 0)", [account_id := secrets.token_hex(8)])
+    assign(1)
+    assign(1, with_for_update=True)
+    assign(1, "allow")
+    assign(1, key=None)
+    assert not warnings
+    with pytest.raises(assent.Error, match="Account.balance"):
+        assign(1, "fail")
+    assign(1)
+    assert len(warnings) == 1 and "Account.balance was assigned the value that it had" in warnings[0]
+    with pytest.raises(ValueError, match="unlocked"):
+        assign(1, "strict")
+    until(lambda: len(receiver) >= 5, "all but the failed one arrive")
+
+
+def test_alembic_generates_no_drop_of_our_tables(assent_client, resources):
+    program = '''if True:
+        import sys, alembic.autogenerate, alembic.migration, sqlalchemy, assent
+        for url in sys.argv[1:]:
+            with sqlalchemy.create_engine(url).connect() as connection:
+                context = alembic.migration.MigrationContext.configure(connection, opts={"include_name": lambda name, kind, _:
+                    kind != "table" or name in ("assent_forms", "assent_branch", "assent_database", "assent_outboxes", *own)})
+                for op in alembic.autogenerate.produce_migrations(context, sqlalchemy.MetaData()).upgrade_ops.ops:
+                    print(op.table_name)'''
+    for server in resources:
+        table = assent_client.request("POST", f"resource/{server.name}/outbox/create")["table"].rpartition(".")[2]
+        server.run("create table assent_forms (id int primary key)")
+    program = f"own = {table, f'assent_stamps_{table}'}\n{program}"
+    dropped = subprocess.run([sys.executable, "-c", program, *(server.url for server in resources)], check=True,
+                             stdout=subprocess.PIPE, text=True).stdout
+    for server in resources:
+        server.run("drop table assent_forms")
+    assert dropped.split() == ["assent_forms"] * 2
 
 
 def test_django_leaves_no_hooks_behind(assent_client, resources, receiver):

@@ -1,5 +1,8 @@
 """Client and participant library for assent.  The manual is docs/reference/python.md."""
 
+import importlib as _importlib
+import sys as _sys
+
 from ._call import Call, Request
 from ._client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
@@ -11,6 +14,9 @@ from ._steps import Steps, get_step_id
 from ._transaction import AsyncTransaction, Transaction
 
 __version__ = "0.4.0"
+
+if "alembic.autogenerate" in _sys.modules:
+    _importlib.import_module(".alembic", __name__)
 
 __all__ = [
     "AlreadyCommitted",

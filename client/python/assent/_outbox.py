@@ -14,7 +14,8 @@ import re
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
@@ -41,6 +42,11 @@ FALLBACK_SECONDS = 60.0
 NOTIFY_SECONDS = 0.2
 OLD_CLUSTER = ("NO_ROUTE", "UNSUPPORTED", "UPGRADE_PENDING")
 UNAVAILABLE = ("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "STOPPED", "NO_SPACE", "PROTOCOL")
+# The table passes to another cluster, and takes rows all the while.
+UNAVAILABLE_OR_MOVING = (*UNAVAILABLE, "NAMESPACE_CLOSED", "NAMESPACE_MOVED")
+
+# What an outbox does if the ORM skips an UPDATE in a transaction that sends a message with a key.
+Unlocked = Literal["warn", "fail", "allow"]
 
 
 class Pending:
@@ -74,6 +80,9 @@ class Pending:
 class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
 
+    def watch_updates(self, report: Callable[[str], None]) -> None:
+        """Report each UPDATE that the ORM skips for a row without a lock, in all of the open transaction."""
+
     def get_pending(self) -> Pending:
         """That of the open transaction, whose end calls its methods."""
 
@@ -99,7 +108,10 @@ async def check_transaction(sender: Sender) -> None:
 
 
 class BaseOutbox:
-    def __init__(self, client: "BaseClient", resource: str) -> None:
+    def __init__(self, client: "BaseClient", resource: str, unlocked: Unlocked = "warn") -> None:
+        if unlocked not in ("warn", "fail", "allow"):
+            raise ValueError(f'unlocked must be "warn", "fail" or "allow", not {unlocked!r}')
+        self._unlocked = unlocked
         self._transport = client._transport
         self._resource = resource
         self._preparer = Preparer(self._transport, resource)
@@ -121,7 +133,18 @@ class BaseOutbox:
 
     def _fall_back(self, reason: str) -> None:
         self._fallback_until = time.monotonic() + FALLBACK_SECONDS
-        warn_once(f"the outbox of {self._resource} needs the cluster for each commit: {reason}")
+        self._warn_of_preparing(reason)
+
+    def _warn_of_preparing(self, reason: str) -> None:
+        warn_once(
+            f"the outbox of {self._resource} needs the cluster for each commit, and a restore of the cluster loses "
+            f"the undelivered messages that are newer than its backup: {reason}"
+        )
+
+    def _report_skipped_update(self, message: str) -> None:
+        if self._unlocked == "fail":
+            raise Error("INVALID", message)
+        warn_once(message)
 
     async def _create_table(self, sender: Sender) -> Table | None:
         """The cluster is asked first, since a table's record may be that of a cluster that no longer exists."""
@@ -129,7 +152,7 @@ class BaseOutbox:
         try:
             created = await self._post(self._resource, "create", min(ASK_SECONDS, self._transport._timeout))
         except Error as error:
-            if error.code not in UNAVAILABLE:
+            if error.code not in UNAVAILABLE_OR_MOVING:
                 raise
             table = await read_table(sender, namespace, None)
             if table is not None and table.resource == self._resource:
@@ -139,12 +162,20 @@ class BaseOutbox:
         table = await read_table(sender, namespace, created["table"])
         return table if table is not None and table.xid_prefix == created["xidPrefix"] else None
 
-    async def _find_table(self, sender: Sender) -> Table | None:
-        """None: this transaction cannot use one."""
+    async def _follow_table(self, sender: Sender, known: Table | None) -> Table | None:
+        """The same table under a new owner, which has claimed it and so drains it."""
+        if known is None or not known.location:
+            return None
+        table = await read_table(sender, known.namespace, known.name)
+        is_same = table is not None and table != known and table.name == known.name and table.location == known.location
+        return table if is_same else None
+
+    async def _find_table(self, sender: Sender, known: Table | None = None) -> Table | None:
+        """None: this transaction cannot use one.  `known` has refused a row."""
         if time.monotonic() < self._fallback_until:
             return None
         try:
-            self._table = await self._create_table(sender) or self._table
+            self._table = await self._follow_table(sender, known) or await self._create_table(sender) or self._table
         except Denied as denied:
             self._is_at_level_16 = True
             self._fall_back(f"grant its account {denied}")
@@ -180,15 +211,18 @@ class BaseOutbox:
         if "steps" in message.fields and has_rows:
             raise Error("INVALID", "steps: the message cannot follow an ordinary one of its key in one transaction")
         if "steps" in message.fields or ("xid" in message.fields and not has_rows and parent is None):
+            self._warn_of_preparing("send() was given steps or an xid")
             return None  # a row has one step, and the cluster can report a rollback only for the library's own xids
         self._add_trace(message)
         known = table = pending.tables.get(self) or self._table
         xid = await self._insert(sender, known, message, parent) if known else None
-        if xid is None and (table := await self._find_table(sender)) and table != known:
+        if xid is None and (table := await self._find_table(sender, known)) and table != known:
             xid = await self._insert(sender, table, message, parent)
         if xid is None or table is None:
             if has_rows:
                 raise Error("CONFLICT", f"the outbox table of {self._resource} has changed during the transaction")
+            if time.monotonic() >= self._fallback_until:
+                self._warn_of_preparing("a transaction cannot see its table, which may be newer than its snapshot")
             return None
         pending.tables[self] = table
         pending.keys.add(message.ordering_key)
@@ -218,7 +252,9 @@ class BaseOutbox:
                     raise
                 await self._post(self._resource, "create", None)  # a restore has lost the table's registration
         except Error as error:
-            if error.code not in UNAVAILABLE:
+            if error.code == "NAMESPACE_MOVED":
+                warn_once(f"the rows of {table.name} are delivered later until this client uses their cluster: {error}")
+            elif error.code not in UNAVAILABLE_OR_MOVING:
                 self._table = None
                 log.error("the rows of %s may not be delivered: %s", table.name, error)
         except Exception as error:  # the client has been closed
@@ -238,8 +274,8 @@ class BaseOutbox:
 class AsyncOutbox(BaseOutbox):
     """`Outbox` for asyncio."""
 
-    def __init__(self, client: "AsyncClient", resource: str) -> None:
-        super().__init__(client, resource)
+    def __init__(self, client: "AsyncClient", resource: str, *, unlocked: Unlocked = "warn") -> None:
+        super().__init__(client, resource, unlocked)
 
     async def send(
         self,
@@ -262,6 +298,8 @@ class AsyncOutbox(BaseOutbox):
         message = create_message(url, payload, key, fields)
         sender = await open_sender(transaction)
         if key is not None:
+            if self._unlocked != "allow":
+                sender.watch_updates(self._report_skipped_update)
             await sender.flush()
         await check_transaction(sender)
         pending = sender.get_pending()
@@ -282,9 +320,12 @@ class AsyncOutbox(BaseOutbox):
 
 
 class Outbox(BaseOutbox):
-    """Sends messages from inside the transactions of the registered database `resource`.  Threads may share it."""
+    """Sends messages from inside the transactions of the registered database `resource`.  Threads may share it.
 
-    def __init__(self, client: "Client", resource: str) -> None:
-        super().__init__(client, resource)
+    unlocked  what to do if SQLAlchemy skips an UPDATE in a transaction that sends a message with a key
+    """
+
+    def __init__(self, client: "Client", resource: str, *, unlocked: Unlocked = "warn") -> None:
+        super().__init__(client, resource, unlocked)
 
     send = make_blocking(AsyncOutbox.send)

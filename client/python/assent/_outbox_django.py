@@ -4,6 +4,7 @@ Django has no hook before a commit or after a rollback.  While a transaction has
 of its connection object are therefore replaced.
 """
 
+from collections.abc import Callable
 from typing import Any
 
 from ._blocking import run
@@ -79,6 +80,9 @@ class DjangoSender:
 
     async def flush(self) -> None:
         """Django writes changes at once."""
+
+    def watch_updates(self, report: Callable[[str], None]) -> None:
+        """`save()` also writes unchanged values."""
 
     def get_pending(self) -> Pending:
         hooks: Hooks | None = vars(self._wrapper).get(HOOKS)

@@ -13,10 +13,12 @@ from typing import Any, NamedTuple
 from ._blocking import shield
 from ._database import PostgreSql
 from ._errors import Error, OutcomeUnknown
-from ._outbox_table import MYSQL_LOCATION, POSTGRESQL_LOCATION, Sender
+from ._outbox_table import MYSQL_LOCATION, POSTGRESQL_LOCATION, Sender, find_error_number
 from ._scope import log
 from ._transaction import REPORT_SECONDS, post_undecided
 from ._transport import Transport, quote
+
+ER_NEWER_THAN_SNAPSHOT = 1412
 
 
 class Prepared(NamedTuple):
@@ -38,7 +40,9 @@ async def submit_all(messages: list[Prepared]) -> None:
             with shield():
                 await transport.request("POST", "transaction/message", {"xid": xid}, timeout=REPORT_SECONDS)
         except (Error, OutcomeUnknown) as error:
-            if not isinstance(error, Error) or error.code != "TXN_DECIDED":
+            if isinstance(error, Error) and error.code == "TXN_NOT_FOUND":
+                log.error("the cluster has lost the message %r, as in a restore, so it is not delivered", xid)
+            elif not isinstance(error, Error) or error.code != "TXN_DECIDED":
                 log.warning("the cluster will decide %r and the messages after it at their timeout: %s", xid, error)
                 return
 
@@ -49,11 +53,24 @@ class Preparer:
         self._resource = resource
         self._set_up: Mapping[str, Any] | None = None
 
-    async def _identify(self, sender: Sender, set_up: Mapping[str, Any]) -> dict[str, Any]:
+    async def _read_identity(self, sender: Sender, set_up: Mapping[str, Any]) -> tuple[str, str | None]:
+        """A snapshot that is older than the identity cannot read it.  Then the location alone is the proof."""
         location = POSTGRESQL_LOCATION if isinstance(sender.database, PostgreSql) else MYSQL_LOCATION
-        columns = f"identity, {location if set_up['location'] else 'null'}"
+        columns, row = f"identity, {location if set_up['location'] else 'null'}", None
         try:
-            identity, found = await sender.query(f"select {columns} from {set_up['identityTable']} where id = 1")
+            row = await sender.query(f"select {columns} from {set_up['identityTable']} where id = 1")
+        except Exception as error:
+            if find_error_number(error) != ER_NEWER_THAN_SNAPSHOT:
+                raise
+        if row is not None:
+            return row[0], row[1]
+        if "identity" in set_up and (await sender.query(f"select {location}"))[0] == set_up["location"]:
+            return set_up["identity"], set_up["location"]
+        raise LookupError("this transaction cannot read the identity of its database")
+
+    async def _identify(self, sender: Sender, set_up: Mapping[str, Any]) -> dict[str, Any]:
+        try:
+            identity, found = await self._read_identity(sender, set_up)
         except Exception as error:
             self._set_up = None
             raise Error("INVALID", f"cannot verify that the connection is to {self._resource}: {error}") from error

@@ -20,6 +20,7 @@ from ._database import list_classes, wrap_connection
 from ._errors import Error
 from ._local import enlisted
 from ._outbox import Pending
+from ._outbox_unlocked import ASSIGNMENTS, LOCKING_READ, get_assignments, watch_flushes
 from ._scope import log, warn_once
 from ._sqlalchemy_internals import autoflush
 
@@ -31,6 +32,8 @@ PENDING = "assent.outbox"
 REUSED = "assent.outbox.reused"
 # In Connection.info: its transaction has written nothing but messages.  As an execution option: the statement is ours.
 ONLY_MESSAGES = "assent_outbox_only"
+# In Connection.info, the statements of its transaction that have read with a lock.
+LOCKING_READS = "assent.outbox.locks"
 NOT_COMMITTED = (
     "a session has ended without commit() after send(), so its messages are not delivered: "
     "send before the commit, or call rollback() to discard them"
@@ -40,6 +43,8 @@ NOT_COMMITTED = (
 undecided: weakref.WeakKeyDictionary[Pending, Any] = weakref.WeakKeyDictionary()
 # Those among them that have rolled back, and had written nothing else.
 lost: weakref.WeakSet[Pending] = weakref.WeakSet()
+
+watch_flushes()
 
 
 def decide(pending: Pending) -> bool:
@@ -73,6 +78,7 @@ def take_pending(connection: Connection) -> list[Pending]:
 def forget_messages(connection: Connection) -> None:
     """Those of a transaction that has rolled back."""
     take_pending(connection)
+    get_info(connection).pop(LOCKING_READS, None)
     get_info(connection)[ONLY_MESSAGES] = True
 
 
@@ -80,6 +86,8 @@ def forget_messages(connection: Connection) -> None:
 def record_write(connection: Connection, cursor: Any, sql: str, values: object, context: Any, many: bool) -> None:
     if context and (context.is_crud or not cursor.description) and ONLY_MESSAGES not in context.execution_options:
         get_info(connection).pop(ONLY_MESSAGES, None)
+    elif ("FOR " in (upper := sql.upper()) or "SHARE" in upper) and LOCKING_READ.search(sql):
+        get_info(connection).setdefault(LOCKING_READS, set()).add(sql)
 
 
 @event.listens_for(Engine, "rollback")
@@ -118,6 +126,7 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     """A transaction that follows another and has only messages is the mistake of sending after the commit."""
     if transaction.parent is not None:
         return
+    session.info.pop(ASSIGNMENTS, None)
     is_reused, session.info[REUSED] = REUSED in session.info, True
     if not (pending := session.info.pop(PENDING, None)):
         return
@@ -153,6 +162,11 @@ class SessionSender:
     async def flush(self) -> None:
         """As before a query."""
         await call(self.database.is_async, lambda: autoflush(self._session))
+
+    def watch_updates(self, report: Callable[[str], None]) -> None:
+        assignments = get_assignments(self._session)
+        assignments.watch(self._connection.info.setdefault(LOCKING_READS, set()), report)
+        assignments.check(self._session)
 
     def get_pending(self) -> Pending:
         if PENDING not in self._session.info:

@@ -22,6 +22,9 @@ import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.sun.net.httpserver.HttpServer;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
@@ -32,6 +35,7 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -40,8 +44,10 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.SpringVersion;
 import org.springframework.core.env.MapPropertySource;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -209,6 +215,74 @@ class OutboxTest {
             CLIENT.post("/resource/" + resource + "/outbox/skip", Map.of("xid", parked, "reason", "a test"));
             assertDelivered(1, 2);
         }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"jpa", "jta"})
+    void anUpdateThatHibernateSkipsIsReported(String kind) throws Exception {
+        int account = World.openAccount(POSTGRESQL);
+        int other = World.openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
+                "assent.outbox-unlocked=fail", "assent.datasources.bank-a.url=" + POSTGRESQL,
+                "assent.datasources.bank-a.username=assent", "assent.datasources.bank-a.password=" + World.PASSWORD)) {
+            boolean isJta = kind.equals("jta");
+            DataSource source = isJta ? context.getBean(DataSource.class) : World.plain(POSTGRESQL);
+            EntityManagerFactory unit =
+                    Transfers.createUnit(isJta ? f -> f.setJtaDataSource(source) : f -> f.setDataSource(source), Map.of());
+            PlatformTransactionManager manager =
+                    isJta ? context.getBean(PlatformTransactionManager.class) : new JpaTransactionManager(unit);
+            EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
+            Outbox outbox = new Outbox(CLIENT, "bank-a", source);
+            outbox.setApplicationContext(context);
+            Consumer<Runnable> send = work -> commit(manager, () -> {
+                entities.find(Account.class, other);
+                outbox.send(url, "account-" + account, 1);
+                work.run();
+            });
+            send.accept(() -> entities.find(Account.class, account).balance = 7);
+            send.accept(() -> entities.find(Account.class, account, LockModeType.PESSIMISTIC_WRITE).balance = 7);
+            Throwable refusal = assertThrows(RuntimeException.class, () -> send.accept(() -> {
+                entities.find(Account.class, account).balance = 7;
+                entities.find(Account.class, other).balance++;
+            }));
+            String cause = NestedExceptionUtils.getMostSpecificCause(refusal).getMessage();
+            assertTrue(cause.contains("may be out of date"), cause);
+            send.accept(() -> entities.remove(entities.find(Account.class, account)));
+            commit(manager, () -> new Outbox(CLIENT, "bank-a", source).send(url, "account-" + account,
+                    entities.find(Account.class, other).balance)); // which only warns
+            World.await("they arrive", () -> received.size() >= 4);
+            assertEquals(List.of("1", "1", "1", "0"), received);
+        }
+    }
+
+    @Test
+    void aSenderFollowsItsTableToANewOwnerWithoutARequest() throws Exception {
+        DataSource source = World.plain(MARIADB);
+        PlatformTransactionManager manager = new JdbcTransactionManager(source);
+        AssentClient client = AssentClient.builder(World.NODES).namespace("moving").build();
+        client.post("/resource/bank-b/outbox/create", Map.of());
+        Outbox outbox;
+        try (LossyProxy proxy = new LossyProxy("/none")) {
+            outbox = new Outbox(AssentClient.builder(proxy.address()).namespace("moving").build(), "bank-b", source);
+            commit(manager, () -> outbox.send(url, key, 1));
+        }
+        String prefix = client.post("/resource/bank-b/outbox/claim", Map.of()).path("xidPrefix").asText();
+        commit(manager, () -> assertTrue(outbox.send(url, key, 2).startsWith(prefix)));
+        assertDelivered(1, 2);
+    }
+
+    @Test
+    void aTransactionThatIsOlderThanAllTablesCanSend() throws Exception {
+        DataSource source = World.plain(MARIADB);
+        int account = World.openAccount(MARIADB);
+        Outbox outbox = new Outbox(World.client("older"), "bank-b", source);
+        CLIENT.post("/resource/bank-b/outbox", Map.of());
+        commit(new JdbcTransactionManager(source), () -> {
+            new JdbcTemplate(source).queryForList("select * from account where id = ?", account);
+            World.sql(MARIADB).execute("alter table assent_database force, algorithm = copy"); // as new as if it were created now
+            assertFalse(outbox.send(url, key, 1).startsWith("ob"));
+        });
+        assertDelivered(1);
     }
 
     record Paid(int orderId, String cardNumber) {

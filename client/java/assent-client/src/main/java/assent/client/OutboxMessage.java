@@ -10,6 +10,7 @@ import java.util.Arrays;
 import java.util.Base64;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -33,6 +34,9 @@ final class OutboxMessage {
     private static final Pattern NAME = Pattern.compile("\\P{Cntrl}+");
     private static final Set<String> FIELDS = Set.of("branch", "timeoutMs", "protocol", "retryBaseMs", "retryCapMs",
             "retryFactor", "retryJitter", "retryLimit", "keepResult", "payloadBase64", "keyBase64", "tombstone");
+    /** Most messages have the URL and the headers of the one before, which need not be checked and written again. */
+    private static volatile String lastUrl;
+    private static volatile CheckedHeaders lastHeaders = new CheckedHeaders(List.of(), null);
 
     final String url;
     final String orderingKey;
@@ -40,11 +44,16 @@ final class OutboxMessage {
     final String json;
     final byte[] bytes;
     final Map<String, String> headers = new LinkedHashMap<>();
+    /** Null if there are none. */
+    final String headersJson;
     /** The step's further fields. */
     final Map<String, Object> fields;
     final boolean isIndependent;
     /** The global transaction that the caller has named, or null. */
     final String parent;
+
+    private record CheckedHeaders(List<Map.Entry<String, String>> entries, String json) {
+    }
 
     OutboxMessage(Object key, Step step, Function<Object, String> jsonWriter) {
         fields = new LinkedHashMap<>(step.fields());
@@ -54,7 +63,11 @@ final class OutboxMessage {
             throw new IllegalArgumentException("url: the message would have no recipient");
         }
         url = target;
-        check(URL.matcher(url).matches() && size(url) <= TEXT_BYTES_MAX, "url: it is not that of a service, a topic or a broker");
+        if (!url.equals(lastUrl)) {
+            check(URL.matcher(url).matches() && size(url) <= TEXT_BYTES_MAX,
+                    "url: it is not that of a service, a topic or a broker");
+            lastUrl = url;
+        }
         isIndependent = Boolean.TRUE.equals(fields.remove("independent"));
         parent = (String) fields.remove("parent");
         Object payload = fields.remove("payload");
@@ -68,6 +81,7 @@ final class OutboxMessage {
         if (json != null && json.contains(SEALED_MARK) && headers.keySet().stream().noneMatch("Content-Type"::equalsIgnoreCase)) {
             headers.put("Content-Type", "application/json"); // the cluster stores such a text as bytes
         }
+        headersJson = headers.isEmpty() ? null : checkHeaders().json;
         warnOfJsonText(payload);
         orderingKey = key == null ? null : takeKey(encodeKey(key));
     }
@@ -109,12 +123,23 @@ final class OutboxMessage {
             headers.keySet().removeIf("Content-Type"::equalsIgnoreCase);
             headers.put("Content-Type", contentType);
         }
+    }
+
+    private CheckedHeaders checkHeaders() {
+        CheckedHeaders last = lastHeaders;
+        List<Map.Entry<String, String>> entries = List.copyOf(headers.entrySet());
+        if (entries.equals(last.entries)) {
+            return last;
+        }
         check(headers.size() <= HEADERS_MAX, "headers: at most " + HEADERS_MAX);
         headers.forEach((name, value) -> {
             check(HEADER_NAME.matcher(name).matches(), "headers: '" + name + "' is not a header that a message may set");
             check(size(value) <= TEXT_BYTES_MAX && HEADER_VALUE.matcher(value).matches(),
                     "headers: " + name + " needs up to 2,048 bytes without control characters");
         });
+        CheckedHeaders checked = new CheckedHeaders(entries, Payload.writeJson(headers));
+        lastHeaders = checked;
+        return checked;
     }
 
     private static byte[] findBytes(Object value) {

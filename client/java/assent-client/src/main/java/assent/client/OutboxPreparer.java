@@ -11,6 +11,7 @@ import java.util.Map;
 /** The fallback of an outbox that has no usable table: each message is prepared at the cluster, and has a guard row. */
 final class OutboxPreparer {
     private static final Duration SUBMIT_TIMEOUT = Duration.ofSeconds(5);
+    private static final int ER_NEWER_THAN_SNAPSHOT = 1412;
 
     private final AssentClient client;
     private final String resource;
@@ -61,7 +62,10 @@ final class OutboxPreparer {
             try {
                 client.withTimeout(SUBMIT_TIMEOUT).post("/transaction/message", Map.of("xid", message.xid()));
             } catch (AssentException e) {
-                if (!e.code().equals("TXN_DECIDED")) {
+                if (e.code().equals("TXN_NOT_FOUND")) {
+                    OutboxWriter.LOG.log(Level.ERROR,
+                            "The cluster has lost the message {0}, as in a restore, so it is not delivered", message.xid());
+                } else if (!e.code().equals("TXN_DECIDED")) {
                     OutboxWriter.LOG.log(Level.WARNING,
                             "The cluster will decide {0} and the messages after it at their timeout: {1}",
                             message.xid(), e.getMessage());
@@ -77,15 +81,31 @@ final class OutboxPreparer {
         return names;
     }
 
-    private JsonNode prepare(Connection connection, JsonNode names, Map<String, Object> fields) throws SQLException {
-        String location = names.path("location").asText().isEmpty() ? "null"
+    /** The identity and the location. A snapshot that is older than the identity has only the location as its proof. */
+    private static List<String> identify(Connection connection, JsonNode names) throws SQLException {
+        String expected = names.path("location").asText();
+        String location = expected.isEmpty() ? "null"
                 : GuardRows.isPostgresql(connection) ? OutboxTable.POSTGRESQL_LOCATION : OutboxTable.MYSQL_LOCATION;
         try {
             List<String> row = OutboxTable.query(connection,
                     "select identity, " + location + " from " + names.required("identityTable").asText() + " where id = 1");
-            if (row == null) {
-                throw new SQLException("the table of its identity has no row");
+            if (row != null) {
+                return row;
             }
+        } catch (SQLException e) {
+            if (e.getErrorCode() != ER_NEWER_THAN_SNAPSHOT) {
+                throw e;
+            }
+        }
+        if (names.has("identity") && expected.equals(OutboxTable.query(connection, "select " + location).get(0))) {
+            return List.of(names.get("identity").asText(), expected);
+        }
+        throw new SQLException("this transaction cannot read the identity of its database");
+    }
+
+    private JsonNode prepare(Connection connection, JsonNode names, Map<String, Object> fields) throws SQLException {
+        try {
+            List<String> row = identify(connection, names);
             fields.putAll(Json.object("databaseIdentity", row.get(0), "databaseLocation", row.get(1)));
         } catch (SQLException e) {
             tables = null;

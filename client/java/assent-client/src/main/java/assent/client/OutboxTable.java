@@ -5,16 +5,15 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Types;
 import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.StringJoiner;
 
 /**
  * An outbox table, as the database's row in {@code assent_outboxes} describes it; see docs/reference/outbox.md. On PostgreSQL,
@@ -31,9 +30,8 @@ record OutboxTable(String owners, String namespace, String name, String resource
             + "pg_catalog.pg_postmaster_start_time()), 'hex') || pg_catalog.current_database()";
     private static final String OWNERS = "assent_outboxes";
     private static final String SELECT = "select table_name, resource, xid_prefix, location";
-    private static final String COLUMNS =
-            " (xid, url, ordering_key, payload, headers, options, step_options, parent, parent_branch, payload_bytes) ";
-    private static final String VALUES = "?, ?, ?, ?, ?, ?, ?, ?, ?, ?";
+    private static final List<String> COLUMNS = List.of("xid", "url", "ordering_key", "payload", "headers", "options",
+            "step_options", "parent", "parent_branch", "payload_bytes");
     /** Each row gets the next value of AUTO_INCREMENT. One that a savepoint has rolled back leaves a row without a message. */
     private static final String STAMP = "insert into %s (xid, url) %s on duplicate key update position = values(position)";
     private static final int STAMP_ROWS_MAX = 1000;
@@ -100,6 +98,12 @@ record OutboxTable(String owners, String namespace, String name, String resource
                 : new OutboxTable(owners.get(0), namespace, row.get(0), row.get(1), row.get(2), server.get(0));
     }
 
+    /** This table under a new owner, which has claimed it and so drains it; null if it has none. */
+    OutboxTable findNewOwner(Connection connection) throws SQLException, Denied {
+        OutboxTable found = location.isEmpty() ? null : read(connection, namespace, name);
+        return found != null && !found.equals(this) && found.name.equals(name) && found.location.equals(location) ? found : null;
+    }
+
     /**
      * Returns the row's xid, or null if the connection does not lead to this table. A copy of the database, and one whose table
      * another cluster has taken, have no such owner.
@@ -109,12 +113,20 @@ record OutboxTable(String owners, String namespace, String name, String resource
         boolean postgresql = GuardRows.isPostgresql(connection);
         String owner = " from " + owners + " where namespace = ? and xid_prefix = ?";
         String xid = drawXid();
-        List<Object> values = new ArrayList<>(Arrays.asList(xid, message.url, message.orderingKey, message.json,
-                writeObject(message.headers), writeObject(options), writeObject(message.fields), parent, branch,
-                new Bytes(message.bytes)));
+        Object[] cells = {xid, message.url, message.orderingKey, message.json, message.headersJson, writeObject(options),
+            writeObject(message.fields), parent, branch, message.bytes};
+        List<Object> values = new ArrayList<>();
+        StringJoiner insert = new StringJoiner(", ", "insert into " + name + " (", ") ");
+        for (int i = 0; i < cells.length; i++) {
+            if (cells[i] != null) { // each parameter costs the database time, even if it is null
+                insert.add(COLUMNS.get(i));
+                values.add(cells[i]);
+            }
+        }
+        String marks = "?" + ", ?".repeat(values.size() - 1);
         if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
-            return change(connection, "insert into " + name + COLUMNS + "select " + VALUES + owner + " and ? = "
+            return change(connection, insert + "select " + marks + owner + " and ? = "
                     + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
         List<String> lastId;
@@ -130,7 +142,7 @@ record OutboxTable(String owners, String namespace, String name, String resource
         if (lastId == null) {
             return null;
         }
-        change(connection, "insert into " + name + COLUMNS + "values (" + VALUES + ")", values);
+        change(connection, insert + "values (" + marks + ")", values);
         if (!lastId.get(0).equals("0")) { // the application may still read it
             query(connection, "select last_insert_id(cast(? as unsigned))", lastId.get(0));
         }
@@ -157,18 +169,12 @@ record OutboxTable(String owners, String namespace, String name, String resource
         return members.isEmpty() ? null : Payload.writeJson(members);
     }
 
-    /** A binary parameter, which has that type even if it is null. */
-    private record Bytes(byte[] value) {
-    }
-
     private static PreparedStatement bind(PreparedStatement statement, List<?> values) throws SQLException {
         for (int i = 0; i < values.size(); i++) {
-            if (!(values.get(i) instanceof Bytes bytes)) {
-                statement.setString(i + 1, (String) values.get(i));
-            } else if (bytes.value() == null) {
-                statement.setNull(i + 1, Types.VARBINARY);
+            if (values.get(i) instanceof byte[] bytes) {
+                statement.setBytes(i + 1, bytes);
             } else {
-                statement.setBytes(i + 1, bytes.value());
+                statement.setString(i + 1, (String) values.get(i));
             }
         }
         return statement;

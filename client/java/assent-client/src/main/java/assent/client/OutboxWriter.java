@@ -29,8 +29,9 @@ public final class OutboxWriter {
     /** The leader polls often for longer than this after a notification. */
     private static final long NOTIFY_NANOS = Duration.ofMillis(200).toNanos();
     private static final Set<String> OLD_CLUSTER = Set.of("NO_ROUTE", "UNSUPPORTED", "UPGRADE_PENDING");
-    private static final Set<String> UNAVAILABLE =
-            Set.of("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "STOPPED", "NO_SPACE", "PROTOCOL");
+    /** While a namespace moves, its table passes to another cluster, and takes rows all the while. */
+    private static final Set<String> UNAVAILABLE = Set.of("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "STOPPED",
+            "NO_SPACE", "PROTOCOL", "NAMESPACE_CLOSED", "NAMESPACE_MOVED");
     private static final Set<String> NO_TABLE_STATES = Set.of("42P01", "3F000");
     private static final Pattern TRACEPARENT = Pattern.compile("00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}");
     private static final Pattern TRACESTATE = Pattern.compile("[ -~]{1,512}");
@@ -121,7 +122,7 @@ public final class OutboxWriter {
             OutboxTable target = known;
             String xid = known == null ? null : insert(connection, known, message, parent, branch);
             if (xid == null) {
-                target = findTable(connection);
+                target = findTable(connection, known);
                 xid = target == null || target.equals(known) ? null : insert(connection, target, message, parent, branch);
             }
             if (xid == null && rowKeys.contains(message.orderingKey)) {
@@ -130,6 +131,8 @@ public final class OutboxWriter {
             }
             if (xid != null) {
                 used = target;
+            } else if (System.nanoTime() - fallbackEnd >= 0) {
+                warnOfPreparing("a transaction cannot see its table, which may be newer than its snapshot");
             }
             if (xid != null && message.orderingKey != null) {
                 rowKeys.add(message.orderingKey);
@@ -218,13 +221,14 @@ public final class OutboxWriter {
         }
     }
 
-    /** Null: this transaction cannot use one. */
-    private OutboxTable findTable(Connection connection) throws SQLException {
+    /** Null: this transaction cannot use one. {@code known} has refused a row, or is null. */
+    private OutboxTable findTable(Connection connection, OutboxTable known) throws SQLException {
         if (System.nanoTime() - fallbackEnd < 0) {
             return null;
         }
         try {
-            OutboxTable found = createTable(connection);
+            OutboxTable found = known == null ? null : known.findNewOwner(connection);
+            found = found != null ? found : createTable(connection);
             if (found != null) {
                 table = found;
             }
@@ -269,7 +273,12 @@ public final class OutboxWriter {
     private void fallBack(String reason) {
         table = null;
         fallbackEnd = System.nanoTime() + FALLBACK_NANOS;
-        warnOnce("The outbox of " + resource + " needs the cluster for each commit: " + reason);
+        warnOfPreparing(reason);
+    }
+
+    private void warnOfPreparing(String reason) {
+        warnOnce("The outbox of " + resource + " needs the cluster for each commit, and a restore of the cluster loses the "
+                + "undelivered messages that are newer than its backup: " + reason);
     }
 
     private void warnOnce(String warning) {
@@ -306,7 +315,10 @@ public final class OutboxWriter {
                 post(client, resource, "create"); // a restore has lost the table's registration
             }
         } catch (RuntimeException e) {
-            if (!(e instanceof AssentException refusal) || !UNAVAILABLE.contains(refusal.code())) {
+            if (e instanceof AssentException refusal && refusal.code().equals("NAMESPACE_MOVED")) {
+                warnOnce("The rows of " + target.name() + " are delivered later until this client uses their cluster: "
+                        + e.getMessage());
+            } else if (!(e instanceof AssentException refusal) || !UNAVAILABLE.contains(refusal.code())) {
                 table = null;
                 LOG.log(Level.ERROR, "The rows of {0} may not be delivered: {1}", target.name(), e.getMessage());
             }

@@ -41,6 +41,7 @@ record AssentProperties(
         String datasourceResource,
         String outboxResource,
         OutboxJson.Choice outboxJson,
+        @DefaultValue("warn") Outbox.Unlocked outboxUnlocked,
         boolean strict,
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,

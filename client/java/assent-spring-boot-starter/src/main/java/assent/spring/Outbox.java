@@ -43,7 +43,11 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private volatile ApplicationContext context;
+    private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
+
+    /** The values of {@code assent.outbox-unlocked}; see {@link OutboxLocks}. */
+    enum Unlocked { WARN, FAIL, ALLOW }
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
@@ -56,6 +60,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     @Override
     public void setApplicationContext(ApplicationContext applicationContext) {
         context = applicationContext;
+        unlocked = AssentProperties.bind(applicationContext.getEnvironment()).outboxUnlocked();
         json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext));
     }
 
@@ -92,6 +97,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         String parent = jta == null ? null : jta.findStepOwner();
         Step sent = parent == null ? step : step.option("parent", parent);
         String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, sent));
+        hooks.watchLocks(key);
         hooks.scheduleLastStep(jta);
         return xid;
     }
@@ -142,6 +148,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
      */
     private final class Hooks implements TransactionSynchronization {
         private final OutboxWriter.Batch batch = writer.batch();
+        private OutboxLocks locks;
         private boolean scheduled;
         private boolean completing;
 
@@ -149,8 +156,15 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             return outbox == Outbox.this;
         }
 
+        void watchLocks(Object key) {
+            if (key != null && unlocked != Unlocked.ALLOW && BootClasses.HAS_JPA && BootClasses.HAS_HIBERNATE) {
+                locks = locks != null ? locks : new OutboxLocks(unlocked);
+                locks.addKey(key);
+            }
+        }
+
         void scheduleLastStep(AssentJta jta) {
-            if (scheduled || !batch.needsStamp() && !batch.needsRequeue()) {
+            if (scheduled || !batch.needsStamp() && !batch.needsRequeue() && locks == null) {
                 return;
             }
             if (jta != null && jta.getStatus() == Status.STATUS_ACTIVE) { // behind the synchronizations that exist by then
@@ -164,6 +178,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         private void runLastStep() {
             scheduled = false;
+            if (locks != null) {
+                locks.check();
+            }
             stampRows();
             batch.requeueMessages();
         }
@@ -179,6 +196,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         @Override
         public void beforeCommit(boolean readOnly) {
+            if (locks != null) {
+                locks.collectEntries();
+            }
             if (!scheduled && (batch.needsStamp() || batch.needsRequeue())) {
                 TransactionSynchronizationUtils.triggerFlush(); // pending changes take their locks
                 if (BootClasses.HAS_JPA) {
