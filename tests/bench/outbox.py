@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parent.parent
@@ -28,7 +29,7 @@ SCHEMA = """create table orders (id int primary key, version int not null); inse
 class Benchmark:
     def __init__(self, database: Postgres, cluster: Cluster, program: "subprocess.Popen[str]", seconds: float) -> None:
         self.database, self.cluster, self.program, self.seconds = database, cluster, program, seconds
-        self.target, self.sent = self.read_line(), 0
+        self.target, self.sent, self.is_running = self.read_line(), 0, True
 
     def read_line(self) -> str:
         assert self.program.stdout
@@ -75,15 +76,18 @@ class Benchmark:
               "(goal: 100 ms)", flush=True)
 
     def measure_outage(self) -> None:
-        """The two ways alternate.  The nodes stay down."""
-        for node in self.cluster.nodes:
-            node.stop()
-        self.send("plain", self.seconds / 4)
-        commits = {"plain": 0, "table": 0}
-        for way in [*commits] * 2:
-            commits[way] += self.send(way, self.seconds / 2)
-        print(f"with the cluster stopped: {commits['table'] / self.seconds:,.0f}/s, with a plain table "
-              f"{commits['plain'] / self.seconds:,.0f}/s: {commits['table'] / commits['plain']:.0%} (goal: 70%)", flush=True)
+        """The two ways alternate.  The first four turns warm the JVM up.  The nodes stay down."""
+        self.stop_nodes()
+        turns = [(self.send("table", self.seconds / 2), self.send("plain", self.seconds / 2)) for _ in range(8)]
+        table, plain = (statistics.mean(commits) / (self.seconds / 2) for commits in zip(*turns[4:]))
+        print(f"with the cluster stopped: {table:,.0f}/s, with a plain table {plain:,.0f}/s: {table / plain:.0%} (goal: 70%); "
+              f"in each turn {', '.join(f'{a / b:.0%}' for a, b in turns)}", flush=True)
+
+    def stop_nodes(self) -> None:
+        if self.is_running:
+            for node in self.cluster.nodes:
+                node.stop()
+        self.is_running = False
 
     def read_memory_mb(self) -> int:
         """The most memory of a node that no file backs."""
@@ -91,6 +95,7 @@ class Benchmark:
         return max(map(int, re.findall(r"RssAnon:\s*(\d+)", status))) // 1024
 
     def measure_backlog(self, rows: int) -> None:
+        self.stop_nodes()
         before = int(self.ask("delivered"))
         for start in range(self.sent - before, rows, 100_000):
             self.database.execute("set session_replication_role = replica; "  # one writer needs no trigger for the order
@@ -132,6 +137,8 @@ def main() -> None:
     parser.add_argument("build", type=os.path.abspath)
     parser.add_argument("--seconds", type=float, default=20, help="of each measurement")
     parser.add_argument("--backlog", type=int, default=1_000_000, help="rows")
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--only", choices=["rates", "latency", "outage", "backlog"], help="make one measurement")
     parser.add_argument("--class-path", help="of the compiled Java tests, in place of Maven's")
     options = parser.parse_args()
     cache = Path(options.build, "java")
@@ -140,16 +147,18 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         path = options.class_path or java.compile_tests(cache, Path(folder))
     isolate_network()
-    with Postgres(["fsync=on", "max_wal_size=4GB"]) as database, Cluster(options.build, 3) as cluster:
+    with Postgres(["fsync=on", "max_wal_size=4GB"]) as database, Cluster(options.build, options.nodes) as cluster:
         set_up(database, cluster)
         command = ["java", "-Xmx512m", "-cp", path, "assent.senders.OutboxBenchmark", ",".join(cluster.list_addresses()),
                    f"jdbc:postgresql://{database.address}/"]
         program = cluster.spawn(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         benchmark = Benchmark(database, cluster, program, options.seconds)
-        benchmark.measure_rates()
-        benchmark.measure_latency()
-        benchmark.measure_outage()
-        benchmark.measure_backlog(options.backlog)
+        measurements: dict[str, Callable[[], None]] = {
+            "rates": benchmark.measure_rates, "latency": benchmark.measure_latency, "outage": benchmark.measure_outage,
+            "backlog": lambda: benchmark.measure_backlog(options.backlog)}
+        for name, measure in measurements.items():
+            if options.only in (None, name):
+                measure()
 
 
 if __name__ == "__main__":
