@@ -1,2 +1,4 @@
 add_executable(bench_statemachine bench_statemachine.c)
 target_link_libraries(bench_statemachine PRIVATE assent_statemachine)
+add_executable(bench_transactions bench_transactions.c)
+target_link_libraries(bench_transactions PRIVATE ${ASSENT_MIMALLOC} assent_statemachine)
