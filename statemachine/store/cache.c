@@ -5,6 +5,15 @@
 #include "statemachine/store/failure.h"
 
 #define BUCKETS_MIN 256
+/* One of so many lookups that miss finds a new vacancy.  Among random keys, that search is wasted. */
+#define MISSES_PER_SEARCH 256
+
+/* RocksDB has no key between `lower` and `upper`, neither of which is included.  New timers and generated ids
+ * increase, so they fall into this range and need no lookup.  Writing them raises `lower`. */
+struct vacancy {
+    uint32_t misses;
+    struct full_key lower, upper;
+};
 
 static inline int compare_entries(const struct cache_entry *a, const struct cache_entry *b)
 {
@@ -69,8 +78,10 @@ void cache_close(struct cache *cache)
             free(e);
         }
     }
-    for (int i = 0; i < KEYSPACE_NR; i++)
+    for (int i = 0; i < KEYSPACE_NR; i++) {
         free(cache->keyspaces[i].seeks);
+        free(cache->keyspaces[i].vacancy);
+    }
     free(cache->buckets);
     free(cache);
 }
@@ -184,6 +195,31 @@ struct cache_entry *cache_seek_entry(struct keyspace *keyspace, struct assent_by
     return e != NULL ? cache_step_entry(e, false) : RB_MAX(cache_tree, &keyspace->tree);
 }
 
+/* ---- vacancies ---- */
+
+static bool is_vacant(const struct vacancy *v, struct assent_bytes key)
+{
+    return v != NULL && bytes_compare(key, view_key(&v->lower)) > 0 &&
+           bytes_compare(key, view_key(&v->upper)) < 0;
+}
+
+static void note_miss(struct cache *cache, struct assent_bytes key)
+{
+    struct keyspace *keyspace = &cache->keyspaces[key.base[0]];
+    if (keyspace->vacancy == NULL)
+        keyspace->vacancy = store_require_memory(calloc(1, sizeof *keyspace->vacancy));
+    if (keyspace->vacancy->misses++ % MISSES_PER_SEARCH != 0)
+        return;
+    const uint8_t end = (uint8_t)(key.base[0] + 1);
+    struct value *next =
+        rocks_find_next_key(cache->rocks, key, (struct assent_bytes){&end, 1}, cache->values);
+    if (next == NULL)
+        return;
+    copy_key(&keyspace->vacancy->lower, key);
+    copy_key(&keyspace->vacancy->upper, value_bytes(next));
+    value_drop(next);
+}
+
 /* ---- reads and writes ---- */
 
 struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key)
@@ -193,12 +229,22 @@ struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_by
     const struct cache_entry *e = cache_find_entry(cache, key);
     if (e != NULL)
         return e->value;
-    const bool absent = cache_is_above_all(cache, key);
-    e = cache_find_entry(cache, key); /* that may have read it */
-    if (e != NULL)
-        return e->value;
-    struct value *value = absent ? NULL : rocks_get(cache->rocks, cache->snapshot, key, cache->values);
+    if (is_vacant(cache->keyspaces[keyspace].vacancy, key))
+        return cache_add_entry(cache, key, NULL)->value;
+    struct value *value = rocks_get(cache->rocks, cache->snapshot, key, cache->values);
+    if (value == NULL && cache->snapshot == NULL)
+        note_miss(cache, key);
     return cache_add_entry(cache, key, value)->value;
+}
+
+void cache_assume_absent(struct cache *cache, unsigned keyspace, struct assent_bytes key)
+{
+    struct full_key full;
+    key = full_key_make(&full, keyspace, key);
+    const struct cache_entry *e = cache_find_entry(cache, key);
+    assert(e == NULL || e->value == NULL);
+    if (e == NULL)
+        (void)cache_add_entry(cache, key, NULL);
 }
 
 void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, struct value *value,
@@ -243,23 +289,33 @@ uint64_t cache_measure_changes(const struct cache *cache)
     return cache->dirty_bytes;
 }
 
-/* One keyspace after the other, because RocksDB inserts neighbouring keys faster. */
+/* In the order of the keys, because RocksDB inserts neighbouring keys faster. */
+static void stage_keyspace(struct cache *cache, struct keyspace *keyspace)
+{
+    struct cache_entry *e = cache_seek_entry(keyspace, (struct assent_bytes){NULL, 0}, true), *next;
+    for (; e != NULL; e = cache_step_entry(e, true)) {
+        rocks_stage(cache->rocks, e->key, e->value);
+        if (is_vacant(keyspace->vacancy, e->key))
+            copy_key(&keyspace->vacancy->lower, e->key);
+    }
+    RB_INIT(&keyspace->tree);
+    for (e = TAILQ_FIRST(&keyspace->dirty); e != NULL; e = next) {
+        next = TAILQ_NEXT(e, list);
+        unlink_entry(cache, e);
+        e->dirty = e->ordered = false;
+        e->stored = true;
+        /* LMDB serves the live state, and nobody looks up the keys of indexes. */
+        if (e->key.base[0] >= KEYSPACE_HISTORY && e->value != NULL && e->value->size > 0)
+            link_entry(cache, e);
+        else
+            destroy_entry(cache, e);
+    }
+}
+
 void cache_write_back(struct cache *cache)
 {
-    for (int i = 0; i < KEYSPACE_NR; i++) {
-        RB_INIT(&cache->keyspaces[i].tree);
-        for (struct cache_entry *e = TAILQ_FIRST(&cache->keyspaces[i].dirty), *next; e != NULL; e = next) {
-            next = TAILQ_NEXT(e, list);
-            rocks_stage(cache->rocks, e->key, e->value);
-            unlink_entry(cache, e);
-            e->dirty = e->ordered = false;
-            e->stored = true;
-            if (e->value != NULL && i >= KEYSPACE_HISTORY) /* LMDB serves the live state */
-                link_entry(cache, e);
-            else
-                destroy_entry(cache, e);
-        }
-    }
+    for (int i = 0; i < KEYSPACE_NR; i++)
+        stage_keyspace(cache, &cache->keyspaces[i]);
     rocks_write(cache->rocks);
     cache->generation++;
     cache_close_iterators(cache);

@@ -32,6 +32,8 @@ void cache_close(struct cache *cache);
 
 /* The value is borrowed until the next call; NULL: there is none. */
 struct value *cache_get(struct cache *cache, unsigned keyspace, struct assent_bytes key);
+/* The key is known to have no value, so cache_get() need not ask RocksDB. */
+void cache_assume_absent(struct cache *cache, unsigned keyspace, struct assent_bytes key);
 /* Takes `value`; NULL deletes.  `may_exist` false: the key is known to have no value now. */
 void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, struct value *value,
                bool may_exist);

@@ -35,6 +35,7 @@ struct keyspace {
     struct cache_tree tree;   /* dirty entries, added when a search needs them */
     struct cache_entry *last; /* used most recently; may be NULL */
     struct seeks *seeks;      /* NULL until the first search */
+    struct vacancy *vacancy;  /* NULL until the first miss */
 };
 
 struct cache {
@@ -60,6 +61,18 @@ static inline struct assent_bytes full_key_make(struct full_key *full, unsigned 
     return (struct assent_bytes){full->bytes, full->size};
 }
 
+static inline struct assent_bytes view_key(const struct full_key *key)
+{
+    return (struct assent_bytes){key->bytes, key->size};
+}
+
+static inline void copy_key(struct full_key *to, struct assent_bytes key)
+{
+    assert(key.size < sizeof to->bytes);
+    to->size = (uint32_t)key.size;
+    memcpy(to->bytes, key.base, key.size);
+}
+
 /* cache.c; keys have their keyspace.  NULL: there is no such entry. */
 struct cache_entry *cache_find_entry(struct cache *cache, struct assent_bytes key);
 /* The first dirty one at or after `from`, or the last before it. */
@@ -69,8 +82,6 @@ struct cache_entry *cache_step_entry(struct cache_entry *entry, bool forward);
 struct cache_entry *cache_add_entry(struct cache *cache, struct assent_bytes key, struct value *value);
 
 /* cache_search.c */
-/* Is the key known to be above all that have a value?  Ids that increase then need no lookup. */
-bool cache_is_above_all(struct cache *cache, struct assent_bytes key);
 /* The key gets a value, or loses it. */
 void seeks_note_key(struct seeks *seeks, struct assent_bytes key);
 void seeks_note_deletion(struct seeks *seeks, struct assent_bytes key);

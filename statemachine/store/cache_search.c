@@ -34,7 +34,6 @@ struct cache_scan {
 struct seeks {
     uint64_t clock;
     uint32_t gaps_n;
-    bool probed; /* the last key has been sought */
     struct gap gaps[GAPS_MAX];
     struct cache_scan scans[2]; /* backward, forward */
 };
@@ -44,18 +43,6 @@ struct range {
     struct full_key lower, upper, from;
     bool forward;
 };
-
-static struct assent_bytes view_key(const struct full_key *key)
-{
-    return (struct assent_bytes){key->bytes, key->size};
-}
-
-static void copy_key(struct full_key *to, struct assent_bytes key)
-{
-    assert(key.size < sizeof to->bytes);
-    to->size = (uint32_t)key.size;
-    memcpy(to->bytes, key.base, key.size);
-}
 
 /* Positive if a search in this direction reaches `a` after `b`. */
 static int compare_along(struct assent_bytes a, struct assent_bytes b, bool forward)
@@ -295,22 +282,4 @@ struct value *cache_find(struct cache *cache, unsigned keyspace, const struct ca
     key_init(key);
     key_tail(key, (struct assent_bytes){e->key.base + 1, e->key.size - 1});
     return e->value;
-}
-
-bool cache_is_above_all(struct cache *cache, struct assent_bytes key)
-{
-    struct store_key last;
-    const struct keyspace *k = &cache->keyspaces[key.base[0]];
-    if (k->seeks == NULL || !k->seeks->probed)
-        (void)cache_find(cache, key.base[0], &(struct cache_search){.forward = false}, &last);
-    assert(k->seeks != NULL);
-    k->seeks->probed = true;
-    for (struct gap *g = k->seeks->gaps; g < k->seeks->gaps + k->seeks->gaps_n; g++) {
-        if (!g->forward && g->from.size == 1 && bytes_compare(key, view_key(&g->edge)) > 0) {
-            g->reused = true;
-            g->used_at = ++k->seeks->clock;
-            return true;
-        }
-    }
-    return false;
 }

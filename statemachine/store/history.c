@@ -314,6 +314,19 @@ bool history_delete(struct history *h, enum store_table table, struct assent_byt
     return change_row(h, table, key, NULL, false);
 }
 
+void history_remove_key(struct history *h, enum store_table table, struct assent_bytes key)
+{
+    assert(partition_classify_table(table) != PARTITION_GROUPED);
+    cache_set(h->cache, KEYSPACE_HISTORY + table, key, NULL, true);
+    count_change(&h->totals, table, key, measure_value(table, key, &nothing), absent);
+}
+
+void history_assume_absent(struct history *h, enum store_table table, struct assent_bytes group)
+{
+    assert(partition_classify_table(table) == PARTITION_GROUPED && cut_group(group).size == group.size);
+    cache_assume_absent(h->cache, KEYSPACE_HISTORY + table, group);
+}
+
 /* ---- scans ---- */
 
 uint64_t history_hash_row(enum store_table table, struct assent_bytes key, struct assent_bytes value)

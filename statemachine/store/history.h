@@ -22,6 +22,9 @@ void history_put(struct history *h, enum store_table table, struct assent_bytes 
 void history_append(struct history *h, enum store_table table, struct assent_bytes previous,
                     struct assent_bytes key, struct assent_bytes value);
 bool history_delete(struct history *h, enum store_table table, struct assent_bytes key);
+/* These two: shortcuts.h. */
+void history_remove_key(struct history *h, enum store_table table, struct assent_bytes key);
+void history_assume_absent(struct history *h, enum store_table table, struct assent_bytes group);
 /* The result may lack search->prefix, and then no row has it.  `value` may be NULL. */
 bool history_find(struct history *h, enum store_table table, const struct cache_search *search,
                   struct store_key *key, struct assent_bytes *value);

@@ -31,6 +31,8 @@
 #define LEVEL0_FILES_MAX        24
 /* So much is still written when a flush would not fit, so that a new leader can apply its first entry. */
 #define OVERDRAFT_BYTES 262144
+/* By a search that is only an optimisation. */
+#define SKIPPED_KEYS_MAX 64
 /* RocksDB limits a compaction below level 0 to this many files of the target size. */
 #define COMPACTION_FILES 25
 /* A compaction may move the blobs of the oldest tenth of the blob files, which differ in size. */
@@ -437,6 +439,27 @@ bool rocks_seek(struct rocks_iterator *it, struct assent_bytes from, bool forwar
     else
         rocksdb_iter_seek_for_prev(it->iterator, (const char *)from.base, from.size);
     return check_position(it) && (forward || !bytes_equal(rocks_read_key(it), from) || rocks_step(it, false));
+}
+
+struct value *rocks_find_next_key(struct rocks *rocks, struct assent_bytes from, struct assent_bytes upper,
+                                  const struct values *values)
+{
+    char *error = NULL;
+    struct rocks_iterator it = {rocks, NULL, create_read_options(NULL)};
+    rocksdb_readoptions_set_iterate_upper_bound(it.options, (const char *)upper.base, upper.size);
+    rocksdb_readoptions_set_max_skippable_internal_keys(it.options, SKIPPED_KEYS_MAX);
+    it.iterator = rocksdb_create_iterator(rocks->db, it.options);
+    rocksdb_iter_seek(it.iterator, (const char *)from.base, from.size);
+    rocksdb_iter_get_error(it.iterator, &error);
+    struct value *key = NULL;
+    if (error == NULL)
+        key = value_copy(values, rocksdb_iter_valid(it.iterator) ? rocks_read_key(&it) : upper);
+    else if (!bytes_have_prefix(bytes_of(error), bytes_of("Result incomplete")))
+        check_error(rocks, "scan rows", error);
+    rocksdb_free(error);
+    rocksdb_iter_destroy(it.iterator);
+    rocksdb_readoptions_destroy(it.options);
+    return key;
 }
 
 int rocks_visit(struct rocks *rocks, struct assent_bytes end, rocks_visit_fn visit, void *data, char *err,

@@ -30,6 +30,11 @@ void rocks_release_snapshot(struct rocks *rocks, const struct rocks_snapshot *sn
 struct value *rocks_get(struct rocks *rocks, const struct rocks_snapshot *snapshot, struct assent_bytes key,
                         const struct values *values);
 
+/* Gives the first key at or after `from` in the newest state, or `upper` if none is below that.  NULL: the
+ * search gave up, because it met too many deleted keys. */
+struct value *rocks_find_next_key(struct rocks *rocks, struct assent_bytes from, struct assent_bytes upper,
+                                  const struct values *values);
+
 /* An iterator over the keys from `lower` to before `upper`, which it borrows.  It sees no later write. */
 struct rocks_iterator *rocks_open_iterator(struct rocks *rocks, const struct rocks_snapshot *snapshot,
                                            struct assent_bytes lower, struct assent_bytes upper);

@@ -10,6 +10,7 @@
 
 #include "common/codec/bytes.h"
 #include "common/planted.h"
+#include "statemachine/store/shortcuts.h"
 #include "statemachine/store/store_private.h"
 
 #define PLACE_FORMAT 2 /* what another format kept is built anew */
@@ -316,6 +317,28 @@ bool store_del(struct store_txn *txn, enum store_table table, struct assent_byte
         return true;
     txn->digest = before;
     return false;
+}
+
+void store_remove_key(struct store_txn *txn, enum store_table table, struct assent_bytes key)
+{
+    assert(txn->write);
+    mix(txn, CHANGE_DEL, table, key, (struct assent_bytes){NULL, 0});
+    if (partition_is_history(table, key)) {
+        txn->store->changes++;
+        history_remove_key(txn->history, table, key);
+        return;
+    }
+    const bool existed = delete_row(txn->store, table, key);
+    assert(existed);
+}
+
+void store_assume_absent(struct store_txn *txn, enum store_table table, struct assent_bytes text)
+{
+    struct store_key group;
+    assert(txn->write);
+    key_init(&group);
+    key_text(&group, text);
+    history_assume_absent(txn->history, table, key_bytes(&group));
 }
 
 uint64_t store_writes(const struct store *store, enum store_table table)

@@ -84,7 +84,7 @@ bool nest_inside(struct store_txn *store, const struct txn *t)
 
 bool nest_kept(struct store_txn *store, const struct txn *t)
 {
-    struct txn up = *t;
+    struct txn up;
     struct store_key at;
     key_init(&at);
     key_tail(&at, t->parent);

@@ -7,6 +7,7 @@
 #include "common/mark.h"
 #include "common/planted.h"
 #include "statemachine/shared/timer.h"
+#include "statemachine/store/shortcuts.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/result.h"
@@ -258,6 +259,7 @@ bool txn_begin_differs(struct apply *a, struct assent_bytes xid, const struct tx
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,
                uint32_t n, uint32_t options)
 {
+    store_assume_absent(a->txn, STORE_BRANCHES, xid); /* a transaction's head is removed last */
     for (uint32_t i = 0; i < n; i++)
         branch_add(a, xid, t, &plans[i]);
     t->begun = n;

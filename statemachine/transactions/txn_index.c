@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "statemachine/shared/restores.h"
+#include "statemachine/store/shortcuts.h"
 #include "statemachine/transactions/txn_index.h"
 
 static void status_key(struct store_key *k, struct assent_bytes ns, enum txn_status status)
@@ -271,8 +272,7 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     if (from != 0) {
         status_key(&k, ns, from);
         key_place(&k, t->created_us, name);
-        bool there = store_del(store, STORE_TXN_INDEX, key_bytes(&k));
-        assert(there);
+        store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
         count_add(store, ns, t->mode, from, -1);
     }
     if (to != 0) {
@@ -288,7 +288,7 @@ void txn_index_move(struct store_txn *store, struct assent_bytes xid, const stru
     if (to != 0)
         store_insert(store, STORE_TXN_INDEX, key_bytes(&k), nothing);
     else
-        store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+        store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
 }
 
 void txn_unlist(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
@@ -297,12 +297,12 @@ void txn_unlist(struct store_txn *store, struct assent_bytes xid, const struct t
     struct store_key k;
     status_key(&k, ns, t->status);
     key_place(&k, t->created_us, name);
-    store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+    store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
     if (t->business_key.size == 0)
         return;
     business_key(&k, ns, t->business_key);
     key_place(&k, t->created_us, name);
-    store_del(store, STORE_TXN_INDEX, key_bytes(&k));
+    store_remove_key(store, STORE_TXN_INDEX, key_bytes(&k));
 }
 
 static void outcome_add(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

@@ -392,6 +392,13 @@ struct value *rocks_get(struct rocks *rocks, const struct rocks_snapshot *snapsh
     return t != NULL ? value_copy(values, value_of(t)) : NULL;
 }
 
+struct value *rocks_find_next_key(struct rocks *rocks, struct assent_bytes from, struct assent_bytes upper,
+                                  const struct values *values)
+{
+    const struct tree *t = behind(rocks->root, from, true);
+    return value_copy(values, t != NULL && bytes_compare(key_of(t), upper) < 0 ? key_of(t) : upper);
+}
+
 struct rocks_iterator *rocks_open_iterator(struct rocks *rocks, const struct rocks_snapshot *snapshot,
                                            struct assent_bytes lower, struct assent_bytes upper)
 {

@@ -16,8 +16,8 @@
 #define POLLS_MAX 6000
 
 static struct {
-    unsigned gets, seeks, writes[KEYSPACE_NR];
-    struct store_key sought;
+    unsigned gets, seeks, writes[KEYSPACE_NR], unordered;
+    struct store_key sought, staged;
 } calls;
 
 /* The linker's --wrap dictates these names.  NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
@@ -43,6 +43,9 @@ bool __wrap_rocks_seek(struct rocks_iterator *iterator, struct assent_bytes from
 void __wrap_rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value)
 {
     calls.writes[key.base[0]]++;
+    calls.unordered += key.base[0] != KEYSPACE_COUNTERS && bytes_compare(key, key_bytes(&calls.staged)) <= 0;
+    key_init(&calls.staged);
+    key_tail(&calls.staged, key);
     __real_rocks_stage(rocks, key, value);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
@@ -54,36 +57,136 @@ static struct assent_bytes make_key(struct store_key *k, uint64_t number)
     return key_bytes(k);
 }
 
+static unsigned scramble(int number)
+{
+    return (unsigned)store_hash((struct assent_bytes){(const uint8_t *)&number, sizeof number}, 0);
+}
+
 static void run_transactions(struct sm_harness *h, int from, int to)
 {
     char args[200];
     for (int i = from; i < to; i++) {
-        snprintf(args, sizeof args, "{'xid':'t%d','businessKey':'k%d'}", i, i);
-        assert_int_equal(sm_run(h, COMMAND_TXN_BEGIN, args), ASSENT_OK);
-        snprintf(args, sizeof args, "{'xid':'t%d'}", i);
-        assert_int_equal(sm_run(h, i % 2 == 0 ? COMMAND_TXN_COMMIT : COMMAND_TXN_ROLLBACK, args), ASSENT_OK);
+        const bool is_saga = i % 2 == 0; /* which commits at once; the others have no branches */
+        snprintf(args, sizeof args, "{'xid':'%08x','businessKey':'%08x'%s}", scramble(i), scramble(-i),
+                 is_saga ? ",'steps':[{}]" : "");
+        assert_int_equal(sm_run(h, is_saga ? COMMAND_SAGA_SUBMIT : COMMAND_TXN_BEGIN, args), ASSENT_OK);
+        snprintf(args, sizeof args, "{'xid':'%08x'}", scramble(i));
+        if (!is_saga)
+            assert_int_equal(sm_run(h, COMMAND_TXN_ROLLBACK, args), ASSENT_OK);
     }
+    store_settle(sm_store(h->sm));
+}
+
+/* The timer of the setting's audit row comes after those of all transactions. */
+static void configure_cluster(struct sm_harness *h)
+{
+    char args[100];
+    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", LEVEL_NEWEST);
+    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, args), ASSENT_OK);
+    assert_int_equal(sm_run(h, COMMAND_SETTINGS_PUT, "{'by':'me','reason':'test','retentionMs':60000}"),
+                     ASSENT_OK);
     store_settle(sm_store(h->sm));
 }
 
 /* This also holds partition.c against the keys that the state machine really writes. */
 static void a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state(void **state)
 {
-    enum { N = 200 };
-    char args[100];
+    enum { N = 200, FIRST = 300 /* by then the store has noticed where timers go */ };
     struct sm_harness *h = *state;
-    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", LEVEL_NEWEST);
-    assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, args), ASSENT_OK);
-    run_transactions(h, 0, 2);
+    configure_cluster(h);
+    run_transactions(h, 0, FIRST);
     memset(&calls, 0, sizeof calls);
-    run_transactions(h, 2, 2 + N);
-    assert_in_range(calls.gets, N / 2, N + 5);
+    run_transactions(h, FIRST, FIRST + N);
+    assert_in_range(calls.gets, N - 20, N + 5);
     assert_in_range(calls.seeks, 0, 5);
+    assert_int_equal(calls.unordered, 0);
     assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXNS], N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_BRANCHES], N / 2);
     assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TIMERS], N);
     assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXN_INDEX], 2 * N);
     for (int t = 0; t < STORE_TABLE_NR; t++)
         assert_in_range(calls.writes[KEYSPACE_LIVE + t], 0, 5);
+}
+
+static void restart_state(struct sm_harness *h)
+{
+    char path[300];
+    const struct sm_config config = {.dir = path, .map_bytes = MAP_BYTES, .cluster_tag = 7};
+    snprintf(path, sizeof path, "%s/state", h->dir);
+    sm_close(h->sm, true);
+    assert_int_equal(sm_open(&h->sm, &config, err, sizeof err), ASSENT_OK);
+    assert_int_equal(sm_applied_index(h->sm), h->index);
+}
+
+static void expiry_reads_no_index_rows_and_keeps_the_totals_right(void **state)
+{
+    enum { N = 50 };
+    struct sm_harness *h = *state;
+    configure_cluster(h);
+    run_transactions(h, 0, N);
+    restart_state(h);
+    memset(&calls, 0, sizeof calls);
+    h->now_us += INT64_C(61000000);
+    for (int i = 0; i < N; i++)
+        assert_int_equal(sm_run(h, COMMAND_TICK, "{}"), ASSENT_OK);
+    assert_in_range(calls.gets, N + N / 2, 2 * N); /* the head and the branches */
+    for (int pass = 0; pass < 2; pass++) {
+        assert_int_equal(store_count(sm_read(h->sm), STORE_TXN_INDEX), pass == 0 ? 0 : 2 * N + 2);
+        assert_int_equal(store_count(sm_read(h->sm), STORE_BRANCHES), pass == 0 ? 0 : N);
+        run_transactions(h, pass * N, (pass + 1) * N); /* first the same xids again */
+        restart_state(h);                              /* which checks all rows against the totals */
+    }
+    assert_int_equal(store_count(sm_read(h->sm), STORE_TXNS), 2 * N);
+}
+
+static unsigned count_lookups_of_puts(uint64_t from, uint64_t to)
+{
+    struct store_key k;
+    calls.gets = 0;
+    for (uint64_t i = from; i < to; i += 10) {
+        struct store_txn *txn = store_begin(store);
+        for (uint64_t n = 10; n > 0; n--) /* as timers of one command, which are in no order */
+            store_put(txn, STORE_AUDIT, make_key(&k, i + n - 1), bytes_of(""));
+        store_commit(txn);
+        store_settle(store);
+    }
+    return calls.gets;
+}
+
+static void reopen_store(void)
+{
+    bool is_kept;
+    store_close(store, true);
+    store = open_at("a", &is_kept);
+    assert_true(is_kept);
+}
+
+static void increasing_keys_need_no_lookup_until_they_reach_stored_ones(void **state)
+{
+    (void)state;
+    (void)count_lookups_of_puts(1000, 1010);
+    reopen_store();
+    assert_int_equal(count_lookups_of_puts(0, 1000), 10);
+    assert_int_equal(count_lookups_of_puts(1000, 1010), 10);
+    assert_int_equal(count_lookups_of_puts(500, 510), 10);
+    assert_int_equal(store_count(store_newest(store), STORE_AUDIT), 1010);
+    reopen_store();
+}
+
+static void the_search_for_the_next_stored_key_gives_up_among_deleted_ones(void **state)
+{
+    (void)state;
+    struct store_key k;
+    (void)count_lookups_of_puts(1000, 1210);
+    reopen_store();
+    struct store_txn *txn = store_begin(store);
+    for (uint64_t i = 1000; i < 1200; i++)
+        assert_true(store_del(txn, STORE_AUDIT, make_key(&k, i)));
+    store_commit(txn);
+    store_settle(store);
+    assert_int_equal(count_lookups_of_puts(0, 100), 100);
+    (void)count_lookups_of_puts(1200, 1210);
+    assert_int_equal(store_count(store_newest(store), STORE_AUDIT), 110);
 }
 
 static void the_front_of_a_queue_is_found_without_passing_its_deleted_rows(void **state)
@@ -167,6 +270,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state, sm_harness_setup,
             sm_harness_teardown),
+        cmocka_unit_test_setup_teardown(expiry_reads_no_index_rows_and_keeps_the_totals_right,
+                                        sm_harness_setup, sm_harness_teardown),
+        STORE_CASE(increasing_keys_need_no_lookup_until_they_reach_stored_ones),
+        STORE_CASE(the_search_for_the_next_stored_key_gives_up_among_deleted_ones),
         STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
         STORE_CASE(deleted_rows_give_their_disk_space_back_without_further_writes),
     };
