@@ -240,7 +240,7 @@ class AsyncClient(BaseClient):
 
     async def timestamp(self) -> int:
         """Allocate a timestamp that is larger than all earlier ones."""
-        return int((await self._transport.post("tso"))["timestamp"])
+        return await self._transport.fetch_timestamp()
 
     async def sequence(self, name: str, count: int = 1, *, key: str | None = None) -> range:
         """Allocate the next numbers of a gapless sequence.  A repetition with the same `key` gets the same ones."""

@@ -89,6 +89,10 @@ class Binding:
             del self._earlier[next(iter(self._earlier))]
             self._earlier[next(iter(self._earlier))].is_complete = False
 
+    def inherit_work(self, source: "Binding") -> None:
+        """The namespace has moved here with its transactions and stored responses."""
+        self._earlier, self._history = source._earlier, source._history
+
     def record_work(self, xid: object, key: str | None = None) -> None:
         if isinstance(xid, str):
             self._history.add(f"xid {xid}")
@@ -115,13 +119,15 @@ class Binding:
 
 
 class Membership:
-    def __init__(self, endpoints: Sequence[str], configured: str | None) -> None:
+    def __init__(self, endpoints: Sequence[str], configured: str | None, source: Binding | None = None) -> None:
+        """`source` is the cluster from which the namespace has moved to this one."""
         if configured is not None and not is_valid_identity(configured):
             raise ValueError(f"{configured!r} is not a cluster identity: copy it from `assentctl status`")
         self.binding: Binding | None = None
         self.verified_at = 0.0  # when a node last reported its cluster
         self._endpoints = endpoints
         self._configured = configured
+        self._source = source
         self._warned: set[int] = set()
 
     def get_wanted_identity(self) -> str:
@@ -139,6 +145,8 @@ class Membership:
         if cluster is None or self.binding is not before:  # another thread may have newer information
             return
         binding = before if before is not None and before.cluster == cluster else Binding(cluster, before)
+        if before is None and self._source is not None:
+            binding.inherit_work(self._source)
         binding.confirmed = {index for index in found if found[index] == cluster}
         self.binding = binding
         if before is not None and before.cluster.identity and binding is not before:

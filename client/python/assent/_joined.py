@@ -58,7 +58,7 @@ class JoinedRequest:
         """`join` gets the transaction, a stack that ends before it, and one that ends after it.  Raises Refused."""
         try:
             invitation = verify_invitation(self._request, self._keys)
-            await self._check_cluster()
+            await self._check_cluster(invitation)
             transport = self._client._transport
             kind: type[BaseTransaction] = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
             fields = {
@@ -125,9 +125,12 @@ class JoinedRequest:
         if isinstance(self.tx, DeferredTransaction) and self.tx.is_repeated:
             raise self._refuse("cannot join the transaction", Refused("this request has been delivered before"), 409)
 
-    async def _check_cluster(self) -> None:
+    async def _check_cluster(self, invitation: Invitation) -> None:
         """Callers and clusters before 0.4 have no identity."""
         theirs = self._request.headers.get(IDENTITY_HEADER)
+        if theirs and await self._client._transport.fetch_identity() not in (None, theirs):
+            with contextlib.suppress(Error):  # the namespace may have moved, and any request follows it
+                await self._client._transport.request("GET", f"transaction/status/{quote(invitation.parent)}", {})
         if theirs and (ours := await self._client._transport.fetch_identity()) and ours != theirs:
             raise Error("FOREIGN", f"the caller uses the cluster {theirs[:64]}, but this service uses {ours}")
 

@@ -18,7 +18,7 @@ import httpx
 
 from . import _json
 from ._blocking import is_blocking, resolve, run_concurrently, sleep
-from ._cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, read_cluster
+from ._cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, log, read_cluster
 from ._errors import Error, OutcomeUnknown
 
 Token = str | Callable[[], str | Awaitable[str]]
@@ -39,6 +39,8 @@ FORWARD_SECONDS = 30.0
 NOT_RUN = (429, 503, 507)
 # Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
 STORED = (404, 409, 422)
+# The moves of its namespace that one request follows.
+MOVES_MAX = 8
 TARGET_CHARACTERS = "/:@!$&'()*+,;=?%"
 
 
@@ -111,6 +113,15 @@ def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
     )
 
 
+class Location:
+    """Where a client's namespace is.  All copies of a transport share it."""
+
+    def __init__(self, nodes: list[httpx.URL], membership: Membership) -> None:
+        self.cluster = nodes, membership
+        self.has_moved = False
+        self.timestamp = 0  # the largest that the client has returned
+
+
 class Transport:
     """Threads and tasks may share it: a race on `_current` or `_forward_until` costs at most one attempt."""
 
@@ -140,6 +151,9 @@ class Transport:
         self._trace = trace
         self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
         self._membership = Membership([node.netloc.decode() for node in self._nodes], cluster_identity)
+        self._location = Location(self._nodes, self._membership)
+        self._successor: Transport | None = None
+        self._has_credentials = bool(token or tls)
         self._current = 0
         self._forward_until = 0.0
         headers = self._headers = {b"Content-Type": b"application/json", b"User-Agent": b"assent-python"}
@@ -162,8 +176,24 @@ class Transport:
         if self._twin is None:
             twin = copy.copy(self)
             twin._is_async, twin._pools, twin._twin = not self._is_async, {}, self
+            twin._successor = None
             self._twin = twin
         return self._twin
+
+    def _locate(self) -> "Transport":
+        """Return the transport to the cluster that has the namespace, as far as the client knows."""
+        nodes, membership = self._location.cluster
+        if membership is self._membership:
+            return self
+        successor = self._successor
+        if successor is None or successor._membership is not membership:
+            successor = self._successor = self._copy_for(nodes, membership)
+        return successor
+
+    def _copy_for(self, nodes: list[httpx.URL], membership: Membership) -> "Transport":
+        other = copy.copy(self)
+        other._nodes, other._membership, other._current, other._successor = nodes, membership, 0, None
+        return other
 
     def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
         return os.getpid(), asyncio.get_running_loop() if self._is_async else None
@@ -210,16 +240,17 @@ class Transport:
         deadline = time.monotonic() + timeout + wait
         may_refresh, pause = callable(self._token), 0.02
         ran_in: Cluster | None = None  # where an attempt may have taken effect
+        here, moves = self._locate(), 0  # a request changes its cluster only if that has refused it
         for rounds in itertools.count(1):
             # A third of the time for each attempt: a node that hangs leaves time for two others.
             limit = max(min(timeout / 3 + wait, deadline - time.monotonic()), 0.1)
             binding = None
             try:
-                binding, index = await self._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                binding, index = await here._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
                 if ran_in not in (None, NO_IDENTITY, binding.cluster):
                     raise Error("FOREIGN", f"{binding.cluster} has replaced {ran_in}, where the request may have run")
                 binding.check_work(path, xid, given_key)
-                data = await self._attempt(binding, index, method, target, headers, body, limit)
+                data = await here._attempt(binding, index, method, target, headers, body, limit)
             except Failure as failure:
                 last = failure
             except Error as error:
@@ -233,6 +264,19 @@ class Transport:
                 if method != "GET":
                     binding.record_work(xid or data.get("xid"), given_key)
                 return data
+            if binding is not None and last.error.code == "NAMESPACE_MOVED" and moves < MOVES_MAX:
+                try:
+                    await here._follow_move(binding, min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                except (Failure, Error) as obstacle:
+                    is_final = isinstance(obstacle, Error)
+                    why = obstacle.message if isinstance(obstacle, Error) else obstacle.error.message
+                    message = f"{last.error.message}; the client has not followed: {why}"
+                    last = Failure("NAMESPACE_MOVED", message, status=last.status if is_final else 0)
+                else:
+                    if self._locate()._membership is not here._membership:
+                        ran_in = ran_in and NO_IDENTITY  # the target has the source's stored responses
+                    here, moves = self._locate(), moves + 1
+                    continue
             if binding is not None and last.error.code == "TXN_NOT_FOUND":
                 binding.check_absence(xid)
             if last.status in STORED:
@@ -255,8 +299,59 @@ class Transport:
             raise OutcomeUnknown(str(last.error), fields.get("xid"), key)
         raise last.error
 
+    async def _follow_move(self, binding: Binding, limit: float) -> None:
+        """Switch the client to the cluster that this one names.  An Error is final, a Failure is not."""
+        move = await self._attempt(binding, self._current, "GET", "/api/v1/namespace/move", {}, None, limit)
+        if move["status"] not in ("MOVED", "ARRIVING"):  # it has come back
+            return
+        if not move["follow"]:
+            raise Error("NAMESPACE_MOVED", "the move was made without --follow")
+        try:
+            nodes = [parse_node(node.strip(), "http") for node in move["endpoints"].split(",")]
+            membership = Membership([node.netloc.decode() for node in nodes], move["cluster"] or "", binding)
+        except ValueError as error:
+            raise Error("NAMESPACE_MOVED", str(error)) from None
+        self._check_trust(nodes)
+        await self._copy_for(nodes, membership)._select_node(limit)
+        if self._location.cluster[1] is not self._membership:  # another request was faster
+            return
+        self._location.has_moved = True
+        self._location.cluster = nodes, membership
+        self.resources.clear()
+        log.warning(
+            "the namespace %r has moved to cluster %s at %s: the client follows, but its configuration is outdated",
+            self.namespace,
+            move["cluster"],
+            move["endpoints"],
+        )
+
+    def _check_trust(self, nodes: Sequence[httpx.URL]) -> None:
+        """A client with credentials has only https:// addresses."""
+        uses_tls = any(node.scheme == "https" for node in self._nodes)
+        for node in nodes:
+            if uses_tls and node.scheme != "https":
+                raise Error("NAMESPACE_MOVED", f"{node} does not use TLS")
+        if self._has_credentials and self._tls.verify_mode == ssl.CERT_NONE:
+            raise Error("NAMESPACE_MOVED", "it has credentials, and does not verify certificates")
+        if not uses_tls and any(node.scheme == "https" for node in nodes):
+            self._tls.load_default_certs()
+
+    async def fetch_timestamp(self) -> int:
+        """After a move, wait until the target's clock has passed the source's."""
+        location, deadline = self._location, time.monotonic() + self._timeout
+        floor = location.timestamp
+        while (timestamp := int((await self.post("tso"))["timestamp"])) <= floor and location.has_moved:
+            if time.monotonic() >= deadline:
+                raise Error("BUSY", "the clock of the namespace's new cluster is behind that of the old one")
+            await sleep(0.05)
+        if timestamp > location.timestamp:
+            location.timestamp = timestamp
+        return timestamp
+
     async def fetch_identity(self) -> str | None:
         """Return the identity of the client's cluster, after learning it if need be."""
+        if (here := self._locate()) is not self:
+            return await here.fetch_identity()
         if self._membership.binding is None:
             await self._learn_cluster()
         elif time.monotonic() - self._membership.verified_at > FRESH_SECONDS:
