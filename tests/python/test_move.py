@@ -31,8 +31,9 @@ def test_a_client_follows_its_namespace(postgresql, caplog, monkeypatch):
             return client.request("POST", "transaction/saga", {"xid": "order", "steps": [{}], "waitMs": 9000})["created"]
 
         assert (order(), client.sequence("invoices", key="first")[0], deposit()) == (True, 1, 1)
-        for more, reason in ([], "without --follow"), (["--follow", "--announce", f"http://{new.nodes[0].address}"], "use TLS"):
-            move(old, new, *more)
+        for url, reason in ("", "without --follow"), (old.nodes[0].url, "another cluster does"), \
+                (f"http://{new.nodes[0].address}", "does not use TLS"):
+            move(old, new, *(["--follow", "--announce", url] if url else []))
             with pytest.raises(assent.Error, match=f"NAMESPACE_MOVED: .*has not followed: .*{reason}"):
                 client.sequence("invoices")
 
