@@ -115,6 +115,7 @@ def run_suite(build, cache, folder, classes, project=HERE):
         servers.start_databases()
         servers.start_cluster(3 if project == HERE else 1)
         environment = {**describe(servers), "TEST_SECURE_NODE": servers.start_secure_node() if project == HERE else ""}
+        environment["TEST_PAIR"] = "\n".join(servers.start_pair()) if project == HERE else ""
         if mysqld := os.getenv("ASSENT_MYSQLD"):
             environment |= {"TEST_POOLER_PORT": str(servers.start_pooler()), "TEST_MYSQL_PORT": str(servers.start_mysql(mysqld))}
         else:

@@ -2,6 +2,7 @@
 import contextlib
 
 from databases import MySql, Postgres
+from moves import start_pair
 from nodes import Cluster
 from processes import free_ports
 
@@ -51,6 +52,13 @@ class Servers(contextlib.ExitStack):
         for name, server in (("bank-a", self.postgresql), ("bank-b", self.mariadb)):
             cluster.call("POST", f"/resource/{name}", server.resource | login)
         cluster.call("POST", "/resource/h2", {"kind": "application"})  # this one also waits for the feature level
+
+    def start_pair(self):
+        """Two clusters.  Returns their URLs, the CA, an admin's and a client's token, and assentctl."""
+        self.postgresql.execute("create database moving owner assent")
+        resources = {"db": self.postgresql.resource | {"database": "moving"}, "h2": {"kind": "application"}}
+        old, new, token = self.enter_context(start_pair(self.build, resources))
+        return [old.nodes[0].url, new.nodes[0].url, str(old.ca), old.token, token, f"{self.build}/client/ctl/assentctl"]
 
     def start_secure_node(self):
         """Returns its URL.  In `folder`, the CA is certs/ca.pem and the administrator's token is admin-token."""

@@ -47,7 +47,7 @@ public final class AssentClient {
         String application = b.application;
         Supplier<String> token = b.token;
         trace = b.trace;
-        transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, b.clusterIdentity, () -> {
+        transport = new Transport(parseNodes(b.nodes, b.tls != null), b.tls, b.timeout, b.clusterIdentity, token != null, () -> {
             Map<String, String> headers = new HashMap<>(getTraceContext());
             if (!namespace.isEmpty()) {
                 headers.put("X-Assent-Namespace", namespace);
@@ -93,6 +93,15 @@ public final class AssentClient {
      */
     public String clusterIdentity() {
         return transport.fetchIdentity();
+    }
+
+    /** How often this client has followed its namespace to another cluster. Makes no request. */
+    public int movesFollowed() {
+        return transport.countMoves();
+    }
+
+    long fetchTimestamp() {
+        return transport.fetchTimestamp();
     }
 
     /** Starts the description of a saga. The same xid with the same steps runs only once. */
@@ -178,7 +187,7 @@ public final class AssentClient {
         return timeout;
     }
 
-    private static List<URI> parseNodes(String list, boolean tls) {
+    static List<URI> parseNodes(String list, boolean tls) {
         List<URI> nodes = new ArrayList<>();
         for (String item : list.split(",", -1)) {
             String text = item.strip().replaceAll("/+$", "");

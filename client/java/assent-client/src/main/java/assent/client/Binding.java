@@ -53,6 +53,13 @@ final class Binding {
         }
     }
 
+    /** The namespace has moved from {@code source} to {@code cluster}, with its transactions and stored responses. */
+    Binding(Binding source, Cluster cluster) {
+        this.cluster = cluster;
+        earlier.putAll(source.earlier);
+        history = source.history;
+    }
+
     /** Both may be null. */
     void recordWork(String xid, String key) {
         if (xid != null) {

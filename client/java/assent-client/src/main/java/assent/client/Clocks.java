@@ -21,7 +21,7 @@ public final class Clocks {
 
     /** A timestamp that is larger than all earlier ones. */
     public long timestamp() {
-        return client.post("/tso", Map.of(), null).path("timestamp").longValue();
+        return client.fetchTimestamp();
     }
 
     /** The next number of a gapless sequence. */

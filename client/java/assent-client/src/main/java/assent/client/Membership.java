@@ -30,6 +30,8 @@ final class Membership {
     private final Connections connections;
     private final Supplier<Map<String, String>> headers;
     private final String configured;
+    /** The cluster from which the namespace has moved to this one, or null. */
+    private final Binding source;
     private final Set<Integer> warned = new HashSet<>();
     private volatile Binding binding;
     private volatile long verifiedAt = System.nanoTime();
@@ -49,11 +51,17 @@ final class Membership {
     }
 
     /** {@code configured} is null if the identity is learned. */
-    Membership(List<URI> nodes, Connections connections, Supplier<Map<String, String>> headers, String configured) {
+    Membership(List<URI> nodes, Connections connections, Supplier<Map<String, String>> headers, String configured,
+            Binding source) {
+        this.source = source;
         this.nodes = nodes;
         this.connections = connections;
         this.headers = headers;
         this.configured = configured;
+    }
+
+    List<URI> getNodes() {
+        return nodes;
     }
 
     /** Null until the cluster is known. */
@@ -212,7 +220,7 @@ final class Membership {
             return binding;
         }
         if (before == null || !before.cluster.equals(cluster)) {
-            binding = new Binding(cluster, before);
+            binding = before == null && source != null ? new Binding(source, cluster) : new Binding(cluster, before);
         }
         if (before != null && before.cluster.hasIdentity() && binding != before) {
             LOG.log(Level.WARNING, "{0} has replaced {1}: {2}", cluster, before.cluster,

@@ -26,38 +26,78 @@ final class Transport {
     private static final long PAUSE_MS_MAX = 500;
     /** How long an endpoint that does not respond delays the first request. Every further attempt adds as much. */
     private static final long PROBE_MS = 1000;
+    /** The moves of its namespace that one request follows. */
+    private static final int MOVES_MAX = 8;
 
     private final List<URI> nodes;
     private final Connections connections;
     private final Membership membership;
     private final Duration timeout;
     private final Supplier<Map<String, String>> headers;
+    private final Location location;
+    private volatile Transport successor;
     private volatile int current;
     private volatile long forwardUntil = System.nanoTime();
 
-    Transport(List<URI> nodes, SSLContext tls, Duration timeout, String identity, Supplier<Map<String, String>> headers) {
+    Transport(List<URI> nodes, SSLContext tls, Duration timeout, String identity, boolean hasToken,
+            Supplier<Map<String, String>> headers) {
         this.connections = new Connections(tls);
-        this.membership = new Membership(nodes, connections, headers, identity);
+        this.membership = new Membership(nodes, connections, headers, identity, null);
+        this.location = new Location(membership, hasToken);
         this.nodes = nodes;
         this.timeout = timeout;
         this.headers = headers;
     }
 
-    private Transport(Transport original, Duration timeout) {
+    private Transport(Transport original, Membership membership, Duration timeout) {
         this.connections = original.connections;
-        this.membership = original.membership;
-        this.nodes = original.nodes;
+        this.membership = membership;
+        this.location = original.location;
+        this.nodes = membership.getNodes();
         this.timeout = timeout;
         this.headers = original.headers;
-        this.current = original.current;
+        this.current = membership == original.membership ? original.current : 0;
     }
 
     Transport withTimeout(Duration other) {
-        return new Transport(this, other);
+        Transport here = locate();
+        return new Transport(here, here.membership, other);
+    }
+
+    /** The transport to the cluster that has the namespace. */
+    private Transport locate() {
+        Membership latest = location.getMembership();
+        Transport found = latest == membership ? this : successor;
+        if (found == null || found.membership != latest) {
+            found = new Transport(this, latest, timeout);
+            successor = found;
+        }
+        return found;
+    }
+
+    int countMoves() {
+        return location.countMoves();
+    }
+
+    /** After a move, waits until the target's clock has passed the source's. */
+    long fetchTimestamp() {
+        long deadline = System.nanoTime() + timeout.toNanos();
+        long floor = location.timestamp.get();
+        do {
+            long timestamp = send("POST", "/tso", Json.write(Map.of()), null, false, null).path("timestamp").longValue();
+            if (timestamp > floor || countMoves() == 0) {
+                location.timestamp.accumulateAndGet(timestamp, Math::max);
+                return timestamp;
+            }
+        } while (System.nanoTime() - deadline < 0 && pause(50));
+        throw new AssentException("BUSY", "the clock of the namespace's new cluster is behind that of the old one", null);
     }
 
     /** The identity of the client's cluster, or null if that has none. */
     String fetchIdentity() {
+        if (location.getMembership() != membership) {
+            return locate().fetchIdentity();
+        }
         long deadline = System.nanoTime() + timeout.toNanos();
         if (membership.getBinding() != null && membership.claimVerification()) {
             int node = current;
@@ -83,8 +123,19 @@ final class Transport {
 
     /** Returns the response's {@code data}. {@code body}, {@code key} and {@code xid} may be null. */
     JsonNode send(String method, String path, byte[] body, String key, boolean isCallersKey, String xid) {
-        long deadline = System.nanoTime() + timeout.toNanos();
-        boolean writes = !method.equals("GET");
+        return locate().send(new Work(method, path, body, key, isCallersKey, xid, System.nanoTime() + timeout.toNanos()), 0,
+                false);
+    }
+
+    private record Work(String method, String path, byte[] body, String key, boolean isCallersKey, String xid, long deadline) {
+    }
+
+    /** A request leaves this cluster only if that refuses it. {@code mayHaveRun}: in one that the namespace has left. */
+    private JsonNode send(Work work, int moves, boolean mayHaveRun) {
+        String key = work.key;
+        String xid = work.xid;
+        long deadline = work.deadline;
+        boolean writes = !work.method.equals("GET");
         Cluster ranIn = null; // where an attempt may have taken effect
         int rejections = 0;
         AssentException failure = null;
@@ -101,7 +152,7 @@ final class Transport {
             try {
                 target = membership.selectNode(node, limitProbe(attempt, deadline));
                 checkRepetition(ranIn, target.binding().cluster);
-                target.binding().checkWork(path, xid, isCallersKey ? key : null);
+                target.binding().checkWork(work.path, xid, work.isCallersKey ? key : null);
             } catch (NotYet e) {
                 if (failure == null || !(e.failure.getCause() instanceof TimeoutException)) { // keep the better reason
                     failure = e.failure;
@@ -120,7 +171,7 @@ final class Transport {
             Binding binding = target.binding();
             Request request;
             try {
-                request = request(target, method, path, body, key, deadline);
+                request = request(target, work.method, work.path, work.body, key, deadline);
             } catch (RuntimeException e) { // of the application's token or trace supplier
                 failure = new AssentException("INVALID", "cannot make the request: " + e, e);
                 break;
@@ -143,7 +194,7 @@ final class Transport {
                     if (status / 100 == 2 && answer.has("data")) {
                         if (writes) {
                             binding.recordWork(xid != null ? xid : answer.get("data").path("xid").textValue(),
-                                    isCallersKey ? key : null);
+                                    work.isCallersKey ? key : null);
                         }
                         return answer.get("data");
                     }
@@ -163,6 +214,22 @@ final class Transport {
                 binding.recordWork(xid, key);
                 ranIn = binding.cluster;
             }
+            if (failure.code().equals("NAMESPACE_MOVED") && moves < MOVES_MAX) {
+                AssentException obstacle = null;
+                try {
+                    again = !followMove(target, limitProbe(attempt, deadline), deadline);
+                } catch (NotYet e) {
+                    obstacle = e.failure;
+                    again = true;
+                } catch (RuntimeException e) {
+                    failure = explainStay(failure, e);
+                    break;
+                }
+                if (!again) { // the target has the source's transactions and stored responses
+                    return locate().send(work, moves + 1, mayHaveRun || ranIn != null);
+                }
+                failure = obstacle == null ? failure : explainStay(failure, obstacle);
+            }
             if (!again) {
                 break;
             }
@@ -172,10 +239,44 @@ final class Transport {
         if (failure == null) {
             failure = new AssentException("UNREACHABLE", "no node leads the cluster", null);
         }
-        if (ranIn != null) {
+        if (ranIn != null || mayHaveRun) {
             throw new OutcomeUnknownException(failure.getMessage(), xid, key, failure);
         }
         throw failure;
+    }
+
+    /**
+     * Switches the client to the cluster that this one names. Returns false if the namespace has come back, and throws
+     * an unchecked exception if waiting cannot help.
+     */
+    private boolean followMove(Target target, long probeMs, long deadline) throws NotYet {
+        JsonNode move;
+        try {
+            move = send(new Work("GET", "/namespace/move", null, null, false, null, deadline), MOVES_MAX, false);
+        } catch (AssentException e) {
+            throw new NotYet(e.code(), "cannot ask for the new endpoints: " + e.getMessage(), e);
+        }
+        if (!move.path("status").asText().matches("MOVED|ARRIVING")) {
+            return false;
+        }
+        if (!move.path("follow").asBoolean()) {
+            throw new IllegalStateException("the move was made without --follow");
+        }
+        List<URI> endpoints = AssentClient.parseNodes(move.path("endpoints").asText(), false);
+        location.checkTrust(nodes, endpoints);
+        String identity = move.path("cluster").asText();
+        if (!Cluster.isValidIdentity(identity)) {
+            throw new IllegalStateException("the source names no cluster");
+        }
+        Membership next = new Membership(endpoints, connections, headers, identity, target.binding());
+        next.selectNode(0, probeMs);
+        location.move(membership, next);
+        return true;
+    }
+
+    private static AssentException explainStay(AssentException refusal, RuntimeException obstacle) {
+        String message = refusal.getMessage().substring(refusal.code().length() + 2);
+        return new AssentException(refusal.code(), message + "; the client has not followed: " + obstacle.getMessage(), obstacle);
     }
 
     /** Throws a refusal from the log, which would have returned an earlier attempt's result. */

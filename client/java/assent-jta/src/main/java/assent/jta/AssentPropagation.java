@@ -158,6 +158,13 @@ public final class AssentPropagation {
     private void verifyCluster(String callers) throws JoinException {
         String own = callers == null || callers.isEmpty() ? null : jta.client().clusterIdentity();
         if (own != null && !own.equals(callers)) {
+            try { // the namespace may have moved, and any request follows it
+                jta.client().status(Completion.makeXid());
+            } catch (AssentException expected) {
+                own = jta.client().clusterIdentity();
+            }
+        }
+        if (own != null && !own.equals(callers)) {
             throw new JoinException(409, "cannot join the transaction: this service uses the cluster " + own + ", but its caller "
                     + "uses " + (callers.matches("[0-9a-f]{1,32}") ? callers : "another")
                     + "; both services must use the same cluster", null);

@@ -25,6 +25,8 @@ final class Resource {
     private final Connector connector;
     private final boolean optional;
     private volatile JsonNode registration;
+    /** The moves of the namespace that preceded the registration. */
+    private volatile int moves;
     private volatile boolean closed;
     /** The result of the lookup that is running, or null. It is a missing node once the cluster counts as unreachable. */
     private CompletableFuture<JsonNode> lookup;
@@ -61,12 +63,18 @@ final class Resource {
 
     /** Its {@code kind} and the cluster's {@code tag}; the first call asks the cluster. */
     JsonNode registration() {
-        JsonNode known = registration;
+        JsonNode known = getCurrentRegistration();
         return known != null ? known : fetchRegistration();
+    }
+
+    /** Null also if it is that of a cluster that the namespace has left. */
+    private JsonNode getCurrentRegistration() {
+        return moves == client.movesFollowed() ? registration : null;
     }
 
     /** Asks the cluster. Returns a missing node for an optional resource that is not registered. */
     JsonNode fetchRegistration() {
+        int before = client.movesFollowed();
         JsonNode fetched;
         try {
             fetched = client.get("/resource/" + name + "/kind");
@@ -77,12 +85,13 @@ final class Resource {
             fetched = MissingNode.getInstance();
         }
         registration = fetched;
+        moves = before;
         return fetched;
     }
 
     /** Like {@link #registration}, but returns a missing node while the cluster is unreachable. */
     JsonNode awaitRegistration() {
-        JsonNode known = registration;
+        JsonNode known = getCurrentRegistration();
         try {
             return known != null ? known : startLookup().join();
         } catch (CompletionException e) {

@@ -1,0 +1,59 @@
+package assent.client;
+
+import java.lang.System.Logger.Level;
+import java.net.URI;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicLong;
+
+/** The cluster that has a client's namespace, as far as the client knows. All copies of a transport share it. */
+final class Location {
+    private static final System.Logger LOG = System.getLogger("assent.client");
+
+    /** The largest timestamp that the client has returned. */
+    final AtomicLong timestamp = new AtomicLong();
+
+    private final boolean hasToken;
+    private volatile Membership membership;
+    private volatile int moves;
+
+    Location(Membership membership, boolean hasToken) {
+        this.membership = membership;
+        this.hasToken = hasToken;
+    }
+
+    Membership getMembership() {
+        return membership;
+    }
+
+    int countMoves() {
+        return moves;
+    }
+
+    /** Throws unless the client may go from {@code source} to {@code target}. With a certificate, its source uses TLS. */
+    void checkTrust(List<URI> source, List<URI> target) {
+        if (hasToken) {
+            requireTls(source);
+        }
+        if (source.stream().anyMatch(node -> node.getScheme().equals("https"))) {
+            requireTls(target);
+        }
+    }
+
+    private static void requireTls(List<URI> nodes) {
+        for (URI node : nodes) {
+            if (!node.getScheme().equals("https")) {
+                throw new IllegalArgumentException(node + " does not use TLS");
+            }
+        }
+    }
+
+    /** Does nothing if another request has already left {@code source}. */
+    synchronized void move(Membership source, Membership target) {
+        if (membership == source) {
+            membership = target;
+            moves++;
+            LOG.log(Level.WARNING, "The namespace has moved to {0} at {1}: the client follows, but its configuration is outdated",
+                    target.getBinding().cluster, target.getNodes());
+        }
+    }
+}
