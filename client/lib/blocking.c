@@ -45,7 +45,7 @@ static void end(struct posted *p)
 
 static void publish_identity(struct assent_client *client)
 {
-    const char *identity = client->async->survey.own.identity;
+    const char *identity = move_find_route(client->async, client->async->ns)->survey.own.identity;
     if (strcmp(identity, client->cluster_identity) == 0)
         return;
     uv_mutex_lock(&client->mutex);

@@ -105,8 +105,8 @@ static struct ring *queue_of(struct assent_async *c, const struct call *call)
     abort();
 }
 
-static int call_start(struct assent_async *c, const struct call *template, struct assent_bytes args,
-                      uint32_t timeout_ms)
+int client_start(struct assent_async *c, const struct call *template, struct assent_bytes args,
+                 uint32_t timeout_ms)
 {
     if (c->closing)
         return ASSENT_CLOSED;
@@ -166,7 +166,10 @@ void client_finish(struct assent_async *c, struct call *call, const struct assen
     if (c->pending == 0 && c->link.transport != NULL)
         transport_hold(c->link.transport, false);
     c->stats.answers++;
+    c->root->body = c->body;
     call->cb(call->data, reply);
+    if (c->root != c)
+        c->root->body = (struct assent_bytes){NULL, 0};
     free(call);
 }
 
@@ -474,8 +477,34 @@ static enum retry_action judge(struct assent_async *c, int code, bool again, str
     return action;
 }
 
+/* Handle the refusals of a namespace that moves.  False: the call is still to be finished with `code`. */
+static bool handle_move(struct assent_async *c, struct call *call, int code)
+{
+    if (code != ASSENT_NAMESPACE_CLOSED && code != ASSENT_NAMESPACE_MOVED)
+        return false;
+    if (call->uncertain) { /* the refusal may have preceded the lookup of a stored reply */
+        c->body = (struct assent_bytes){NULL, 0};
+        client_fail(c, call, ASSENT_UNKNOWN_OUTCOME);
+        return true;
+    }
+    if (code == ASSENT_NAMESPACE_MOVED) {
+        move_follow(c, call);
+        return false;
+    }
+    if (call->sequence != 0) /* the session has stored the refusal */
+        session_answered(&c->session, call->client, call->sequence);
+    call->sequence = 0;
+    requeue(c, call, code);
+    ring_remove(&call->ring);
+    ring_append(queue_of(c, call), &call->ring); /* behind the calls that hold places in the session */
+    be_patient(c);
+    return true;
+}
+
 static void call_failed(struct assent_async *c, struct call *call, int code, struct assent_bytes leader)
 {
+    if (handle_move(c, call, code))
+        return;
     enum retry_action action = judge(c, code, repeatable(call), leader);
     if (action == RETRY_SURFACE) {
         client_fail(c, call, code);
@@ -488,6 +517,8 @@ static void call_failed(struct assent_async *c, struct call *call, int code, str
 
 static void call_answered(struct assent_async *c, struct call *call, struct assent_reply *reply)
 {
+    if (handle_move(c, call, reply->code))
+        return;
     link_proved(c);
     if (call->sequence != 0 && call->client == c->session.client) {
         if (reply->code == ASSENT_SESSION_EXPIRED) {
@@ -751,6 +782,7 @@ int assent_async_open_sized(struct assent_async **async, struct uv_loop_s *loop,
         return rc;
     }
     c->loop = loop;
+    c->root = c;
     client_init(c);
     (void)uv_timer_init(loop, &c->timer); /* these two only fill their structs */
     (void)uv_prepare_init(loop, &c->prepare);
@@ -766,6 +798,7 @@ void assent_async_close(struct assent_async *c, void (*closed)(void *data), void
     c->closing = true;
     c->closed = closed;
     c->closed_data = data;
+    move_close_successors(c);
     client_wake(c);
 }
 
@@ -789,7 +822,8 @@ int assent_async_call(struct assent_async *c, const struct assent_request *reque
     call.args_n = request_encode(request, &c->scratch);
     if (codec_writer_failed(&c->scratch))
         return ASSENT_NOMEM;
-    return call_start(c, &call, codec_written(&c->scratch), timeout_ms);
+    struct assent_async *route = is_earlier_work(c, &call) ? c : move_find_route(c, call.ns);
+    return client_start(route, &call, codec_written(&c->scratch), timeout_ms);
 }
 
 int assent_async_tso(struct assent_async *c, uint32_t count, uint32_t timeout_ms, assent_async_cb cb,
@@ -799,15 +833,24 @@ int assent_async_tso(struct assent_async *c, uint32_t count, uint32_t timeout_ms
         return ASSENT_INVALID;
     struct call call = {.kind = CALL_TSO, .count = count, .cb = cb, .data = data};
     c->stats.tso_calls++;
-    return call_start(c, &call, (struct assent_bytes){NULL, 0}, timeout_ms);
+    return client_start(move_find_route(c, c->ns), &call, (struct assent_bytes){NULL, 0}, timeout_ms);
 }
 
 uint32_t assent_async_pending(const struct assent_async *c)
 {
-    return c->pending;
+    uint32_t pending = 0;
+    for (; c != NULL; c = c->next_successor)
+        pending += c->pending;
+    return pending;
 }
 
 void assent_async_stats(const struct assent_async *c, struct assent_stats *out)
 {
-    *out = c->stats;
+    uint64_t sums[sizeof *out / sizeof(uint64_t)] = {0}, counters[sizeof sums / sizeof sums[0]];
+    for (; c != NULL; c = c->next_successor) {
+        memcpy(counters, &c->stats, sizeof counters);
+        for (size_t i = 0; i < sizeof sums / sizeof sums[0]; i++)
+            sums[i] += counters[i];
+    }
+    memcpy(out, sums, sizeof sums);
 }

@@ -120,6 +120,7 @@ struct call {
     int last_code;             /* why it waits again; 0: not tried */
     uint64_t client, sequence; /* its place in a session; sequence 0: none yet */
     uint32_t count;            /* of CALL_TSO */
+    uint32_t moves;            /* of its namespace, which it has followed */
     uint32_t slot;
     uint64_t id; /* of the last sending */
     uint64_t deadline_ms;
@@ -252,6 +253,11 @@ struct assent_async {
     struct assent_bytes body; /* of the RESULT being delivered, for reply_copy() */
     char detail[512];
     struct assent_stats stats;
+
+    struct assent_async *root;           /* the application's handle; itself unless it is a successor */
+    struct assent_async *next_successor; /* a list that begins at the root (move.c) */
+    bool is_route;                       /* this successor gets the calls of its namespace */
+    uint64_t last_timestamp;             /* of the root: the largest that any of them has returned */
 };
 
 #define ID_SLOT_BITS  17
@@ -263,6 +269,9 @@ static_assert(ID_SLOT_PLAIN < 1u << ID_SLOT_BITS, "an id holds every slot");
 
 uint64_t client_now(const struct assent_async *c);
 uint64_t client_next_id(struct assent_async *c, uint32_t slot);
+/* Queue a copy of the call.  Its callback follows only after ASSENT_OK. */
+int client_start(struct assent_async *c, const struct call *template, struct assent_bytes args,
+                 uint32_t timeout_ms);
 /* Something may be sent: do it at the end of this turn. */
 void client_wake(struct assent_async *c);
 /* Send what can be sent now. */
@@ -302,6 +311,8 @@ void link_proved(struct assent_async *c);
 /* Keep what is known of a failure, for the calls that end by its code; empty: nothing. */
 void link_trouble(struct assent_async *c, int code, struct assent_bytes text);
 void link_close(struct assent_async *c);
+/* `data` is the handle. */
+void link_warn(void *data, const char *message);
 /* A cluster gets its identity at an upgrade, which may happen while the connection lasts. */
 void link_ask_identity(struct assent_async *c, struct codec_writer *w);
 void link_write_hello(struct assent_async *c, struct codec_writer *w, uint64_t version);
@@ -313,6 +324,14 @@ void link_end_survey(struct assent_async *c);
 /* False: it cannot be made; see errno, and call survey_stop(). */
 bool survey_start(struct assent_async *c);
 void survey_stop(struct assent_async *c);
+
+/* ---- namespaces that have moved (move.c) ---- */
+
+/* The handle that gets the calls of this namespace. */
+struct assent_async *move_find_route(struct assent_async *root, const char *ns);
+/* Before a call that has certainly not run is finished with NAMESPACE_MOVED: take over its callback. */
+void move_follow(struct assent_async *c, struct call *call);
+void move_close_successors(struct assent_async *root);
 
 /* ---- options (options.c) ---- */
 

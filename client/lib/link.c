@@ -154,7 +154,7 @@ static struct assent_bytes text_bytes(const char *text)
     return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
 }
 
-static void warn(void *data, const char *message)
+void link_warn(void *data, const char *message)
 {
     const struct assent_async *c = data;
     if (c->options.warn != NULL)
@@ -169,7 +169,7 @@ static bool choose_cluster(struct assent_async *c)
     struct cluster_survey *s = &c->survey;
     const struct cluster_identity before = s->own;
     char message[CLUSTER_MESSAGE_BYTES];
-    const enum cluster_choice choice = cluster_conclude_survey(s, message, warn, c);
+    const enum cluster_choice choice = cluster_conclude_survey(s, message, link_warn, c);
     c->link.needs_survey = false;
     if (choice == CLUSTER_CHOSEN) {
         if (before.identity[0] != '\0' && !cluster_is_same(&before, &s->own))

@@ -63,6 +63,12 @@ void tso_answer(struct assent_async *c, uint32_t slot, uint64_t id, uint64_t fir
     struct tso_frame *frame = &c->frames[slot];
     if (frame->id != id)
         return;
+    if (c->root->next_successor != NULL && first <= c->root->last_timestamp) {
+        /* The namespace has moved to a cluster whose clock is behind. */
+        c->hold_until_ms = client_now(c) + c->options.backoff_min_ms;
+        requeue(c, frame, ASSENT_BUSY);
+        return;
+    }
     while (!ring_empty(&frame->calls)) {
         struct call *call = call_of(frame->calls.next);
         if (call->count > count)
@@ -73,6 +79,7 @@ void tso_answer(struct assent_async *c, uint32_t slot, uint64_t id, uint64_t fir
         reply.count = call->count;
         first += call->count;
         count -= call->count;
+        c->root->last_timestamp = first - 1;
         client_finish(c, call, &reply);
     }
     requeue(c, frame, 0);

@@ -23,7 +23,7 @@ bool assent_tx_make_gtrid(const struct tx_manager *m, char gtrid[MAXGTRIDSIZE + 
     if (getentropy(random, sizeof random) != 0)
         return false;
     assent_cluster_identity(m->client, identity);
-    const char *mark = m->cluster_identity[0] != '\0' ? m->cluster_identity : identity;
+    const char *mark = identity[0] != '\0' ? identity : m->cluster_identity;
     snprintf(gtrid, MAXGTRIDSIZE + 1, XA_SWITCH_PREFIX "%s:%08x%08x%08x%s%.*s", m->app, random[0], random[1],
              random[2], mark[0] != '\0' ? "-" : "", MARK_DIGITS, mark);
     return true;

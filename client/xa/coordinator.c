@@ -39,6 +39,13 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
                               char detail[XA_DETAIL_BYTES])
 {
     struct assent_reply reply;
+    char status[32];
+    /* The list of resources is in no namespace, so it would not lead the client to one that has moved. */
+    const int found = resource == NULL ? assent_txn_status(client, "xa-", status, sizeof status) : ASSENT_OK;
+    if (assent_error_retry(found) != ASSENT_RETRY_NEVER && found != ASSENT_OK) {
+        snprintf(detail, XA_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(found));
+        return found;
+    }
     struct assent_request *request = assent_request_query(resource != NULL ? "resource_kind" : "resources");
     if (request != NULL && resource != NULL)
         (void)assent_request_text(request, "resource", resource);

@@ -127,10 +127,12 @@ const char *assent_xa_detail(const struct assent_xa *xa)
 
 static int fetch_tag(struct assent_xa *xa, const char *resource)
 {
+    char before[sizeof xa->cluster];
+    assent_cluster_identity(xa->client, before);
+    int rc = assent_xa_coordinator_tag(xa->client, resource, &xa->tag, xa->detail);
     assent_cluster_identity(xa->client, xa->cluster);
-    const int rc = assent_xa_coordinator_tag(xa->client, resource, &xa->tag, xa->detail);
-    if (xa->cluster[0] == '\0')
-        assent_cluster_identity(xa->client, xa->cluster);
+    if (rc == ASSENT_OK && before[0] != '\0' && strcmp(before, xa->cluster) != 0) /* of either cluster */
+        rc = assent_xa_coordinator_tag(xa->client, resource, &xa->tag, xa->detail);
     return rc;
 }
 

@@ -6,6 +6,10 @@ if(PYTHON3 AND TARGET PkgConfig::GUARD_POSTGRESQL AND TARGET PkgConfig::GUARD_MA
     add_test(NAME transaction_waits COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/waits.py ${CMAKE_BINARY_DIR})
     add_test(NAME namespace_move
              COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/move.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
-    set_tests_properties(transaction_waits namespace_move PROPERTIES TIMEOUT 300 LABELS cluster)
+    add_executable(move_client ${CMAKE_CURRENT_LIST_DIR}/move_client.c)
+    target_link_libraries(move_client PRIVATE assent assent_xa_pq PkgConfig::GUARD_POSTGRESQL)
+    add_test(NAME client_move
+             COMMAND ${PYTHON3} ${CMAKE_CURRENT_LIST_DIR}/move_client.py ${CMAKE_BINARY_DIR} $<TARGET_FILE:move_client>)
+    set_tests_properties(transaction_waits namespace_move client_move PROPERTIES TIMEOUT 300 LABELS cluster)
     set_tests_properties(database_hazards operator_decisions PROPERTIES TIMEOUT 300 LABELS cluster)
 endif()
