@@ -278,9 +278,12 @@ add_library(assent_node STATIC
     security/access/subject.c
     telemetry/alert.c
     telemetry/breakdown.c
+    telemetry/namespace_load.c
     telemetry/outcomes.c
+    telemetry/process.c
     telemetry/quota_metrics.c
-    telemetry/spans.c)
+    telemetry/spans.c
+    telemetry/utilization.c)
 
 option(ASSENT_TEST_HOOKS "Let DTM's test suite poll (never in a release)" OFF)
 if(ASSENT_TEST_HOOKS)
@@ -293,7 +296,7 @@ target_link_libraries(assent_node PUBLIC assent_raftlog assent_statemachine asse
                               PkgConfig::GNUTLS PkgConfig::JANSSON
                               PkgConfig::NETTLE PkgConfig::YAML_0_1
                               PkgConfig::ZLIB PkgConfig::LIBLZ4 PkgConfig::LIBZSTD PkgConfig::LIBXXHASH
-                              Threads::Threads)
+                              Threads::Threads m)
 
 add_executable(assentd main.c)
 if(ASSENT_MIMALLOC)

@@ -7,7 +7,6 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/codec/bytes.h"
 #include "node/api/dtm/dtm.h"
@@ -34,6 +33,7 @@
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/quota_metrics.h"
 #include "node/telemetry/spans.h"
+#include "node/telemetry/utilization.h"
 #include "statemachine/backlog.h"
 
 /* ---- lines ---- */
@@ -524,18 +524,8 @@ static void put_clients(struct node *node, struct text *out)
 
 static void put_process(struct node *node, struct text *out)
 {
-    unsigned long long pages = 0, resident = 0, shared = 0;
-    FILE *in = fopen("/proc/self/statm", "r");
-    if (in != NULL) {
-        if (fscanf(in, "%llu %llu %llu", &pages, &resident, &shared) != 3)
-            resident = shared = 0;
-        fclose(in);
-    }
-    const uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
-    gauge(out, "process_resident_bytes", "Resident memory.", resident * page_bytes);
-    gauge(out, "process_anonymous_bytes",
-          "Resident memory without mapped files, which the kernel can reclaim.",
-          (resident - shared) * page_bytes);
+    process_write_metrics(out);
+    utilization_write_metrics(node->utilization, out);
     gauge(out, "process_uptime_seconds", "Time since start.", (uv_now(node->loop) - node->started_ms) / 1000);
     head(out, "build_info", "gauge", "Version of this node.");
     text_printf(out, "assent_build_info{version=\"%s\"} 1\n", NODE_VERSION);

@@ -54,6 +54,7 @@
 #include "node/telemetry/alert.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
+#include "node/telemetry/utilization.h"
 
 #define MIB (1024ull * 1024)
 #define GIB (1024ull * MIB)
@@ -75,6 +76,7 @@ struct parts {
     struct outcomes outcomes;
     struct comparison comparison;
     struct throttle throttle;
+    struct utilization utilization;
 };
 
 static void make_parts(struct node *node)
@@ -97,6 +99,7 @@ static void make_parts(struct node *node)
     node->outcomes = &parts->outcomes;
     node->comparison = &parts->comparison;
     node->throttle = &parts->throttle;
+    node->utilization = &parts->utilization;
 }
 
 /* ---- adverts ---- */
@@ -384,6 +387,7 @@ static void init(struct node *node, uv_loop_t *loop, const struct config *config
     forward_init(node->forward, node);
     tso_service_init(node->tso, node);
     throttle_init(node->throttle, node);
+    utilization_init(node->utilization, node);
     orphans_init(node->orphans, node);
     relay_init(node->relay, node, outbox_message_encode);
     archive_writer_init(node->archive_writer, node);

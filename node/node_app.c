@@ -22,6 +22,7 @@
 #include "node/replica/rebuild.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
+#include "node/telemetry/utilization.h"
 #include "statemachine/archive.h"
 #include "statemachine/disk_space.h"
 
@@ -89,6 +90,8 @@ static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, 
     node->applied_end = (struct event_id){sm_event_end(node->sm), UINT32_MAX};
     if (node->log == NULL)
         return; /* still opening */
+    for (uint32_t i = 0; i < n; i++)
+        namespace_load_count(&node->utilization->namespaces, commands[i].command);
     upgrade_applied(&node->upgrade);
     room_look(node);
     node_arm_due(node);

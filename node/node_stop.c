@@ -34,6 +34,7 @@
 #include "node/telemetry/alert.h"
 #include "node/telemetry/outcomes.h"
 #include "node/telemetry/spans.h"
+#include "node/telemetry/utilization.h"
 
 #define STOP_POLL_MS 10
 #define REPLIES_MS   1000 /* for requests under way, when calls to participants took all of `drain-ms` */
@@ -176,6 +177,7 @@ static void close_handles(struct node *node)
     tso_service_close(node->tso);
     upgrade_close(&node->upgrade);
     comparison_close(node->comparison);
+    utilization_close(node->utilization);
     seal_watch_close(&node->seal_watch);
     access_stop(node->access);
     turns_close(&node->turns);

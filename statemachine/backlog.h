@@ -4,6 +4,9 @@
 
 #include "statemachine/store/backlog.h"
 
+/* From here on, each file in level 0 halves the admission of transactions.  Applying pauses at 24. */
+#define LEVEL0_FILES_FREE 14u
+
 struct sm;
 
 struct store_backlog sm_read_backlog(const struct sm *sm);

@@ -35,7 +35,7 @@
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 /* Commands that are more than one call. */
 static const struct help others[] = {
-    {"status", "", "", "show the nodes: role, state and replication lag", NULL, NULL},
+    {"status", "", "", "show the nodes, their lag and the used capacity", NULL, NULL},
     {"ready", "", "[--probe | --live]", "succeed if every node of --endpoints is ready", NULL,
      "For service managers and health checks. Probes each node once and needs no credentials. Otherwise "
      "prints the reason and exits with status 3. --probe tries both HTTP and HTTPS and accepts any "

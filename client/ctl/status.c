@@ -9,8 +9,9 @@
 #include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
 
-#define PATH   "/api/v1/cluster"
-#define ASK_MS 2000 /* for one node */
+#define PATH             "/api/v1/cluster"
+#define ASK_MS           2000 /* for one node */
+#define NAMESPACES_SHOWN 3
 
 static json_int_t number(const json_t *object, const char *key)
 {
@@ -152,6 +153,38 @@ static void complain_of_no_leader(const json_t *nodes)
         show_error("no leader is known");
 }
 
+/* Adds nothing if the leader is older, or the caller may not see all namespaces. */
+static void add_capacity(const struct ctl *ctl, const struct answer *leader)
+{
+    struct answer a;
+    api_get(ctl, leader->endpoint, PATH "/capacity", ctl->timeout_ms < ASK_MS ? ctl->timeout_ms : ASK_MS, &a);
+    if (a.code == EXIT_DONE && json_object_get(a.data, "bottleneck") != NULL)
+        (void)json_object_set(leader->data, "capacity", a.data);
+    api_close(&a);
+}
+
+static void show_capacity(const json_t *capacity)
+{
+    char list[80] = "";
+    size_t i;
+    json_t *row;
+    json_array_foreach(json_object_get(capacity, "resources"), i, row)
+    {
+        const size_t size = strlen(list);
+        (void)snprintf(list + size, sizeof list - size, "%s%s %lld%%", i > 0 ? ", " : "",
+                       json_string_value(json_object_get(row, "resource")), number(row, "usedPercent"));
+    }
+    show_line("%s", "");
+    show_line("capacity used %lld%%  (%s)", number(capacity, "usedPercent"), list);
+    json_array_foreach(json_object_get(capacity, "namespaces"), i, row)
+    {
+        const char *name = json_string_value(json_object_get(row, "namespace"));
+        if (i < NAMESPACES_SHOWN && name != NULL)
+            show_line("%4lld%% of commands in %s%s", number(row, "sharePercent"),
+                      name[0] != '\0' ? "namespace " : "the default namespace", name);
+    }
+}
+
 static enum exit_code show(const struct ctl *ctl, bool head, const char *columns)
 {
     struct answer a;
@@ -161,6 +194,8 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
     json_int_t leader = number(a.data, "leaderId");
     bool leading = leads(&a);
     complete(&a);
+    if (head && leading)
+        add_capacity(ctl, &a);
     if (ctl->json) {
         show_json(a.data);
     } else {
@@ -174,6 +209,8 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
                       number(a.data, "index"), leader, number(a.data, "nodeId"), level,
                       identity != NULL ? "  identity " : "", identity != NULL ? identity : "");
         show_value(json_object_get(a.data, "nodes"), columns);
+        if (json_object_get(a.data, "capacity") != NULL)
+            show_capacity(json_object_get(a.data, "capacity"));
     }
     size_t i;
     json_t *warning;

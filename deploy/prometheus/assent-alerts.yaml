@@ -288,6 +288,17 @@ groups:
           description: >-
             At queue-mb (64) requests get BUSY. Clients write faster than the disks or the network allow.
           runbook: docs/how-to/alerts.md#assentcommandsqueue
+      - alert: AssentCapacityHigh
+        # Only leaders report the ratio.  A former leader's samples leave the average within five minutes.
+        expr: max by (job, namespace) (avg_over_time(assent_capacity_used_ratio[5m])) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader uses {{ humanizePercentage $value }} of its capacity.
+          description: >-
+            `assentctl status` names the fullest resource and the busiest namespaces. Add to that resource, or move
+            a namespace to another cluster.
+          runbook: docs/how-to/alerts.md#assentcapacityhigh
 
   - name: assent-space
     rules:

@@ -550,6 +550,11 @@ void executor_metrics(const struct executor *ex, struct executor_metrics *out)
     hosts_count(ex, out);
 }
 
+uint64_t executor_read_busy_ns(const struct executor *ex)
+{
+    return caller_read_busy_ns(ex->caller);
+}
+
 uint64_t executor_count_backlog(const struct executor *ex)
 {
     if (!ex->running)

@@ -199,6 +199,8 @@ struct executor_metrics {
     uint64_t delay_sum_us;
 };
 void executor_metrics(const struct executor *ex, struct executor_metrics *out);
+/* busy_time_read_ns() of the thread that performs the calls. */
+uint64_t executor_read_busy_ns(const struct executor *ex);
 /* Due calls that have not started, in memory or in the store; 0 while this node does not lead. */
 uint64_t executor_count_backlog(const struct executor *ex);
 

@@ -26,6 +26,7 @@
 #include "node/leader/wait_call.h"
 #include "node/replica/context.h"
 #include "node/security/access/principal.h"
+#include "node/telemetry/utilization.h"
 #include "statemachine/move.h"
 
 #define NO_FIELD    UINT32_MAX
@@ -376,6 +377,21 @@ static void on_participants(struct raftlog_read *req, int status)
     executor_participants(call->node->executor, count_participant, &n);
     codec_list(&w, n);
     executor_participants(call->node->executor, put_participant, &w);
+    finish(call, &w);
+}
+
+static void on_capacity(struct raftlog_read *req, int status)
+{
+    struct leader_call *call = req->data;
+    if (status != ASSENT_OK) {
+        fail(call, status, NULL);
+        return;
+    }
+    put_place(call);
+    struct codec_writer w;
+    codec_writer_init(&w);
+    result_open(&w, UTILIZATION_RESULT_PAIRS);
+    utilization_write_result(call->node->utilization, &w);
     finish(call, &w);
 }
 
@@ -751,6 +767,13 @@ static int start_participants(struct leader_call *call, const struct codec_node 
     return raftlog_read(call->node->log, &call->wait.read, on_participants);
 }
 
+static int start_capacity(struct leader_call *call, const struct codec_node *args)
+{
+    (void)args;
+    call->wait.read.data = call;
+    return raftlog_read(call->node->log, &call->wait.read, on_capacity);
+}
+
 static int start_manager(struct leader_call *call, const struct codec_node *args)
 {
     return manager_call_serve(call->node, args, on_manager, call);
@@ -844,6 +867,7 @@ static const struct leader_call_type types[] = {
     [SPECIAL_AT_DROP] = {start_at_change, FOR_ALL(ADMIN), table_fields, 0, "at_drop"},
     [SPECIAL_AT_VERIFY] = {start_verify, FOR_ALL(OPERATOR), resource_fields, REPEATABLE},
     [SPECIAL_PARTICIPANTS] = {start_participants, FOR_ALL(VIEWER), NULL, REPEATABLE},
+    [SPECIAL_CAPACITY] = {start_capacity, FOR_ALL(VIEWER), NULL, REPEATABLE},
     [SPECIAL_MANAGER] = {start_manager, INTERNAL, NULL, ANY_NODE},
     [SPECIAL_MANAGER_ANSWER] = {take_manager_answer, INTERNAL, NULL, ANY_NODE},
     [SPECIAL_EVIDENCE] =

@@ -63,6 +63,7 @@ struct seata;
 struct streams;
 struct throttle;
 struct tso_service;
+struct utilization;
 
 /*   RUNNING ---> HANDING_OVER ---> DRAINING ---> CLOSING ---> CLOSED
  *   serves       no new            leadership    no request   everything is closed,
@@ -117,7 +118,7 @@ struct node {
     LIST_HEAD(, commit_check) commit_checks;   /* that wait for a database */
     LIST_HEAD(, archive_check) archive_checks; /* that wait for the archive */
     struct manager_calls *manager_calls;
-    struct requests *requests; /* these fifteen are never NULL */
+    struct requests *requests; /* these sixteen are never NULL */
     struct http_requests *http_requests;
     struct read_gate *reads;
     struct tso_service *tso;
@@ -132,6 +133,7 @@ struct node {
     struct outcomes *outcomes;
     struct comparison *comparison;
     struct throttle *throttle;
+    struct utilization *utilization;
     bool can_link_state; /* into the directory of snapshots */
     struct upgrade upgrade;
     struct cluster_identity cluster; /* empty until it is known; read it with cluster_get_identity() */

@@ -134,6 +134,28 @@ static void status_prefers_the_leaders_view(void **state)
     node_stop(&a);
 }
 
+static void status_adds_the_capacity_if_the_leader_reports_it(void **state)
+{
+    (void)state;
+    struct node n;
+    const struct reply view = {200,
+                               "{\"data\":{\"clusterId\":\"c\",\"nodeId\":1,\"leaderId\":1,\"nodes\":[]}}"};
+    const struct reply capacity = {
+        200, "{\"data\":{\"usedPercent\":83,\"bottleneck\":\"cpu\",\"resources\":[{\"resource\":\"loop\","
+             "\"usedPercent\":40},{\"resource\":\"cpu\",\"usedPercent\":83}],\"namespaces\":["
+             "{\"namespace\":\"shop\",\"sharePercent\":91},{\"namespace\":\"\",\"sharePercent\":9}]}}"};
+    node_start(&n, view, capacity);
+    assert_int_equal(run(T("--endpoints"), n.address, T("status")), 0);
+    shows("\n\ncapacity used 83%  (loop 40%, cpu 83%)\n  91% of commands in namespace shop\n"
+          "   9% of commands in the default namespace\n");
+    node_stop(&n);
+    node_start(&n, view, (struct reply){404, "{\"error\":{\"code\":\"NOT_FOUND\",\"message\":\"no path\"}}"});
+    assert_int_equal(run(T("--endpoints"), n.address, T("status")), 0);
+    assert_null(strstr(output, "capacity"));
+    assert_string_equal(complaint, "");
+    node_stop(&n);
+}
+
 static void ready_says_why_a_node_does_not_serve(void **state)
 {
     (void)state;
@@ -196,6 +218,7 @@ int main(void)
         cmocka_unit_test(events_go_on_at_another_node),
         cmocka_unit_test(events_end_when_asked_or_unread),
         cmocka_unit_test(status_prefers_the_leaders_view),
+        cmocka_unit_test(status_adds_the_capacity_if_the_leader_reports_it),
         cmocka_unit_test(ready_says_why_a_node_does_not_serve),
         cmocka_unit_test(a_node_steps_down_before_it_is_stopped),
     };

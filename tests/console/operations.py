@@ -83,6 +83,8 @@ def lists_say_who_began_a_transaction_and_what_it_waits_for(w: World) -> None:
             assert w.bank_b in w.text(".waits-for", "暂停" if chinese else "Paused").text
         for _ in use_each_language(w, "#/participants", "participants"):
             w.text(".open-path", "/refunds")
+        for chinese in use_each_language(w, "#/cluster", "capacity"):
+            w.text(".capacity", "事件循环" if chinese else "Event loop")
         for _ in use_each_language(w, "#/overview", "open-path"):
             w.text(".need", f"{gateway}/refunds")
         w.no_complaint()

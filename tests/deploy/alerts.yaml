@@ -20,6 +20,17 @@ tests:
       - {expr: *critical, eval_time: 8m, exp_samples: [{labels: '{alertname="AssentClusterDown"}', value: 1}]}
       - {expr: *critical, eval_time: 12m}
       - {expr: *critical, eval_time: 30m, exp_samples: [{labels: '{alertname="AssentClusterDown"}', value: 1}]}
+  - name: a leader is nearly full, has a short peak, fills up, hands over, and loses a namespace
+    interval: 1m
+    input_series:
+      - {series: 'assent_capacity_used_ratio{job="assent", instance="a"}', values: 0.75x19 1x5 0.5x9 0.85x9 stale}
+      - {series: 'assent_capacity_used_ratio{job="assent", instance="b"}', values: _x46 0.85x13 0.4x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m}
+      - {expr: *firing, eval_time: 32m}
+      - {expr: *firing, eval_time: 49m}
+      - {expr: *firing, eval_time: 52m, exp_samples: [{labels: '{alertname="AssentCapacityHigh"}', value: 1}]}
+      - {expr: *firing, eval_time: 65m}
   - name: nobody leads
     interval: 1m
     input_series:

@@ -282,6 +282,16 @@ def cause_slow_disks():
         watch.expect_cleared("AssentCommandsQueue", "AssentDiskStalled")
 
 
+def cause_full_leader():
+    with Cluster(BUILD) as cluster:
+        watch = Prometheus(cluster)
+        load = cluster.spawn(f"{BUILD}/tests/bench/assent-bench", "http", "--endpoints", cluster.nodes[0].address,
+                             "--connections", "512", "--duration", str(PATIENCE_S), stdout=subprocess.DEVNULL)
+        watch.expect_firing("AssentCapacityHigh", shows=r"capacity used (8\d|9\d|100)%.*\n 100% of commands in the default")
+        load.terminate()
+        watch.expect_cleared("AssentCapacityHigh")
+
+
 def cause_full_volume():
     """The repair and its check are those of docs/how-to/grow-volume.md."""
     warning = "the disk has less free space than"

@@ -115,6 +115,7 @@ def transactions(c, url):
     c.getXaJtaXaStatistics()
     second_page(c.getAudit)
     c.getParticipants()
+    c.getClusterCapacity()
     c.getFaults()
     c.postFaults(rules=["fault=refuse"], expect=(403,))
     c.getSettings()

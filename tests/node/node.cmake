@@ -18,6 +18,7 @@ assent_test(test_node_business_check leader/test_business_check.c LIBS node_harn
 assent_test(test_node_business test_business.c LIBS node_harness)
 assent_test(test_node_alert telemetry/test_alert.c LIBS node_harness)
 assent_test(test_node_spans telemetry/test_spans.c LIBS node_harness)
+assent_test(test_node_utilization telemetry/test_utilization.c LIBS node_harness m)
 assent_test(test_node_outcomes telemetry/test_outcomes.c LIBS node_harness)
 assent_test(test_node_large api/http/test_large.c LIBS node_harness LABEL threads)
 assent_test(test_node_http api/http/test_http.c LIBS node_harness)

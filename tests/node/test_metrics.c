@@ -24,7 +24,7 @@ static void check_line(const char *page, const char *line)
     if (*line == '#' || *line == 0)
         return;
     size_t name = strspn(line, "abcdefghijklmnopqrstuvwxyz0123456789_");
-    assert_true(name > 0 && strncmp(line, "assent_", 7) == 0);
+    assert_true(name > 0 && (strncmp(line, "assent_", 7) == 0 || strncmp(line, "process_", 8) == 0));
     const char *value = strrchr(line, ' ');
     assert_non_null(value);
     char *end;

@@ -9,6 +9,7 @@
 #include "common/codec/values.h"
 #include "node/api/http/answers.h"
 #include "node/leader/wait_call.h"
+#include "node/telemetry/utilization.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* columns left out are empty */
 
@@ -380,6 +381,11 @@ SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), MAYBE(TEXT, "c
       MAYBE(TEXT, "dtmNamespace"), MAYBE(TEXT, "restoredDigest"), MAYBE(BOOL, "lacksKeys"),
       MAYBE(BOOL, "staleCounters"), BOOL("insecure"), BOOL("exposed"), UINT("featureLevel"),
       LIST("nodes", cluster_node));
+SHAPE(resource_use, "Utilization", WORD("resource", BOTTLENECK_NAMES), UINT("usedPercent"),
+      UINT("busyPercent"));
+SHAPE(namespace_share, "NamespaceShare", TEXT("namespace"), UINT("commandsPerSecond"), UINT("sharePercent"));
+SHAPE(capacity, "Capacity", UINT("nodeId"), UINT("usedPercent"), WORD("bottleneck", BOTTLENECK_NAMES),
+      LIST("resources", resource_use), LIST("namespaces", namespace_share));
 SHAPE(warning, "LoggedWarning", TIME("timeUs"), WORD("level", "warning error"), TEXT("event"),
       TEXT("details"));
 SHAPE(warnings, "RecentWarnings", UINT("nodeId"), LIST("warnings", warning));
@@ -715,6 +721,8 @@ const struct route routes[] = {
      FOR_ANY(VIEWER)},
     {"GET", "/cluster/warnings", ROUTE_LOCAL, SPECIAL_WARNINGS, &warnings,
      "List the latest warnings and errors of this node's log.", FOR_ALL(OPERATOR)},
+    {"GET", "/cluster/capacity", ROUTE_LEADER, SPECIAL_CAPACITY, &capacity,
+     "Get the share of its capacity that the leader uses, and each namespace's share of the commands."},
     {"POST", "/cluster/members", ROUTE_LEADER, SPECIAL_MEMBER_ADD, &membership, "Add a node as a non-voter."},
     {"POST", "/cluster/members/{id}/promote", ROUTE_LEADER, SPECIAL_MEMBER_PROMOTE, &membership,
      "Promote a non-voter to voter."},

@@ -2,6 +2,7 @@
 import { record } from "./act.js";
 import { send, session } from "./api.js";
 import { openArchiveState } from "./archive.js";
+import { openCapacity } from "./capacity.js";
 import { drawing } from "./drawing.js";
 import { fill, h } from "./dom.js";
 import { health, refreshHealth, subscribe } from "./health.js";
@@ -160,6 +161,7 @@ const drawCluster = (c) => [
 /** @type {import("./app.js").Opens} */
 export function cluster() {
     const body = h("div", { class: "stack" }),
+        capacity = openCapacity(),
         archive = openArchiveState(),
         warnings = openWarnings();
     const draw = () =>
@@ -194,9 +196,15 @@ export function cluster() {
             h("button", { onclick: () => add(refreshHealth) }, t("member.add")),
         ),
         body,
+        capacity.node,
         archive.node,
         warnings.node,
     );
-    const stops = [subscribe(draw), every(2000, archive.load), every(5000, warnings.load)];
+    const stops = [
+        subscribe(draw),
+        every(2000, capacity.load),
+        every(2000, archive.load),
+        every(5000, warnings.load),
+    ];
     return { node, close: () => stops.forEach((stop) => stop()) };
 }

@@ -15,6 +15,7 @@
 
 #include "assent/error.h"
 #include "common/call/url.h"
+#include "node/base/busy_time.h"
 #include "node/executor/transport/caller_private.h"
 #include "node/executor/transport/redirect.h"
 
@@ -278,6 +279,7 @@ int caller_open(struct caller **out, uv_loop_t *loop, const struct caller_config
     assert(rv == 0);
     rv = uv_async_init(loop, &c->results, on_results);
     assert(rv == 0);
+    (void)uv_loop_configure(&c->router.loop, UV_METRICS_IDLE_TIME); /* it cannot fail on Linux */
     uv_prepare_init(&c->router.loop, &c->run);
     uv_prepare_start(&c->run, on_run);
     c->wake.data = c->run.data = c->results.data = c;
@@ -293,6 +295,11 @@ int caller_open(struct caller **out, uv_loop_t *loop, const struct caller_config
     c->handles = 2;
     *out = c;
     return ASSENT_OK;
+}
+
+uint64_t caller_read_busy_ns(struct caller *c)
+{
+    return busy_time_read_ns(&c->router.loop);
 }
 
 void caller_close(struct caller *c, void (*cb)(void *data), void *data)

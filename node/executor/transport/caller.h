@@ -105,6 +105,8 @@ int caller_open(struct caller **caller, uv_loop_t *loop, const struct caller_con
 /* Calls under way are dropped without their callback.  `cb` fires later, when no handle is left; then the
  * caller is gone. */
 void caller_close(struct caller *caller, void (*cb)(void *data), void *data);
+/* busy_time_read_ns() of the I/O thread. */
+uint64_t caller_read_busy_ns(struct caller *caller);
 
 /* Start a call.  Non-zero (ASSENT_INVALID: a header with a control character, or too many; ASSENT_NOMEM):
  * `cb` never fires.  Zero: it fires exactly once, later, unless the call is dropped. */

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/codec/bytes.h"
+#include "node/base/busy_time.h"
 #include "node/leader/checks/proposal.h"
 #include "node/leader/checks/repeat_check.h"
 #include "node/replica/context.h"
@@ -16,8 +17,6 @@
 /* A busy loop lowers the limit no further, because smaller log entries cost more for each command. */
 #define BUSY_LIMIT   64u
 #define BUSY_PERCENT 85u
-/* From here on, each file in level 0 halves the limit.  Applying pauses at 24. */
-#define LEVEL0_FILES_FREE 14u
 
 struct throttle_ticket {
     STAILQ_ENTRY(throttle_ticket) link;
@@ -44,14 +43,14 @@ static void adjust_limit(struct throttle *t)
     const uint64_t now_ns = uv_hrtime(), passed_ns = now_ns - t->adjusted_ns;
     if (passed_ns < ADJUST_MS * UINT64_C(1000000))
         return;
-    const uint64_t idle_ns = uv_metrics_idle_time(t->node->loop);
-    const uint64_t busy_ns = passed_ns - MIN(passed_ns, idle_ns - t->idle_ns);
+    const uint64_t total_ns = busy_time_read_ns(t->node->loop);
+    const uint64_t busy_ns = MIN(passed_ns, total_ns - MIN(total_ns, t->busy_ns));
     /* Without commands the limit is not adjusted, and what was measured before a pause is out of date. */
     const uint32_t limit = passed_ns > UINT64_C(1000000000) && t->waiting == 0 ? THROTTLE_LIFTED : t->limit;
     t->limit = throttle_choose_limit(limit, (uint32_t)(100 * busy_ns / passed_ns),
                                      sm_read_backlog(t->node->sm).level0_files);
     t->adjusted_ns = now_ns;
-    t->idle_ns = idle_ns;
+    t->busy_ns = total_ns;
 }
 
 static bool has_capacity(const struct throttle *t)

@@ -25,7 +25,7 @@ struct throttle {
     STAILQ_HEAD(, throttle_ticket) queue;
     uint64_t queue_bytes;
     uint32_t admitted;
-    uint64_t adjusted_ns, idle_ns;
+    uint64_t adjusted_ns, busy_ns;
     uv_timer_t timer;
 };
 
