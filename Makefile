@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-failover bench-python bench-java step-chain bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-capacity bench-failover bench-python bench-java step-chain bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -146,6 +146,10 @@ bench: build ## measure the figures of docs/reference/performance.md (minutes, o
 
 bench-peers: build ## run the same load on assent, etcd (if installed) and a DTM server that you started (DTM=127.0.0.1:36789,PID,...)
 	@$(RELEASE)/tests/bench/assent-bench peers $(addprefix --dtm ,$(DTM))
+
+bench-capacity: build ## calibrate the figure of used capacity, and compare two clusters with one (minutes; needs root)
+	@$(RELEASE)/tests/bench/assent-bench capacity
+	@$(RELEASE)/tests/bench/assent-bench scale-out
 
 bench-failover: build ## time the next write after SIGKILL and SIGSTOP of the leader, through each client and for etcd
 	@$(call progress,release) failover-probe

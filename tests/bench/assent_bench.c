@@ -108,7 +108,7 @@ void bench_print(const struct bench_options *o, const char *what, const struct b
 
 static const char usage[] =
     "usage: assent-bench http|native|tso|txn|backlog|listing|failover|idle|transactions|databases|"
-    "participants|brokers|compare|peers|steady|all [options]\n"
+    "participants|brokers|compare|peers|steady|capacity|scale-out|all [options]\n"
     "  http      HTTP/1.1 keep-alive load on --endpoints (HTTP addresses)\n"
     "  native    pipelined commands on --endpoints (native addresses)\n"
     "  tso       strict timestamps through libassent on --endpoints (native addresses)\n"
@@ -127,6 +127,8 @@ static const char usage[] =
     "  compare   CPU time of a saga beside that of another build, --than; 32 connections\n"
     "  peers     writes beside etcd's, and sagas beside those of DTM servers that run at --dtm\n"
     "  steady    a constant rate of sagas with an archive in a private PostgreSQL\n"
+    "  capacity  the leader's figure of used capacity at several shares of the saturated rate\n"
+    "  scale-out sagas on two clusters beside one, each cluster limited to --share (0.5) of a CPU\n"
     "  all       start a cluster and print the table of figures with targets, --runs each\n"
     "http, native, tso and txn start a cluster of their own when --endpoints is not given; for txn this is\n"
     "the leader alone.\n"
@@ -139,12 +141,15 @@ static const char usage[] =
     "                     databases: only pq my both bare type type-at library orphans at; default all\n"
     "                     participants: only http https grpc backlog connections shedding instant\n"
     "                     compare: only saga or dtm-saga; peers: only etcd or dtm; default both\n"
+    "                     capacity: only saga or tick; default both\n"
     "  --count N          timestamps per call (tso); default 1\n"
     "  --duration S       seconds measured, default 5; steady: 1800\n"
     "  --warmup S         seconds before that, default 1\n"
     "  --transactions N   backlog 100000, listing 1000000; txn: end after so many\n"
     "                     steady: stored for history and overload, archived for lookups; 3000000\n"
     "  --part LIST        steady: some of load,cpu,lookups (the default), and state,history,overload,events\n"
+    "                     capacity: some of shared (no limits), quota (--share, 0.3, for each node) and\n"
+    "                     core (the leader's loop has a CPU of its own); default all\n"
     "  --rate N           steady: sagas per second; default 1200\n"
     "  --payload BYTES    steady: of each of the two steps; default 1024\n"
     "  --retention S      steady: of finished transactions; default 60\n"
@@ -473,6 +478,10 @@ int main(int argc, char **argv)
         rc = bench_peers(&o) ? 0 : 1;
     } else if (strcmp(command, "steady") == 0) {
         rc = bench_steady(&o) ? 0 : 1;
+    } else if (strcmp(command, "capacity") == 0) {
+        rc = bench_capacity(&o) ? 0 : 1;
+    } else if (strcmp(command, "scale-out") == 0) {
+        rc = bench_scale_out(&o) ? 0 : 1;
     } else if (strcmp(command, "all") == 0) {
         rc = bench_all(&o) ? 0 : 1;
     } else {

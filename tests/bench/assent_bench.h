@@ -17,6 +17,7 @@
 #define BENCH_KILLS_MAX       1000
 #define BENCH_RUNS_MAX        25
 #define BENCH_NODES           3
+#define BENCH_CLUSTERS_MAX    2
 #define BENCH_PEERS_MAX       4
 #define BENCH_PROCESSES_MAX   8
 
@@ -51,6 +52,7 @@ struct bench_options {
     bool spread; /* use the endpoints as they are, do not look for the leader */
     bool keep;   /* keep the directory of a local cluster */
     bool verbose;
+    bool single_node; /* a local cluster has one node */
 };
 
 /* Set by SIGINT and SIGTERM; every loop looks at it. */
@@ -283,5 +285,9 @@ bool bench_transactions(const struct bench_options *o);
 bool bench_databases(const struct bench_options *o);
 /* A constant load with an archive in PostgreSQL, and what grows with history; false: a target was missed. */
 bool bench_steady(const struct bench_options *o);
+/* The leader's figure of used capacity at several shares of the saturated rate; false: likewise. */
+bool bench_capacity(const struct bench_options *o);
+/* Two clusters beside one, each with the same share of a CPU; false: likewise. */
+bool bench_scale_out(const struct bench_options *o);
 
 #endif /* TESTS_ASSENT_BENCH_H */

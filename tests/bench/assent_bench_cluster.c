@@ -20,8 +20,8 @@
 #define START_MS_MAX   30000
 #define REQUEST_MS_MAX 300000 /* a snapshot of a large state takes long */
 
-/* The one cluster of this process: atexit() must find it. */
-static struct bench_cluster *running;
+/* The clusters of this process: atexit() must find them. */
+static struct bench_cluster *running[BENCH_CLUSTERS_MAX];
 static const struct bench_options *running_options;
 /* For a start that failed: the logs say why. */
 static const struct bench_options keep_options = {.keep = true};
@@ -194,12 +194,11 @@ void bench_remove(const char *dir)
     (void)directory_remove(dir);
 }
 
-static void stop_running(void)
+void bench_cluster_stop(struct bench_cluster *c)
 {
-    struct bench_cluster *c = running;
     if (c == NULL)
         return;
-    running = NULL;
+    running[running[0] != c] = NULL;
     c->cluster.keep = running_options->keep;
     if (c->cluster.keep)
         fprintf(stderr, "assent-bench: kept %s\n", c->cluster.dir);
@@ -207,10 +206,10 @@ static void stop_running(void)
     free(c);
 }
 
-void bench_cluster_stop(struct bench_cluster *c)
+static void stop_running(void)
 {
-    if (c != NULL)
-        stop_running();
+    for (int i = 0; i < BENCH_CLUSTERS_MAX; i++)
+        bench_cluster_stop(running[i]);
 }
 
 bool cluster_wait_ready(struct bench_cluster *c, int node, uint32_t wait_ms)
@@ -285,10 +284,10 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
     running_options = o;
     find_assentd(assentd, sizeof assentd);
     struct bench_cluster *c = calloc(1, sizeof *c);
-    cluster_init(&c->cluster, BENCH_NODES, flags);
+    cluster_init(&c->cluster, o->single_node ? 1 : BENCH_NODES, flags);
     c->cluster.program = assentd;
     c->cluster.closed = true; /* the flags say whether it is */
-    running = c;
+    running[running[0] != NULL] = c;
     if (!registered) {
         atexit(stop_running);
         registered = true;
@@ -301,7 +300,7 @@ struct bench_cluster *bench_cluster_start(const struct bench_options *o)
     cluster_list(&c->cluster, false, c->http_list, sizeof c->http_list);
     cluster_list(&c->cluster, true, c->native_list, sizeof c->native_list);
     cluster_start_all(&c->cluster);
-    for (int i = 0; i < BENCH_NODES; i++) {
+    for (int i = 0; i < (int)c->cluster.n; i++) {
         if (!cluster_wait_ready(c, i, START_MS_MAX)) {
             running_options = &keep_options;
             bench_die("node %d ended or was not ready within %d s; its log is %s", i + 1, START_MS_MAX / 1000,

@@ -71,6 +71,8 @@ void bench_share_begin(struct bench_share *s, const char *name, double share)
     const bool v1 = is_v1();
     double period = share * PERIOD_US < QUOTA_US_MIN ? QUOTA_US_MIN / share : PERIOD_US;
     int rc = 0;
+    if (s->period_us > 0)
+        period = s->period_us;
     snprintf(s->dir, sizeof s->dir, "%s/assent-bench-%d-%s", v1 ? GROUPS_V1 : GROUPS_V2, (int)getpid(), name);
     if (mkdir(s->dir, 0755) != 0) {
         rc = errno;

@@ -8,6 +8,7 @@
 /* Zeros: there is none. */
 struct bench_share {
     char dir[96], from[512]; /* the group; where its processes were before */
+    double period_us;        /* of the quota, if it is set before the group is made; 0: a short one */
 };
 
 /* Make a group that may use so much of one processor, or die. */

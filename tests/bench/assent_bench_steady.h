@@ -29,6 +29,7 @@ struct steady_load_options {
     bool detached;           /* a saga is submitted once, and nobody waits for its end */
     bool keys;               /* each saga has a random Idempotency-Key */
     bool events;             /* timestamp events with one payload take the place of sagas */
+    bool ticks;              /* ticks of a Lamport clock do */
 };
 
 /* A saga is submitted until the response says COMMITTED.  Its latency counts from its scheduled time. */

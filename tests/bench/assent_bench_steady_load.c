@@ -143,8 +143,12 @@ static void submit_saga(struct generator *g, struct client *c)
     const uint64_t number = g->options.first + c->saga;
     if (g->options.keys) /* random, and unrelated to the xid */
         snprintf(key, sizeof key, "Idempotency-Key: %s\r\n", steady_name_saga(~number).xid);
-    write_saga(body, &g->options, number);
-    const char *path = g->options.events     ? "timestamp/event"
+    if (g->options.ticks)
+        strcpy(body, "{}");
+    else
+        write_saga(body, &g->options, number);
+    const char *path = g->options.ticks      ? "lamport/tick"
+                       : g->options.events   ? "timestamp/event"
                        : g->options.detached ? "transaction/saga"
                                              : "transaction/saga?waitMs=60000";
     const int size = snprintf(request, sizeof request,
@@ -177,8 +181,8 @@ static void read_response(struct generator *g, struct client *c)
     if (strncmp(c->response, "HTTP/1.1 4", 10) == 0 && strncmp(c->response, "HTTP/1.1 429", 12) != 0)
         bench_die("a saga was refused: %s", strstr(c->response, "\r\n\r\n") + 4);
     const bool accepted = strncmp(c->response, "HTTP/1.1 2", 10) == 0;
-    if (!g->options.detached &&
-        !(accepted && (g->options.events || strstr(c->response, "\"COMMITTED\"") != NULL))) {
+    const bool is_saga = !g->options.events && !g->options.ticks;
+    if (!g->options.detached && !(accepted && (!is_saga || strstr(c->response, "\"COMMITTED\"") != NULL))) {
         disconnect_client(g, c);
         return;
     }
