@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-capacity bench-failover bench-python bench-java step-chain bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
+.PHONY: help setup build programs up demo down test test-integration test-thread bench bench-peers bench-capacity bench-failover bench-python bench-java bench-move move-faults step-chain bench-outbox bench-compare break jepsen money outbox-faults damage soak seata museum sim sim-shrink sim-marks sim-asserts lint coverage fuzz format-check format install package image test-packages test-distros clean
 
 JOBS ?= $(shell nproc)
 # Tests wait for elections, limits and retries more than they compute.
@@ -165,6 +165,12 @@ bench-outbox: build ## measure the outbox on PostgreSQL: rates, latency, an outa
 
 bench-java: programs ## compare Spring's steps with handwritten TCC and joined XA, and the Java library with 0.3 (BENCH_SECONDS=20 each)
 	@tests/java/java.py $(RELEASE) build/java bench $(BENCH_SECONDS)
+
+bench-move: build ## move a namespace with a million sagas under load (minutes)
+	@tests/bench/move.py $(RELEASE)
+
+move-faults: programs ## move a namespace there and back, and kill the command and both leaders at every step (minutes)
+	@jepsen/move.py $(RELEASE)
 
 step-chain: programs ## kill Spring, Django and FastAPI services with steps, and the leader, at each point of a transaction
 	@tests/java/java.py $(RELEASE) build/java chain steps

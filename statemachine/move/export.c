@@ -10,12 +10,12 @@
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/txn.h"
 
-/* These bound the work of a page on the loops of both clusters. */
-#define PAGE_BYTES     (128u << 10)
-#define PAGE_VISITS    2000u
-#define FRAGMENT_BYTES (1u << 20)
+/* The size of a page bounds its work on the loops of both clusters.  Rows that are passed over count too. */
+#define PAGE_BYTES_MIN  (128u << 10)
+#define BYTES_PER_VISIT 64u
+#define FRAGMENT_BYTES  (1u << 20)
 
-static_assert((PAGE_BYTES + FRAGMENT_BYTES + 4 * MOVE_CURSOR_BYTES_MAX) / 3 * 4 < MOVE_PAGE_BYTES_MAX,
+static_assert((MOVE_EXPORT_BYTES_MAX + FRAGMENT_BYTES + (64u << 10)) / 3 * 4 < MOVE_PAGE_BYTES_MAX,
               "the largest page fits its field");
 
 enum { PART_REMOVAL, PART_TXN_ROWS, PART_BRANCH_ROWS, PART_HEAD };
@@ -26,6 +26,7 @@ struct exporter {
     struct move move;
     struct page_cursor at;
     struct codec_writer records, value;
+    uint64_t bytes_max;
     uint32_t count, visits;
     bool caught_up; /* with a namespace that is not sealed yet */
 };
@@ -34,7 +35,7 @@ struct exporter {
 
 static bool count_visit(struct exporter *e)
 {
-    return e->visits++ < PAGE_VISITS && codec_written(&e->records).size < PAGE_BYTES;
+    return e->visits++ < e->bytes_max / BYTES_PER_VISIT && codec_written(&e->records).size < e->bytes_max;
 }
 
 static void set_key(struct store_key *k, struct assent_bytes key)
@@ -309,11 +310,27 @@ static bool export_stage(struct exporter *e)
     return export_end(e);
 }
 
+/* How far behind it is with the transactions that have ended since `leave`; 0 during the scan. */
+static uint64_t measure_lag_ms(const struct exporter *e)
+{
+    struct store_key prefix;
+    struct assent_bytes key = key_bytes(&e->at.change);
+    uint64_t time_us = (uint64_t)e->move.began_us;
+    if (e->at.stage != STAGE_CHANGES || e->caught_up)
+        return 0;
+    if (key.size >= move_make_prefix(&prefix, MOVE_KEY_CHANGE, e->ns).size + sizeof time_us) {
+        (void)row_take(&key, prefix.size);
+        time_us = row_take_u64(&key);
+    }
+    return ((uint64_t)e->a->now_us - MIN(time_us, (uint64_t)e->a->now_us)) / 1000;
+}
+
 int query_move_export(struct apply *a)
 {
     const struct assent_bytes after = arg_bytes(a->command, QUERY_MOVE_EXPORT_AFTER);
     struct exporter e = {.a = a, .ns = a->command->session.ns};
     struct codec_writer page;
+    e.bytes_max = MAX(arg_uint(a->command, QUERY_MOVE_EXPORT_BYTES, 0), PAGE_BYTES_MIN);
     (void)move_load(a->txn, e.ns, a->now_us, &e.move);
     if (e.move.id != arg_uint(a->command, QUERY_MOVE_EXPORT_ID, 0) || e.move.status < MOVE_LEAVING ||
         e.move.status > MOVE_SEALED)
@@ -333,10 +350,11 @@ int query_move_export(struct apply *a)
     page_write_cursor(&e.at, e.ns, e.move.id, &page);
     codec_list(&page, e.count);
     codec_raw(&page, codec_written(&e.records));
-    codec_map(a->out, 2);
+    codec_map(a->out, 3);
+    codec_pair_uint(a->out, "lagMs", measure_lag_ms(&e));
     codec_pair_bool(a->out, "caughtUp", e.caught_up);
     codec_cstr(a->out, "page");
-    page_encode(&page, e.ns, e.move.id, a->out);
+    page_encode(codec_written(&page), e.ns, e.move.id, a->out);
     codec_writer_close(&page);
     codec_writer_close(&e.value);
     codec_writer_close(&e.records);

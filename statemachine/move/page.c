@@ -3,6 +3,8 @@
 
 #include <nettle/base64.h>
 #include <stdlib.h>
+#include <zstd.h>
+#include <zstd_errors.h>
 
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/branch.h"
@@ -15,33 +17,55 @@ static uint64_t compute_checksum(struct assent_bytes bytes, struct assent_bytes 
     return htobe64(store_hash(bytes, store_hash(ns, id)));
 }
 
-void page_encode(struct codec_writer *w, struct assent_bytes ns, uint64_t id, struct codec_writer *out)
+void page_encode(struct assent_bytes bytes, struct assent_bytes ns, uint64_t id, struct codec_writer *out)
 {
-    const uint64_t checksum = compute_checksum(codec_written(w), ns, id);
-    codec_raw(w, (struct assent_bytes){(const uint8_t *)&checksum, CHECKSUM_BYTES});
-    const struct assent_bytes bytes = codec_written(w);
-    const size_t size = BASE64_ENCODE_RAW_LENGTH(bytes.size);
-    char *text = malloc(size);
-    assert(text != NULL);
-    base64_encode_raw(text, bytes.size, bytes.base);
-    codec_text(out, (struct assent_bytes){(const uint8_t *)text, size});
+    const size_t bound = ZSTD_compressBound(bytes.size);
+    uint8_t *packed = malloc(bound + CHECKSUM_BYTES);
+    char *text = malloc(BASE64_ENCODE_RAW_LENGTH(bound + CHECKSUM_BYTES));
+    assert(packed != NULL && text != NULL);
+    const size_t size = ZSTD_compress(packed, bound, bytes.base, bytes.size, 1);
+    assert(!ZSTD_isError(size));
+    const uint64_t checksum = compute_checksum((struct assent_bytes){packed, size}, ns, id);
+    memcpy(packed + size, &checksum, CHECKSUM_BYTES);
+    base64_encode_raw(text, size + CHECKSUM_BYTES, packed);
+    codec_text(out,
+               (struct assent_bytes){(const uint8_t *)text, BASE64_ENCODE_RAW_LENGTH(size + CHECKSUM_BYTES)});
     free(text);
+    free(packed);
+}
+
+static const struct codec_node *unpack_page(struct assent_bytes packed, struct codec_arena *arena,
+                                            void **memory)
+{
+    const unsigned long long size = ZSTD_getFrameContentSize(packed.base, packed.size);
+    if (size > MOVE_PAGE_BYTES_MAX) /* or an error */
+        return NULL;
+    *memory = malloc(size + 1);
+    assert(*memory != NULL);
+    const size_t written = ZSTD_decompress(*memory, size, packed.base, packed.size);
+    if (ZSTD_getErrorCode(written) == ZSTD_error_memory_allocation) /* another replica may have enough */
+        store_give_up("out of memory");
+    return written == size ? codec_parse(arena, (struct assent_bytes){*memory, size}) : NULL;
 }
 
 const struct codec_node *page_decode(struct assent_bytes text, struct assent_bytes ns, uint64_t id,
                                      struct codec_arena *arena, void **memory)
 {
     struct base64_decode_ctx decoder;
+    const struct codec_node *page = NULL;
     size_t size = BASE64_DECODE_LENGTH(text.size);
-    uint8_t *bytes = *memory = malloc(size + 1);
+    uint8_t *bytes = malloc(size + 1);
     assert(bytes != NULL);
     base64_decode_init(&decoder);
-    if (!base64_decode_update(&decoder, &size, bytes, text.size, (const char *)text.base) ||
-        !base64_decode_final(&decoder) || size <= CHECKSUM_BYTES)
-        return NULL;
-    const struct assent_bytes body = {bytes, size - CHECKSUM_BYTES};
-    const uint64_t checksum = compute_checksum(body, ns, id);
-    return memcmp(&checksum, bytes + body.size, CHECKSUM_BYTES) == 0 ? codec_parse(arena, body) : NULL;
+    if (base64_decode_update(&decoder, &size, bytes, text.size, (const char *)text.base) &&
+        base64_decode_final(&decoder) && size > CHECKSUM_BYTES) {
+        const struct assent_bytes packed = {bytes, size - CHECKSUM_BYTES};
+        const uint64_t checksum = compute_checksum(packed, ns, id);
+        if (memcmp(&checksum, bytes + packed.size, CHECKSUM_BYTES) == 0)
+            page = unpack_page(packed, arena, memory);
+    }
+    free(bytes);
+    return page;
 }
 
 /* ---- cursors: the numbers, then the keys ---- */
@@ -68,7 +92,7 @@ void page_write_cursor(const struct page_cursor *cursor, struct assent_bytes ns,
         codec_uint(&w, *numbers[i]);
     for (size_t i = 0; i < CURSOR_KEYS; i++)
         codec_bin(&w, key_bytes(keys[i]));
-    page_encode(&w, ns, id, out);
+    page_encode(codec_written(&w), ns, id, out);
     codec_writer_close(&w);
 }
 

@@ -6,7 +6,7 @@
  *   page     [format, feature level, from, to, [record...]]
  *   record   [kind, key, value], or a fragment of a large value: [kind, key, bytes, offset, total size]
  *
- * Pages and cursors are msgpack with a checksum, in base64.  Rows keep their stored formats, except that times
+ * Pages and cursors are compressed msgpack with a checksum, in base64.  Rows keep their stored formats, except that times
  * are wall times, since each cluster has an elapsed time of its own.  The checksum covers the namespace and the
  * id of the move.  It protects the decoders of stored rows from mistakes, not from an administrator who forges
  * a page. */
@@ -47,10 +47,9 @@ struct page_cursor {
     uint64_t offset, row_hash;
 };
 
-/* Append the checksum to `w`, and write all of it to `out` as a text. */
-void page_encode(struct codec_writer *w, struct assent_bytes ns, uint64_t id, struct codec_writer *out);
-/* NULL: the text is not from page_encode() with these arguments.  The tree borrows from `*memory`, which the
- * caller frees. */
+/* Write an encoded value to `out` as a text. */
+void page_encode(struct assent_bytes bytes, struct assent_bytes ns, uint64_t id, struct codec_writer *out);
+/* NULL: the text is not from page_encode() with these arguments.  The tree borrows from `*memory`, which the caller sets to NULL before and frees afterwards. */
 const struct codec_node *page_decode(struct assent_bytes text, struct assent_bytes ns, uint64_t id,
                                      struct codec_arena *arena, void **memory);
 

@@ -121,7 +121,7 @@ def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Pos
                """'{"account": "alice", "amount": 5}')""")
     until(lambda: new.call("GET", "/transaction/status/row-1", None, "shop")["status"] == "COMMITTED",
           "the target drains the outbox", tolerate=AssertionError)
-    assert old.call("GET", "/outboxes")["outboxes"] == []
+    until(lambda: old.call("GET", "/outboxes")["outboxes"] == [], "the source forgets the table")
 
     for namespace in "shop", "bank":
         pg.execute(f"begin; prepare transaction 'assent:{tag}:{namespace}@late:b'")

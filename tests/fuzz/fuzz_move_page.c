@@ -45,19 +45,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct command_session session = {.kind = SESSION_NONE};
     const struct assent_bytes input = {data, size};
-    struct codec_writer cursor, query;
+    struct codec_writer query;
     struct page_cursor decoded;
     if (id == 0)
         seal_source();
     (void)page_read_cursor(input, bytes_of(""), id, &decoded);
-    codec_writer_init(&cursor);
     codec_writer_init(&query);
-    codec_raw(&cursor, input);
     command_begin(&query, QUERY_MOVE_EXPORT, &session, QUERY_MOVE_EXPORT_AFTER + 1);
     codec_uint(&query, id);
-    page_encode(&cursor, bytes_of(""), id, &query);
+    page_encode(input, bytes_of(""), id, &query);
     (void)sm_query(source.sm, codec_written(&query));
     codec_writer_close(&query);
-    codec_writer_close(&cursor);
     return 0;
 }

@@ -17,6 +17,7 @@ struct mover {
     json_t *without; /* name -> 0: resources, identities and URL prefixes that the namespace does not need */
     json_t *record;  /* `by` and `reason` */
     uint64_t wait_ms;
+    json_int_t page_bytes, lag_ms; /* of the latest page */
     bool follow, dry_run, abandon, force;
     /* After the first failure, which has been reported, no request is sent. */
     enum exit_code code;

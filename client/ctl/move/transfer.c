@@ -3,9 +3,14 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define PROGRESS_MS 5000
-#define POLL_MS     10
+#include "common/codec/commands/move.h"
+
+#define PAGE_BYTES_MIN  (128 * 1024)
+#define PAGES_PER_PROBE 8
+#define PROGRESS_MS     5000
+#define POLL_MS         10
 /* The source opens again by itself this long after --wait, in case the command has died. */
 #define CLOSE_MARGIN_MS 10000
 #define LISTED_MAX      20
@@ -143,27 +148,56 @@ static bool pass_checks(struct mover *m)
 static bool copy_page(struct mover *m)
 {
     const json_int_t id = get_number(&m->source, "id");
-    json_t *page =
-        mover_send(m, &m->source, "POST", "/namespace/export",
-                   json_pack("{sIss}", "id", id, "after", mover_get_text(m->target.state, "cursor")));
+    json_t *page = mover_send(m, &m->source, "POST", "/namespace/export",
+                              json_pack("{sIsIss}", "id", id, "bytes", m->page_bytes, "after",
+                                        mover_get_text(m->target.state, "cursor")));
     const bool caught_up = json_is_true(json_object_get(page, "caughtUp"));
+    m->lag_ms = mover_get_number(page, "lagMs");
     set_state(&m->target, mover_send(m, &m->target, "POST", "/namespace/import",
                                      json_pack("{sIsO*}", "id", id, "page", json_object_get(page, "page"))));
     json_decref(page);
     return caught_up;
 }
 
+static void report_progress(struct mover *m, json_int_t earlier_lag_ms)
+{
+    if (m->lag_ms == 0)
+        mover_say(m, "the target has %lld of %lld", get_number(&m->target, "transactions"),
+                  get_number(&m->source, "transactions"));
+    else if (earlier_lag_ms == 0 || m->lag_ms < earlier_lag_ms)
+        mover_say(m, "the target is %lld s behind", m->lag_ms / 1000);
+    else
+        mover_say(
+            m,
+            "the target is %lld s behind, and not catching up; the quota requestsPerSecond can slow the "
+            "namespace down",
+            m->lag_ms / 1000);
+}
+
+/* Small pages delay other requests least.  They grow while most of their time goes to the round trips, which
+ * two small requests measure. */
 static void copy_history(struct mover *m)
 {
+    int64_t report_ms = ctl_now_ms() + PROGRESS_MS;
+    json_int_t reported_lag_ms = 0;
     mover_say(m, "copying %lld transactions while the source serves", get_number(&m->source, "transactions"));
-    for (int64_t report_ms = ctl_now_ms() + PROGRESS_MS; m->code == EXIT_DONE && !copy_page(m);) {
-        if (ctl_now_ms() < report_ms)
-            continue;
-        report_ms = ctl_now_ms() + PROGRESS_MS;
+    m->page_bytes = PAGE_BYTES_MIN;
+    while (m->code == EXIT_DONE) {
+        const int64_t began_ms = ctl_now_ms();
+        for (int i = 0; i < PAGES_PER_PROBE; i++)
+            if (copy_page(m) || m->code != EXIT_DONE)
+                return;
+        const int64_t copied_ms = ctl_now_ms();
         read_state(m, &m->source);
-        if (m->code == EXIT_DONE)
-            mover_say(m, "the target has %lld of %lld", get_number(&m->target, "transactions"),
-                      get_number(&m->source, "transactions"));
+        take_step(m, &m->target, "clean", NULL); /* it changes nothing, but passes the log as a page does */
+        const bool grows = copied_ms - began_ms < 4 * PAGES_PER_PROBE * (ctl_now_ms() - copied_ms);
+        m->page_bytes =
+            grows ? MIN(2 * m->page_bytes, MOVE_EXPORT_BYTES_MAX) : MAX(m->page_bytes / 2, PAGE_BYTES_MIN);
+        if (m->code != EXIT_DONE || ctl_now_ms() < report_ms)
+            continue;
+        report_progress(m, reported_lag_ms);
+        reported_lag_ms = m->lag_ms;
+        report_ms = ctl_now_ms() + PROGRESS_MS;
     }
 }
 

@@ -27,6 +27,7 @@ static const struct field query_move_fields[] = {END};
 static const struct field query_move_export_fields[] = {
     [QUERY_MOVE_EXPORT_ID] = UINT("id", REQ, 0),
     [QUERY_MOVE_EXPORT_AFTER] = TEXT("after", 0, MOVE_CURSOR_BYTES_MAX),
+    [QUERY_MOVE_EXPORT_BYTES] = UINT("bytes", 0, MOVE_EXPORT_BYTES_MAX),
     END,
 };
 

@@ -25,7 +25,8 @@ enum { MOVE_QUERIES(ROW_NUMBER) };
 #define MOVE_ENDPOINTS_BYTES_MAX 1024
 #define MOVE_SEQUENCES_MAX       1000u
 #define MOVE_CURSOR_BYTES_MAX    4096
-#define MOVE_PAGE_BYTES_MAX      (2u << 20)
+#define MOVE_PAGE_BYTES_MAX      (3u << 20)
+#define MOVE_EXPORT_BYTES_MAX    (1u << 20) /* of the rows that a page is asked to hold */
 
 enum {
     MOVE_STEP_STEP,
@@ -41,6 +42,6 @@ enum {
     MOVE_STEP_BY
 };
 enum { MOVE_IMPORT_ID, MOVE_IMPORT_PAGE };
-enum { QUERY_MOVE_EXPORT_ID, QUERY_MOVE_EXPORT_AFTER };
+enum { QUERY_MOVE_EXPORT_ID, QUERY_MOVE_EXPORT_AFTER, QUERY_MOVE_EXPORT_BYTES };
 
 #endif /* CODEC_COMMANDS_MOVE_H */

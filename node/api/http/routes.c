@@ -173,7 +173,7 @@ SHAPE(move, "NamespaceMove", TEXT("namespace"), WORD("status", WORDS_MOVE_STATUS
       MAYBE(UINT, "transactions"), MAYBE(UINT, "unfinished"), MAYBE(UINT, "flagged"),
       MAYBE(BOOL, "configured"), MAYBE(COUNTS, "sequences"), MAYBE(NAMES, "outboxes"), MAYBE(TEXT, "cursor"),
       MAYBE(BOOL, "complete"), MAYBE(BOOL, "hasLeftovers"), MAYBE(TIME, "nowUs"));
-SHAPE(move_page, "NamespaceExport", BOOL("caughtUp"), TEXT("page"));
+SHAPE(move_page, "NamespaceExport", UINT("lagMs"), BOOL("caughtUp"), TEXT("page"));
 SHAPE(preflight, "Preflight", UINT("node"), UINT("diskFreeBytes"), {"encryption", ANSWER_TEXTS},
       {"signing", ANSWER_TEXTS});
 SHAPE(summaries, "NamespacePage", LIST("namespaces", summary), NEXT);

@@ -291,7 +291,7 @@ static const struct {
     {QUERY_PAUSES, "{}"},
     {QUERY_QUOTA, "{}"},
     {QUERY_MOVE, "{}"},
-    {QUERY_MOVE_EXPORT, "{'id':2,'after':'AAAA'}"},
+    {QUERY_MOVE_EXPORT, "{'id':2,'after':'AAAA','bytes':3}"},
     {QUERY_QUOTAS, "{'after':'@a','limit':2,'limited':true}"},
     {QUERY_RESOURCE_KIND, "{'resource':'r'}"},
     {QUERY_RESOURCES, "{'resource':'r','after':'a','limit':3}"},
