@@ -13,7 +13,7 @@ set_tests_properties(python_stacks PROPERTIES TIMEOUT 1200 COST 100 LABELS "pyth
 # The tutorial's pip installs the pinned versions, from the packages that python_environment has kept.
 add_test(NAME python_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/tutorial/python.md)
-set_tests_properties(python_tutorial PROPERTIES TIMEOUT 300 LABELS "python;docs" FIXTURES_REQUIRED python
+set_tests_properties(python_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs" FIXTURES_REQUIRED python
     ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0"
     ENVIRONMENT_MODIFICATION PATH=path_list_prepend:/usr/bin)
 
@@ -31,6 +31,6 @@ set_tests_properties(outbox_tutorial PROPERTIES TIMEOUT 900 LABELS "python;docs;
 
 add_test(NAME python_steps_tutorial COMMAND ${PYTHON3} ${CMAKE_SOURCE_DIR}/tests/docs/commands.py ${CMAKE_SOURCE_DIR}
     ${CMAKE_BINARY_DIR} docs/tutorial/steps-python.md)
-set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 LABELS "python;docs" FIXTURES_REQUIRED python
+set_tests_properties(python_steps_tutorial PROPERTIES TIMEOUT 300 COST 10 LABELS "python;docs" FIXTURES_REQUIRED python
     ENVIRONMENT "PIP_NO_INDEX=1;PIP_FIND_LINKS=${CMAKE_BINARY_DIR}/python/wheels;PIP_COMPILE=0"
     ENVIRONMENT_MODIFICATION PATH=path_list_prepend:/usr/bin)
