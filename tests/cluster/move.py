@@ -8,11 +8,12 @@ import sys
 from typing import Any
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [f"{TESTS}/lib", f"{TESTS}/docs"]
+sys.path += [f"{TESTS}/lib", f"{TESTS}/docs", f"{TESTS}/interface"]
 from commands import blocks_of, differs  # noqa: E402
 from databases import Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import PATIENCE_S, until  # noqa: E402
+from protocols import PROTOCOLS, Node, access_key  # noqa: E402
 
 SOURCES, BUILD = map(os.path.abspath, sys.argv[1:])
 WHY = {"by": "ann", "reason": "a test"}
@@ -143,12 +144,24 @@ def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> No
     assert [outbox["namespace"] for outbox in old.call("GET", "/outboxes")["outboxes"]] == ["shop"]
 
 
+def every_protocol_names_the_target(old: Cluster, new: Cluster) -> None:
+    """Seata's clients use the default namespace."""
+    expect(move(old, new, namespace=""), 0, "the namespace is in cluster")
+    for protocol in PROTOCOLS:
+        refusal = protocol(Node(old.nodes[0]), old.token).send_begin("late")
+        assert f"has moved to cluster {new.nodes[0].read_view()['clusterIdentity']}" in refusal, (protocol, refusal)
+    old.ctl("status", check=True)
+    assert 'assent_transactions{' in old.nodes[0].request("GET", "/metrics")[1]
+    assert "order-3" in old.ctl("txn", "list", "--all-namespaces", check=True).stdout
+
+
 def main() -> None:
-    old = Cluster(BUILD, 1, ["--orphan-after-ms", "1000"], secure=True)
+    old = Cluster(BUILD, 1, ["--orphan-after-ms", "1000"], ["dtm-grpc", "seata"], secure=True)
     new = Cluster(BUILD, 1, old.options)
     new.tls, new.token, new.ca = old.tls, old.token, old.ca
     (new.folder / "certs").symlink_to(old.ca.parent)
     subprocess.run([f"{BUILD}/client/ctl/assentctl", "key", "new", old.folder / "keys"], check=True)
+    old.options += ["--seata-login-file", old.write_file("logins", f"{access_key(old.token)} {old.token}\n")]
     old.options += ["--seal-key-file", "keys", "--branch-secret", f"http://signed={old.write_file('secret', 's' * 32)}"]
     with Postgres() as pg, old, new:
         bank = old.start_bank("alice=1000")[1]
@@ -158,6 +171,7 @@ def main() -> None:
         an_open_transaction_keeps_the_namespace(old, new)
         the_namespace_moves_with_all_that_it_has(old, new, pg, bank)
         archived_transactions_move_back(old, new, bank)
+        every_protocol_names_the_target(old, new)
 
 
 if __name__ == "__main__":

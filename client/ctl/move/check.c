@@ -71,6 +71,8 @@ static void check_namespace(struct check *c)
             mover_get_number(source->state, "flagged"));
     if (json_is_false(json_object_get(settings, "presumeAbort")))
         ADD(c->problems, "the source was restored, and presumeAbort has not been set since");
+    if (json_is_true(json_object_get(c->source_view, "staleCounters")))
+        ADD(c->problems, "the source was restored, and its counters could repeat numbers ('clock advance')");
     json_decref(settings);
     json_decref(summary);
 }
