@@ -314,6 +314,25 @@ def test_a_session_that_discards_its_work(run_test, stack, caplog):
     run_test(test)
 
 
+@pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
+def test_a_task_that_changes_a_session_after_its_block(run_test, stack, caplog):
+    async def test(layer, caller):
+        async def change(amount):
+            await has_ended.wait()
+            (await layer.handle.get(Account, caller.account)).balance += amount
+
+        for amount, report in (1, "logged"), (0, ""):
+            async with caller.expect(report, "after its block had ended", caplog, 0):
+                async with caller.client.transaction() as tx:
+                    await tx.join(stack.server, layer.handle)
+                    has_ended, task = asyncio.Event(), asyncio.create_task(change(amount))
+                has_ended.set()
+                await task
+                await layer.handle.close()
+
+    run_test(test)
+
+
 @pytest.mark.parametrize("stack", SESSIONS, ids=str)
 def test_a_session_that_is_never_committed(run_test, stack, caplog):
     async def test(layer, caller):

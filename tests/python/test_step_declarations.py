@@ -115,6 +115,23 @@ class Line:
     next: "Line | None" = None
 
 
+@dataclasses.dataclass
+class Cart:
+    price: int
+    discount = 0  # not a field
+
+    @functools.cached_property
+    def total(self):
+        return self.price - self.discount
+
+
+def test_an_attribute_of_a_dataclass_that_is_not_a_field_causes_a_warning(caplog):
+    cart = Cart(20)
+    assert cart.total == 20 and _values.store(cart, [Cart]) == {"price": 20} and "Cart" not in caplog.text
+    cart.discount = 10
+    assert _values.store(cart, [Cart]) == {"price": 20} and "Cart.discount is not a field" in caplog.text
+
+
 class Order(pydantic.BaseModel):
     price: Decimal = pydantic.Field(alias="Price")
     extra: typing.Any = None

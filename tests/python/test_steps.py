@@ -25,6 +25,7 @@ import servers
 import sqlalchemy
 import stacks
 from django.db import connections, transaction
+from django.utils import timezone
 from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -362,6 +363,22 @@ def test_a_failed_compensation_is_visible_and_retried(shop, client, monkeypatch)
     shop.inside["undo"] = lambda _: seen.append((tenant.get(), assent.get_step_id()))
     shop.check(tx, "ROLLED_BACK", 100)
     assert seen == [("acme", client.request("GET", f"transaction/{tx.xid}")["branches"][0]["branch"])]
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_callback_has_the_time_zone_of_its_step(shop, client):
+    async def call_in_zones():
+        for zone in "Asia/Tokyo", timezone.get_fixed_timezone(90):
+            with timezone.override(zone):
+                await shop.call(shop.saga, 10)
+
+    seen = []
+    shop.inside["undo"] = lambda _: seen.append(str(timezone.get_current_timezone()))
+    with pytest.raises(KeyError), client.transaction() as tx:
+        shop.send(call_in_zones)
+        raise KeyError
+    shop.check(tx, "ROLLED_BACK", 100)
+    assert sorted(seen) == ["Asia/Tokyo", "UTC+01:30"]
 
 
 @for_kinds(["fastapi-sqlite3-sqlite", "wsgi-psycopg-postgresql"])

@@ -30,6 +30,7 @@ from ._sqlalchemy_internals import listen_to_changes, renew_savepoint
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
+LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -92,6 +93,7 @@ class SessionWatch:
         self.is_failing = False  # an exception is about to close the session
         self.earlier_writes: dict[Connection, int] = {}  # of the members on which it is a savepoint
         self._outlived: Block | None = None  # at whose end it had unflushed changes
+        self._is_late = False  # a task has used it after the successful end of its block
         self._has_lost_write = False
         self._has_failed_statement = False
         self._exception = id(sys.exception())
@@ -104,6 +106,7 @@ class SessionWatch:
         """Except in a step, the session may belong to a block around this one."""
         while isinstance(scope, Block) and isinstance(scope._outer, Block):
             scope = scope._outer
+        self._is_late |= isinstance(scope, Block) and scope._watches and not scope.is_open and not scope.has_failed
         if isinstance(scope, Block) and scope._watches and scope.is_open and self not in scope.final_checks:
             scope.final_checks[self] = functools.partial(self._check_at_end, scope)
             self._blocks = [*(block for block in self._blocks if block.is_open), scope]
@@ -157,7 +160,11 @@ class SessionWatch:
     def note_close(self, had_pending_changes: bool) -> None:
         if had_pending_changes or self._has_lost_write or self._has_failed_statement:
             self.span.abandon()
-        for block in self._blocks if not self.is_failing and (had_pending_changes or self._has_lost_write) else ():
+        if self.is_failing or not (had_pending_changes or self._has_lost_write):
+            return
+        if self._is_late:
+            warn_once(LATE)
+        for block in self._blocks:
             block.suspect(CLOSED)
             if self._has_lost_write and not block.is_open and not block.has_failed:
                 warn_once(CLOSED)

@@ -1,10 +1,12 @@
 """Gives each call of a step a connection of its own, which is never that of an enclosing block."""
 
 import contextlib
+import datetime
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
+from . import _values
 from ._blocking import is_blocking, resolve, shield
 from ._database import list_classes
 from ._foreign import read_error_code
@@ -12,6 +14,7 @@ from ._local import open_owned
 from ._scope import background
 
 MISSING_TABLE = ("42P01", 1146)
+LOCAL_TIME = "localTime"
 
 
 class DjangoAlias:
@@ -19,6 +22,26 @@ class DjangoAlias:
 
     def __init__(self, alias: Any) -> None:
         self.alias = alias
+
+
+def store_timezone(database: object) -> dict[str, str]:
+    """The member of a step's payload with Django's current time zone, on which `localdate()` and lookups depend."""
+    if isinstance(database, DjangoAlias):
+        from django.utils import timezone
+
+        with contextlib.suppress(TypeError, LookupError):  # TIME_ZONE is None, or unknown
+            return {LOCAL_TIME: _values.dump(datetime.datetime.now(timezone.get_current_timezone()))}
+    return {}
+
+
+def restore_timezone(database: object, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
+    if not isinstance(database, DjangoAlias) or LOCAL_TIME not in payload:
+        return contextlib.nullcontext()
+    from django.utils import timezone
+
+    override: contextlib.AbstractContextManager[object]
+    override = timezone.override(_values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo)
+    return override
 
 
 def list_class_names(value: object) -> set[str]:

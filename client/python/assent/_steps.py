@@ -28,7 +28,15 @@ from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, read_identity
 from ._savepoints import check_losses, record_call
 from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log
-from ._step_databases import DjangoAlias, check_database, is_missing_table, name_database, open_handle
+from ._step_databases import (
+    DjangoAlias,
+    check_database,
+    is_missing_table,
+    name_database,
+    open_handle,
+    restore_timezone,
+    store_timezone,
+)
 from ._transaction import BaseTransaction
 
 P = ParamSpec("P")
@@ -93,6 +101,7 @@ class Execution:
         self._payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
             "context": steps._store_context(declaration),
+            **store_timezone(declaration.database),
         }
         self._arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
@@ -443,7 +452,8 @@ class Steps:
             stored |= {RESULT: kept["value"]} if kept is not None else {}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
-        with self._restore_context(context), enter_scope(StepScope(None, call)):
+        zone = restore_timezone(declaration.database, payload)
+        with self._restore_context(context), zone, enter_scope(StepScope(None, call)):
             async with open_handle(declaration.database) as handle, self._guard(declaration, handle, call) as work:
                 if work.verdict == "EMPTY":
                     await self._check_database(payload, name_database(declaration.database, handle), work.local)

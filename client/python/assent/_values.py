@@ -1,6 +1,7 @@
 """Converts the arguments and results of steps to JSON, and back to their declared types."""
 
 import collections.abc
+import contextlib
 import dataclasses
 import datetime
 import enum
@@ -11,6 +12,8 @@ import uuid
 import zoneinfo
 from decimal import Decimal
 from typing import Any
+
+from ._scope import warn_once
 
 PLAIN = (type(None), bool, int, float, str)
 TIMES = (datetime.datetime, datetime.date, datetime.time)
@@ -36,6 +39,25 @@ def describe_type(kind: object) -> str:
 
 def list_fields(value: Any) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+
+
+def list_attributes(value: Any) -> dict[str, Any]:
+    """Those of an instance, except cached properties and Python's own."""
+    return {
+        name: member
+        for name, member in getattr(value, "__dict__", {}).items()
+        if not name.startswith("__") and not hasattr(getattr(type(value), name, None), "__get__")
+    }
+
+
+def check_attributes(given: Any, loaded: Any, fields: list[str]) -> None:
+    """A change is no error, because a callback may not need the attribute."""
+    ours, theirs = list_attributes(given), list_attributes(loaded)
+    for name in ours.keys() - fields:
+        with contextlib.suppress(Exception):  # the type may have no usable equality
+            if name in theirs and ours[name] == theirs[name]:
+                continue
+        warn_once(f"{type(given).__name__}.{name} is not a field, so a step's callback does not get its value")
 
 
 def name_zone(value: object) -> str | None:
@@ -174,6 +196,7 @@ def is_same(given: Any, loaded: Any) -> bool:
         return False
     if dataclasses.is_dataclass(given):
         names = [field.name for field in dataclasses.fields(given)]
+        check_attributes(given, loaded, names)
         return all(is_same(getattr(given, name), getattr(loaded, name)) for name in names)
     if hasattr(given, "model_dump_json"):
         has_same_state = given.__pydantic_private__ == loaded.__pydantic_private__
