@@ -10,6 +10,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
 import jakarta.persistence.PersistenceContext;
 import jakarta.persistence.Table;
+import jakarta.servlet.Filter;
 import java.math.BigDecimal;
 import java.time.OffsetDateTime;
 import java.util.List;
@@ -24,8 +25,10 @@ import org.aspectj.lang.annotation.Around;
 import org.aspectj.lang.annotation.Aspect;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.web.servlet.FilterRegistrationBean;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
+import org.springframework.core.Ordered;
 import org.springframework.http.ResponseEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.security.access.prepost.PreAuthorize;
@@ -125,6 +128,19 @@ class Shop {
     SecurityFilterChain security(HttpSecurity http) throws Exception {
         return http.authorizeHttpRequests(paths -> paths.requestMatchers("/run/*", "/error").permitAll().anyRequest().denyAll())
                 .csrf(csrf -> csrf.ignoringRequestMatchers("/run/*")).formLogin(Customizer.withDefaults()).build();
+    }
+
+    /** It runs the script whose number is in the parameter {@code before}. */
+    @Bean
+    FilterRegistrationBean<Filter> firstFilter() {
+        FilterRegistrationBean<Filter> first = new FilterRegistrationBean<>((request, response, chain) -> {
+            if (request.getParameter("before") != null) {
+                runScript(Integer.parseInt(request.getParameter("before")));
+            }
+            chain.doFilter(request, response);
+        });
+        first.setOrder(Ordered.HIGHEST_PRECEDENCE);
+        return first;
     }
 
     @Bean

@@ -508,6 +508,20 @@ class StepsTest {
     }
 
     @Test
+    void aFilterThatWritesBeforeTheRequestJoinsCausesAWarning() {
+        int account = openAccount(POSTGRESQL);
+        String url = mixed.url + "/run/" + store(() -> mixed.stock.take(account, 2, Way.JDBC)) + "?before=";
+        for (int writes = 0; writes < 2; writes++) {
+            int script = store(writes == 0 ? () -> mixed.stock.load(account) : () -> addDirectly(mixed, account, 1));
+            Code request = () -> mixed.context.getBean(RestTemplate.class).postForEntity(url + script, null, String.class);
+            List<String> warnings = collectWarnings("assent.jta", "A request of another service changes",
+                    () -> awaitEnd(mixed.run(false, request)));
+            assertEquals(writes, warnings.size(), warnings.toString());
+            assertEquals(writes, readBalance(POSTGRESQL, account));
+        }
+    }
+
+    @Test
     void eachLocationAtWhichAnUnknownPoolWritesCausesOneWarning() {
         int account = openAccount(POSTGRESQL);
         List<String> warnings = collectWarnings("assent.jta", "This may be", () -> mixed.run(true, () -> {

@@ -13,6 +13,7 @@ public final class CallThreads {
     /** The transactions that are open, or that have ended without a commit of which this process knows. */
     private static final AtomicLong UNCOMMITTED = new AtomicLong();
     private static final ThreadLocal<AtomicLong> OPEN = ThreadLocal.withInitial(AtomicLong::new);
+    private static final ThreadLocal<Boolean> OUTSIDE_JOIN = ThreadLocal.withInitial(() -> false);
     private static volatile boolean hasCalls;
 
     /** A transaction that could hand work to another thread. Any thread may end it, once. */
@@ -59,6 +60,15 @@ public final class CallThreads {
     /** False if all transactions but this thread's open ones have committed, so that none can have lost work to this thread. */
     public static boolean hasUncommittedCalls() {
         return UNCOMMITTED.get() > OPEN.get().get();
+    }
+
+    /** Whether this thread serves a request that carries a transaction, but has not joined it yet or has already left it. */
+    public static boolean isOutsideJoin() {
+        return OUTSIDE_JOIN.get();
+    }
+
+    public static void setOutsideJoin(boolean outside) {
+        OUTSIDE_JOIN.set(outside);
     }
 
     public static boolean hasCalls() {

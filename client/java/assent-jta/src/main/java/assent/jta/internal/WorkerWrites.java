@@ -22,6 +22,13 @@ public final class WorkerWrites {
     public static final WorkerWrites UNDECLARED = new WorkerWrites(List.of(), new Calls() { });
     /** The origin of work that belongs to no call. */
     public static final Origin INDEPENDENT = new Origin() { };
+    /** A servlet filter that surrounds the transaction of a joined request. It may mean to, so its writes are never refused. */
+    private static final Origin FILTER = new Origin() {
+        @Override
+        public boolean isOpen() {
+            return true;
+        }
+    };
     private static final System.Logger LOG = System.getLogger("assent.jta");
     private static final int WARNINGS_MAX = 100;
     private static final int FRAMES_MAX = 500;
@@ -142,7 +149,7 @@ public final class WorkerWrites {
             }
             return result;
         }
-        boolean refuses = !prefixes.isEmpty() || origin != null && origin.refusesWrites();
+        boolean refuses = refusesWrites(origin);
         ServerWrites server = refuses || origin != null && origin.isOpen() || isSuspect(origin) && observations.admit()
                 ? ServerWrites.find(connection) : null;
         if (server == null || sql == null) {
@@ -169,16 +176,23 @@ public final class WorkerWrites {
 
     /** The thread is about to change data. */
     public void checkWrite() throws SQLException {
-        Origin origin = findWatchedOrigin();
-        if (origin != INDEPENDENT && (!prefixes.isEmpty() || origin != null && origin.refusesWrites())) {
+        if (refusesWrites(findWatchedOrigin())) {
             throw refuseWrite();
         }
+    }
+
+    private boolean refusesWrites(Origin origin) {
+        return origin != INDEPENDENT && origin != FILTER && (!prefixes.isEmpty() || origin != null && origin.refusesWrites());
     }
 
     /** The thread may have changed data. */
     public void noteWrite() {
         Origin origin = findWatchedOrigin();
-        if (origin != INDEPENDENT && isSuspect(origin)) {
+        if (origin == FILTER) {
+            report("filter", location -> LOG.log(Level.WARNING, "A request of another service changes data{0} outside its "
+                    + "caller''s transaction, so no rollback undoes that. Unless this is intended, give the servlet filter an "
+                    + "order above Ordered.HIGHEST_PRECEDENCE + 10", location));
+        } else if (origin != INDEPENDENT && isSuspect(origin)) {
             log(Level.WARNING, "This may be a mistake");
             if (origin != null) {
                 origin.noteWrite(explain(""));
@@ -202,7 +216,7 @@ public final class WorkerWrites {
     }
 
     private Origin findWatchedOrigin() {
-        return prefixes.isEmpty() && !CallThreads.hasCalls() ? INDEPENDENT : findOrigin();
+        return CallThreads.isOutsideJoin() ? FILTER : prefixes.isEmpty() && !CallThreads.hasCalls() ? INDEPENDENT : findOrigin();
     }
 
     private Origin findCall(Origin own) {
@@ -224,10 +238,15 @@ public final class WorkerWrites {
     }
 
     private void log(Level level, String summary) {
+        report(level.name(), location -> LOG.log(level, summary + ": {0}{1}", explain(location),
+                reported.size() < WARNINGS_MAX ? "" : ". Further locations are not reported"));
+    }
+
+    /** Once for each kind and location. */
+    private void report(String kind, Consumer<String> logger) {
         String location = reported.size() < WARNINGS_MAX && walks.admit() ? findLocation() : null;
-        if (location != null && reported.add(level + location)) {
-            LOG.log(level, summary + ": {0}{1}", explain(location),
-                    reported.size() < WARNINGS_MAX ? "" : ". Further locations are not reported");
+        if (location != null && reported.add(kind + location)) {
+            logger.accept(location);
         }
     }
 

@@ -1,5 +1,6 @@
 package assent.spring.web;
 
+import assent.client.internal.CallThreads;
 import assent.jta.AssentPropagation;
 import assent.jta.JoinException;
 import jakarta.servlet.AsyncContext;
@@ -60,6 +61,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
         AssentPropagation.Joined joined = null;
+        boolean outside = CallThreads.isOutsideJoin();
+        CallThreads.setOutsideJoin(false);
         try {
             String header = request.getHeader(AssentPropagation.TRANSACTION_HEADER);
             if (header == null) {
@@ -89,6 +92,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             response.reset();
             setVote(joined, response);
             refuse(e, response);
+        } finally {
+            CallThreads.setOutsideJoin(outside);
         }
     }
 

@@ -84,6 +84,11 @@ public class PropagationConfiguration {
             return new JoinFilter(settings.join() ? createPropagation(jta, environment) : null,
                     new RequiredPaths(settings.required()));
         }
+
+        @Bean
+        JoinListener assentJoinListener() {
+            return new JoinListener();
+        }
     }
 
     /** Only the servlet filter enforces {@code required}. */
