@@ -8,6 +8,8 @@
 /* Does this cluster hold the namespace?  OK, or NAMESPACE_CLOSED or NAMESPACE_MOVED with a message in `*why`,
  * which is borrowed until the next call. */
 int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why);
+/* Is a namespace sealed?  It then refuses everything until its move is finished or abandoned. */
+bool sm_has_sealed_namespace(struct sm *sm);
 /* Is this cluster responsible for a prepared branch?  Its tag decides, unless its namespace has moved. */
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id);
 

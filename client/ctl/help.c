@@ -158,7 +158,7 @@ static const struct help others[] = {
      "admin in both clusters.\n\n"
      "  --dry-run          only check, and name what is missing\n"
      "  --sequences LIST   sequences that move too; the target refuses the others\n"
-     "  --follow           let the libraries switch to the target by themselves\n"
+     "  --follow           let the libraries switch by themselves, until --no-follow\n"
      "  --announce URLS    the target's endpoints for clients, if not those of --to\n"
      "  --without LIST     resources, identities and URL prefixes that it does not use\n"
      "  --wait SECONDS     how long open transactions may take (default 10)\n"

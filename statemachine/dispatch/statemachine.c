@@ -28,7 +28,8 @@
 #include "statemachine/transactions/doubt.h"
 #include "statemachine/transactions/nest.h"
 
-#define MAP_BYTES_DEFAULT (UINT64_C(1) << 40)
+#define LEVEL_HOLDS_NOT_STORED 17
+#define MAP_BYTES_DEFAULT      (UINT64_C(1) << 40)
 
 int tick(struct apply *a)
 {
@@ -95,7 +96,7 @@ static void load(struct sm *sm)
     sm->level = feature_level_load(read);
     sm->names = names_load(read);
     sm->marking = doubt_is_marking(read);
-    sm->has_moves = move_has_any(read);
+    sm->has_moves = move_has_any(read, UINT32_MAX);
     wall_load(&sm->wall, read);
     usage_load(&sm->usage, read);
     timers_forget(&sm->timers);
@@ -218,6 +219,13 @@ static void undecodable(const struct sm_command *c, const char *why)
     store_give_up(sentence);
 }
 
+/* What refuses a command until a move ends or an operator acts. */
+static int check_holds(struct apply *a)
+{
+    const int code = move_check_command(a);
+    return code == ASSENT_OK ? advance_check_hold(a) : code;
+}
+
 /* Run the command's function and append its result [code, data, detail] to `out`. */
 static int execute(struct apply *a)
 {
@@ -225,9 +233,7 @@ static int execute(struct apply *a)
     codec_list(a->out, 3);
     codec_uint(a->out, ASSENT_OK);
     size_t data = codec_written(a->out).size;
-    int code = move_check_command(a);
-    if (code == ASSENT_OK)
-        code = advance_check_hold(a);
+    int code = check_holds(a);
     if (code == ASSENT_OK)
         code = quota_run_command(a, commands[a->command->type]);
     nest_settle(a);
@@ -261,11 +267,13 @@ static int execute_once(struct sm *sm, struct apply *a)
     }
     const uint64_t digest = store_digest(a->txn);
     code = execute(a);
-    /* The same key must work once the quota or the move allows it, and keys of requests without any effect
-     * must not fill the state beyond the quota. */
+    /* The same key must work once the quota allows it, and keys of requests without any effect must not fill
+     * the state beyond the quota. */
     if (a->command->session.kind == SESSION_KEY &&
-        (code == ASSENT_QUOTA_EXCEEDED || code == ASSENT_NAMESPACE_CLOSED || code == ASSENT_NAMESPACE_MOVED ||
-         (store_digest(a->txn) == digest && quota_is_storage_full(a))))
+        (code == ASSENT_QUOTA_EXCEEDED || (store_digest(a->txn) == digest && quota_is_storage_full(a))))
+        return code;
+    if (a->command->session.kind == SESSION_KEY && code != ASSENT_OK && a->level >= LEVEL_HOLDS_NOT_STORED &&
+        check_holds(a) != ASSENT_OK) /* likewise once the hold has ended */
         return code;
     if (code == ASSENT_BUSY && a->command->type == COMMAND_BUSINESS_EXECUTE &&
         a->level >= LEVEL_BUSINESS_DATA)

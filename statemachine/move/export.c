@@ -1,8 +1,8 @@
 /* Reads a leaving namespace page by page, without changing the state.
  *
- * While the source serves, the export scans the finished transactions, and then follows the stored responses
- * and the log of changes, which are both in the order of time.  What can change in other ways is small, and is
- * read once the namespace is sealed. */
+ * While the source serves, the export scans the finished transactions, and then follows the stored
+ * responses and the log of changes, which are both in the order of time.  What can change in other ways is
+ * small, and is read once the namespace is sealed. */
 #include <sys/param.h>
 
 #include "statemachine/move/page.h"
@@ -101,8 +101,8 @@ static bool export_rows(struct exporter *e, enum store_table table, struct assen
 
 /* ---- transactions ---- */
 
-/* The one that the cursor names, if any.  It begins again if it has changed since the previous page.  One that
- * is unfinished or flagged will be in the log of changes. */
+/* The one that the cursor names, if any.  It begins again if it has changed since the previous page.  One
+ * that is unfinished or flagged will be in the log of changes. */
 static bool export_transaction(struct exporter *e)
 {
     struct page_cursor *at = &e->at;
@@ -255,9 +255,12 @@ static bool export_end(struct exporter *e)
 {
     struct store_key value = {.size = 0};
     key_u64(&value, e->move.token);
+    key_u64(&value, names_load_identity(e->a->txn));
     key_u64(&value, resources_tag(e->a->txn));
-    for (uint32_t i = 0; i < e->move.tag_count; i++)
-        key_u64(&value, e->move.tags[i]);
+    for (uint32_t i = 0; i < e->move.former_count; i++) {
+        key_u64(&value, e->move.former[i].identity);
+        key_u64(&value, e->move.former[i].tag);
+    }
     return write_record(e, RECORD_END, bytes_of(""), key_bytes(&value));
 }
 

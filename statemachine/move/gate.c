@@ -73,7 +73,7 @@ static int check_counter(struct apply *a, enum store_table table, bool has_moved
         return ASSENT_OK;
     return refuse(a, ASSENT_CONFLICT, "%.*s stayed in cluster %016" PRIx64 " when the namespace moved%s",
                   (int)name.size, (const char *)name.base, row_take_u64(&row),
-                  table == STORE_SEQUENCES ? "; repeat the move with --sequences to bring it" : "");
+                  table == STORE_SEQUENCES ? "; 'namespace move --sequences' from there brings it" : "");
 }
 
 static int check_request(struct apply *a, enum store_table table, bool may_begin)
@@ -151,6 +151,11 @@ int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why)
     codec_raw(&sm->answer, (struct assent_bytes){(const uint8_t *)a.detail, strlen(a.detail) + 1});
     *why = (const char *)codec_written(&sm->answer).base;
     return code;
+}
+
+bool sm_has_sealed_namespace(struct sm *sm)
+{
+    return sm->has_moves && move_has_any(sm_read(sm), 1u << MOVE_SEALED);
 }
 
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id)

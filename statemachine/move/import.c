@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "statemachine/move/page.h"
-#include "statemachine/resources/resource.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
@@ -46,10 +45,11 @@ static void raise_lamport(struct store_txn *store, struct assent_bytes name, str
 static void finish_import(struct apply *a, struct move *m, struct assent_bytes value)
 {
     m->token = row_take_u64(&value);
-    m->tag_count = 0;
-    while (value.size > 0 && m->tag_count < MOVE_TAGS_MAX) {
-        m->tags[m->tag_count] = row_take_u64(&value);
-        m->tag_count += m->tags[m->tag_count] != 0 && m->tags[m->tag_count] != resources_tag(a->txn);
+    m->former_count = 0;
+    while (value.size > 0 && m->former_count < MOVE_FORMER_MAX) {
+        m->former[m->former_count].identity = row_take_u64(&value);
+        m->former[m->former_count].tag = row_take_u64(&value);
+        m->former_count += m->former[m->former_count].identity != names_load_identity(a->txn);
     }
     m->complete = true;
 }

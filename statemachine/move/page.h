@@ -1,15 +1,15 @@
 /* The pages in which a namespace's rows travel to another cluster.  Private to statemachine/move/.
  *
- * The source keeps no state for an export.  Each page says where it begins and where the next one does, and the
- * target stores that cursor with the page's rows, so a move continues after any interruption.
+ * The source keeps no state for an export.  Each page says where it begins and where the next one does, and
+ * the target stores that cursor with the page's rows, so a move continues after any interruption.
  *
  *   page     [format, feature level, from, to, [record...]]
  *   record   [kind, key, value], or a fragment of a large value: [kind, key, bytes, offset, total size]
  *
- * Pages and cursors are compressed msgpack with a checksum, in base64.  Rows keep their stored formats, except that times
- * are wall times, since each cluster has an elapsed time of its own.  The checksum covers the namespace and the
- * id of the move.  It protects the decoders of stored rows from mistakes, not from an administrator who forges
- * a page. */
+ * Pages and cursors are compressed msgpack with a checksum, in base64.  Rows keep their stored formats,
+ * except that times are wall times, since each cluster has an elapsed time of its own.  The checksum covers
+ * the namespace and the id of the move.  It protects the decoders of stored rows from mistakes, not from an
+ * administrator who forges a page. */
 #ifndef STATEMACHINE_MOVE_PAGE_H
 #define STATEMACHINE_MOVE_PAGE_H
 
@@ -31,7 +31,7 @@ enum record_kind {
     RECORD_STATISTICS,
     RECORD_LAMPORT,
     RECORD_ELSEWHERE,
-    RECORD_END, /* value: the source's largest token, then tags of prepared ids */
+    RECORD_END, /* value: the source's largest token, then `former` of struct move */
     RECORD_KIND_NR
 };
 
@@ -49,7 +49,8 @@ struct page_cursor {
 
 /* Write an encoded value to `out` as a text. */
 void page_encode(struct assent_bytes bytes, struct assent_bytes ns, uint64_t id, struct codec_writer *out);
-/* NULL: the text is not from page_encode() with these arguments.  The tree borrows from `*memory`, which the caller sets to NULL before and frees afterwards. */
+/* NULL: the text is not from page_encode() with these arguments.  The tree borrows from `*memory`, which
+ * the caller sets to NULL before and frees afterwards. */
 const struct codec_node *page_decode(struct assent_bytes text, struct assent_bytes ns, uint64_t id,
                                      struct codec_arena *arena, void **memory);
 

@@ -169,7 +169,9 @@ static void write_identity(struct codec_writer *out, const char *key, uint64_t i
     char text[CLUSTER_DIGITS + 1] = "";
     if (identity != 0)
         (void)snprintf(text, sizeof text, "%016" PRIx64, identity);
-    codec_pair_cstr(out, key, text);
+    if (key != NULL)
+        codec_cstr(out, key);
+    codec_cstr(out, text);
 }
 
 enum { STATUS_PAIRS = 6, DETAIL_PAIRS = 15 };
@@ -210,7 +212,10 @@ int move_respond(struct apply *a, const struct move *m)
     codec_pair_uint(a->out, "id", m->id);
     codec_pair_uint(a->out, "origin", m->origin);
     codec_pair_uint(a->out, "arrivalId", m->arrival_id);
-    write_identity(a->out, "arrivedFrom", m->arrival_peer);
+    codec_cstr(a->out, "formerClusters");
+    codec_list(a->out, m->former_count);
+    for (uint32_t i = 0; i < m->former_count; i++)
+        write_identity(a->out, NULL, m->former[i].identity);
     codec_pair_uint(a->out, "transactions", count_transactions(a, UINT32_MAX));
     codec_pair_uint(a->out, "unfinished", count_transactions(a, txn_unfinished()));
     codec_pair_uint(a->out, "flagged", count_flagged(a));
@@ -272,7 +277,7 @@ static void copy_endpoints(const struct apply *a, uint32_t field, char out[MOVE_
 static void set_peer(const struct apply *a, struct move *m, uint64_t peer)
 {
     m->peer = peer;
-    m->follow = arg_bool(a->command, MOVE_STEP_FOLLOW, false);
+    m->follow = arg_bool(a->command, MOVE_STEP_FOLLOW, m->follow);
     copy_endpoints(a, MOVE_STEP_ENDPOINTS, m->endpoints);
     copy_endpoints(a, MOVE_STEP_NATIVE_ENDPOINTS, m->native_endpoints);
 }
@@ -339,7 +344,7 @@ static int seal_namespace(struct apply *a, struct move *m)
     return ASSENT_OK;
 }
 
-/* `force` is for a source that was restored from a backup which predates the move. */
+/* `force` points a former cluster at the present one, after later moves or the restore of an older backup. */
 static int retire_namespace(struct apply *a, struct move *m)
 {
     if (m->status < MOVE_SEALED && !arg_bool(a->command, MOVE_STEP_FORCE, false))
@@ -398,8 +403,10 @@ static int begin_arriving(struct apply *a, struct move *m)
     if (count_transactions(a, txn_unfinished()) > 0) /* after a forced `retire` */
         return refuse(a, ASSENT_CONFLICT, "the namespace has unfinished transactions here");
     move_reset_import(a);
-    if (!returns || m->peer != peer)
+    if (!returns || m->peer != peer) {
+        clear_peer(m);
         set_peer(a, m, peer);
+    }
     m->status = MOVE_ARRIVING;
     m->id = get_id(a);
     m->origin = origin;
@@ -424,7 +431,6 @@ static int open_namespace(struct apply *a, struct move *m)
     names_raise_tokens(a, m->token);
     move_reset_import(a);
     m->arrival_id = m->id;
-    m->arrival_peer = m->peer;
     clear_peer(m);
     m->status = MOVE_SERVED;
     return ASSENT_OK;

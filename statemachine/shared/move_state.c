@@ -56,17 +56,18 @@ bool move_load(struct store_txn *store, struct assent_bytes ns, int64_t now_us, 
     m->origin = row_take_u64(&row);
     m->peer = row_take_u64(&row);
     m->arrival_id = row_take_u64(&row);
-    m->arrival_peer = row_take_u64(&row);
     m->token = row_take_u64(&row);
     m->follow = row_take_u8(&row) != 0;
     m->complete = row_take_u8(&row) != 0;
     m->has_leftovers = row_take_u8(&row) != 0;
     take_endpoints(&row, m->endpoints);
     take_endpoints(&row, m->native_endpoints);
-    m->tag_count = row_take_u32(&row);
-    assert(m->tag_count <= MOVE_TAGS_MAX);
-    for (uint32_t i = 0; i < m->tag_count; i++)
-        m->tags[i] = row_take_u64(&row);
+    m->former_count = row_take_u32(&row);
+    assert(m->former_count <= MOVE_FORMER_MAX);
+    for (uint32_t i = 0; i < m->former_count; i++) {
+        m->former[i].identity = row_take_u64(&row);
+        m->former[i].tag = row_take_u64(&row);
+    }
     if (m->status == MOVE_CLOSED && now_us >= m->deadline_us)
         m->status = MOVE_LEAVING;
     return true;
@@ -74,14 +75,8 @@ bool move_load(struct store_txn *store, struct assent_bytes ns, int64_t now_us, 
 
 void move_save(struct apply *a, struct assent_bytes ns, const struct move *m)
 {
-    const uint64_t numbers[] = {(uint64_t)m->deadline_us,
-                                (uint64_t)m->began_us,
-                                m->id,
-                                m->origin,
-                                m->peer,
-                                m->arrival_id,
-                                m->arrival_peer,
-                                m->token};
+    const uint64_t numbers[] = {
+        (uint64_t)m->deadline_us, (uint64_t)m->began_us, m->id, m->origin, m->peer, m->arrival_id, m->token};
     struct store_key k;
     uint8_t buffer[sizeof *m + 16];
     struct row_writer w = {buffer, 0, sizeof buffer};
@@ -94,19 +89,23 @@ void move_save(struct apply *a, struct assent_bytes ns, const struct move *m)
     row_put_u8(&w, m->has_leftovers);
     row_put_bytes(&w, bytes_of(m->endpoints));
     row_put_bytes(&w, bytes_of(m->native_endpoints));
-    row_put_u32(&w, m->tag_count);
-    for (uint32_t i = 0; i < m->tag_count; i++)
-        row_put_u64(&w, m->tags[i]);
+    row_put_u32(&w, m->former_count);
+    for (uint32_t i = 0; i < m->former_count; i++) {
+        row_put_u64(&w, m->former[i].identity);
+        row_put_u64(&w, m->former[i].tag);
+    }
     store_put(a->txn, STORE_META, move_make_meta_key(&k, MOVE_PREFIX, ns), row_written(&w));
     a->sm->has_moves = true;
 }
 
-bool move_has_any(struct store_txn *store)
+bool move_has_any(struct store_txn *store, uint32_t statuses)
 {
     struct store_cursor cursor;
-    struct assent_bytes key;
+    struct assent_bytes key, row;
     store_cursor_open_prefix(&cursor, store, STORE_META, bytes_of(MOVE_PREFIX));
-    const bool found = store_cursor_seek(&cursor, bytes_of(MOVE_PREFIX), &key, NULL);
+    bool found = store_cursor_seek(&cursor, bytes_of(MOVE_PREFIX), &key, &row);
+    while (found && (statuses & 1u << row.base[1]) == 0) /* the status follows the format */
+        found = store_cursor_next(&cursor, &key, &row);
     store_cursor_close(&cursor);
     return found;
 }

@@ -31,7 +31,7 @@
 
 #define MOVE_SEQUENCE_PREFIX "move_sequence/"
 #define MOVE_CURSOR_PREFIX   "move_cursor/"
-#define MOVE_TAGS_MAX        16u
+#define MOVE_FORMER_MAX      16u
 
 /* First bytes of keys in STORE_AUDIT, beside those of audit.c and archive_queue.h. */
 enum move_key_kind { MOVE_KEY_CHANGE = 18, MOVE_KEY_ELSEWHERE = 19, MOVE_KEY_FRAGMENTS = 20 };
@@ -43,24 +43,27 @@ struct move {
     enum move_status status;
     int64_t deadline_us; /* of CLOSED */
     int64_t began_us;
-    uint64_t id;     /* the source's token at `leave`, so later moves have larger ones */
-    uint64_t origin; /* the id of its first move, which tells it from other namespaces of that name */
-    uint64_t peer;   /* the identity of the other cluster */
-    uint64_t arrival_id, arrival_peer; /* of the last move that was opened here */
-    uint64_t token;                    /* the largest that the source has issued */
-    bool follow;                       /* clients may switch to the endpoints by themselves */
-    bool complete;                     /* the last page has been imported */
-    bool has_leftovers;                /* `clean` has rows to remove */
-    uint32_t tag_count;
-    uint64_t tags[MOVE_TAGS_MAX]; /* of the prepared ids of the clusters that served it before */
+    uint64_t id;         /* the source's token at `leave`, so later moves have larger ones */
+    uint64_t origin;     /* the id of its first move, which tells it from other namespaces of that name */
+    uint64_t peer;       /* the identity of the other cluster */
+    uint64_t arrival_id; /* of the last move that was opened here */
+    uint64_t token;      /* the largest that the source has issued */
+    bool follow;         /* clients may switch to the endpoints by themselves */
+    bool complete;       /* the last page has been imported */
+    bool has_leftovers;  /* `clean` has rows to remove */
+    uint32_t former_count;
+    struct {
+        uint64_t identity, tag; /* the latter is that of its prepared ids, or 0 */
+    } former[MOVE_FORMER_MAX];  /* the other clusters that have served it, the latest first */
     char endpoints[MOVE_ENDPOINTS_BYTES_MAX + 1], native_endpoints[MOVE_ENDPOINTS_BYTES_MAX + 1];
 };
 
 /* False: it has never moved, and `m` is zero.  `now_us` decides only between CLOSED and LEAVING. */
 bool move_load(struct store_txn *store, struct assent_bytes ns, int64_t now_us, struct move *m);
 void move_save(struct apply *a, struct assent_bytes ns, const struct move *m);
-/* Has any namespace moved?  struct sm caches this, so that other clusters pay nothing. */
-bool move_has_any(struct store_txn *store);
+/* Has any namespace one of these stored statuses, a bit each?  struct sm caches whether there is any move at
+ * all, so that other clusters pay nothing. */
+bool move_has_any(struct store_txn *store, uint32_t statuses);
 
 static inline bool move_is_served(const struct move *m)
 {

@@ -116,8 +116,8 @@ bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *i
     if (id->xid_size == 0)
         (void)scoped_name((struct assent_bytes){xid, txn_find_prepared(store, id, xid)}, &ns);
     (void)move_load(store, ns, 0, &m);
-    for (uint32_t i = 0; i < m.tag_count; i++)
-        owns = owns || id->tag == m.tags[i];
+    for (uint32_t i = 0; i < m.former_count; i++)
+        owns = owns || (id->tag != 0 && id->tag == m.former[i].tag);
     return owns && move_is_served(&m);
 }
 

@@ -62,7 +62,7 @@ def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres
     new.nodes[0].stop()
     new.options += ["--seal-key-file", old.folder / "keys", "--branch-secret", f"http://signed={old.folder}/secret"]
     new.start()
-    expect(move(old, new, "--follow", "--dry-run", "--without", "unused"), 0, "can move", "these sequences stay")
+    expect(move(old, new, "--follow", "--dry-run", "--without", "unused", "--force"), 0, "can move", "these sequences stay")
     old.call("DELETE", "/resource/unused")
 
 
@@ -130,7 +130,7 @@ def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Pos
     until(lambda: "shop@late" in new.nodes[0].read_log() and "bank@late" in old.nodes[0].read_log(), "each logs its own")
     assert "bank@late" not in new.nodes[0].read_log() and "shop@late" not in old.nodes[0].read_log()
     expect(move(old, new, "--abandon"), 1, "is open in cluster")
-    expect(move(old, new), 0, "the namespace is in cluster")
+    expect(move(old, new), 0, "the libraries follow it")
 
 
 def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> None:
@@ -146,13 +146,41 @@ def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> No
 
 def every_protocol_names_the_target(old: Cluster, new: Cluster) -> None:
     """Seata's clients use the default namespace."""
-    expect(move(old, new, namespace=""), 0, "the namespace is in cluster")
+    expect(move(old, new, namespace=""), 1, "has nothing in a namespace of this name")
+    expect(move(old, new, "--force", namespace=""), 0, "the namespace is in cluster")
     for protocol in PROTOCOLS:
         refusal = protocol(Node(old.nodes[0]), old.token).send_begin("late")
         assert f"has moved to cluster {new.nodes[0].read_view()['clusterIdentity']}" in refusal, (protocol, refusal)
     old.ctl("status", check=True)
     assert 'assent_transactions{' in old.nodes[0].request("GET", "/metrics")[1]
     assert "order-3" in old.ctl("txn", "list", "--all-namespaces", check=True).stdout
+
+
+def former_clusters_are_fenced(a: Cluster, b: Cluster, c: Cluster) -> None:
+    a.call("POST", "/transaction/saga", {"xid": "order-1", "steps": [{}]}, "shop")
+    a.call("POST", "/sequence/forgotten", {"count": 5}, "shop")
+    a.ctl("snapshot", "save", str(a.folder / "backup"), check=True)
+    identity = b.nodes[0].read_view()["clusterIdentity"]
+    left = a.call("POST", "/namespace/move", {"step": "leave", "cluster": identity, "endpoints": b.nodes[0].url}, "shop")
+    for step in "close", "seal":
+        a.call("POST", "/namespace/move", {"step": step, "id": left["id"]}, "shop")
+    assert "a namespace is sealed" in " ".join(a.nodes[0].read_view()["warnings"])
+    expect(move(a, c, "--abandon", "--force"), 1, f"the target of the move is cluster {identity}")
+    expect(move(a, b, "--abandon"), 1, "has not confirmed")
+    expect(move(a, b), 0)
+    expect(move(b, c), 0)
+    expect(move(a, c, "--sequences", "forgotten"), 0, c.nodes[0].url)
+    assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 6
+    with Cluster(BUILD, backup=a.folder / "backup") as restored:
+        expect(move(restored, c), 1, "the source serves it again")
+        expect(move(restored, c, "--force"), 0, c.nodes[0].url)
+        assert restored.send("POST", "/api/v1/transaction/begin", {}, "shop")[0] == 410
+        assert restored.send("POST", "/api/v1/sequence/forgotten", {}, "bank")[0] == 409
+    assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 7
+
+
+def await_level(*clusters: Cluster) -> None:
+    until(lambda: all(cluster.nodes[0].read_view().get("featureLevel", 0) >= 17 for cluster in clusters), "the levels rise")
 
 
 def main() -> None:
@@ -165,13 +193,15 @@ def main() -> None:
     old.options += ["--seal-key-file", "keys", "--branch-secret", f"http://signed={old.write_file('secret', 's' * 32)}"]
     with Postgres() as pg, old, new:
         bank = old.start_bank("alice=1000")[1]
-        for cluster in old, new:
-            until(lambda cluster=cluster: cluster.nodes[0].read_view().get("featureLevel", 0) >= 17, "the level rises")
+        await_level(old, new)
         the_check_names_all_that_is_missing(old, new, pg)
         an_open_transaction_keeps_the_namespace(old, new)
         the_namespace_moves_with_all_that_it_has(old, new, pg, bank)
         archived_transactions_move_back(old, new, bank)
         every_protocol_names_the_target(old, new)
+    with Cluster(BUILD) as a, Cluster(BUILD) as b, Cluster(BUILD) as c:
+        await_level(a, b, c)
+        former_clusters_are_fenced(a, b, c)
 
 
 if __name__ == "__main__":

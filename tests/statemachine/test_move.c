@@ -355,7 +355,7 @@ static void numbers_never_repeat(void **state)
     assert_int_equal(sm_uint(&b, "first"), 4);
     OK(run(&b, COMMAND_LAMPORT_TICK, "{'clock':'c'}"));
     assert_int_equal(sm_uint(&b, "value"), 10);
-    assert_int_equal(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'forgotten'}"), ASSENT_CONFLICT);
+    assert_int_equal(run_keyed(&b, "key", COMMAND_SEQUENCE_NEXT, "{'name':'forgotten'}"), ASSENT_CONFLICT);
     assert_int_equal(run(&b, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"), ASSENT_CONFLICT);
     assert_int_equal(run(&b, COMMAND_VERSION_INCREMENT, "{'node':'n'}"), ASSENT_CONFLICT);
     OK(run(&b, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"));
@@ -369,9 +369,11 @@ static void numbers_never_repeat(void **state)
     assert_int_equal(sm_uint(&a, "sequences.forgotten"), 6);
     OK(take_step(&b, "open", ",'sequences':{'invoices':3,'forgotten':6}"));
     assert_int_equal(sm_uint(&b, "sequences.invoices"), 4);
+    OK(run_keyed(&b, "key", COMMAND_SEQUENCE_NEXT, "{'name':'forgotten'}"));
+    assert_int_equal(sm_uint(&b, "first"), 7);
 
     begin_move(&b, "");
-    finish_move(&b, ",'sequences':{'invoices':4,'forgotten':6}");
+    finish_move(&b, ",'sequences':{'invoices':4,'forgotten':7}");
     OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
     assert_int_equal(sm_uint(&a, "first"), 5);
     OK(run(&a, COMMAND_VECTOR_TICK, "{'clock':'v','node':'n'}"));
@@ -434,7 +436,7 @@ static void large_rows_take_several_pages(void **state)
     free(payload);
 }
 
-/* Transactions begin, end and turn back while pages are copied.  The namespaces sort around the default one. */
+/* Transactions begin, end and turn back while pages are copied. */
 static void the_copy_follows_every_change(void **state)
 {
     static const char *const namespaces[] = {"", "m", "t1"};

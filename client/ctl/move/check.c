@@ -15,6 +15,9 @@
 
 #define ADD(list, ...) ((void)json_array_append_new(list, json_sprintf(__VA_ARGS__)))
 
+/* For a problem that --without can remove. */
+#define ADD_OMISSIBLE(c, ...) ((c)->m->could_omit = true, ADD((c)->problems, __VA_ARGS__))
+
 struct check {
     struct mover *m;
     json_t *problems;
@@ -50,6 +53,13 @@ static void check_versions(struct check *c)
         ADD(c->problems, "the source authenticates its clients, and the target does not");
 }
 
+static bool is_unused(const json_t *state)
+{
+    return mover_get_number(state, "transactions") + mover_get_number(state, "arrivalId") == 0 &&
+           !json_is_true(json_object_get(state, "configured")) &&
+           json_array_size(json_object_get(state, "outboxes")) == 0;
+}
+
 static void check_namespace(struct check *c)
 {
     const struct side *source = &c->m->source, *target = &c->m->target;
@@ -71,8 +81,9 @@ static void check_namespace(struct check *c)
             mover_get_number(source->state, "flagged"));
     if (json_is_false(json_object_get(settings, "presumeAbort")))
         ADD(c->problems, "the source was restored, and presumeAbort has not been set since");
-    if (json_is_true(json_object_get(c->source_view, "staleCounters")))
-        ADD(c->problems, "the source was restored, and its counters could repeat numbers ('clock advance')");
+    if (mover_has_status(source, "SERVED") && !c->m->force && is_unused(source->state) &&
+        json_object_size(c->m->sequences) == 0)
+        ADD(c->problems, "the source has nothing in a namespace of this name; --force moves it anyway");
     json_decref(settings);
     json_decref(summary);
 }
@@ -92,7 +103,7 @@ static void check_node(struct check *c, json_int_t id, json_t *wanted, json_int_
     json_object_foreach(signing, name,
                         fingerprint) if (is_needed(c, name) &&
                                          !has_same_member(signing, json_object_get(node, "signing"), name))
-        ADD(c->problems, "node %lld of the target lacks the source's branch-secret for %s", id, name);
+        ADD_OMISSIBLE(c, "node %lld of the target lacks the source's branch-secret for %s", id, name);
     if (mover_get_number(node, "diskFreeBytes") < 2 * bytes)
         ADD(c->problems, "node %lld of the target needs %lld MiB of free disk space", id, 2 * bytes / MIB);
     json_decref(node);
@@ -158,14 +169,6 @@ static void check_resource(struct check *c, const char *name, const char *kind)
     api_close(&target);
 }
 
-static bool has_text(const json_t *list, const json_t *text)
-{
-    for (size_t i = 0; i < json_array_size(list); i++)
-        if (json_equal(json_array_get(list, i), text))
-            return true;
-    return false;
-}
-
 static void check_resources(struct check *c, const char *archive)
 {
     json_t *wanted = mover_list(c->m, &c->m->source, "/resources", "resources");
@@ -174,12 +177,16 @@ static void check_resources(struct check *c, const char *archive)
         const json_t *resource = json_array_get(wanted, i);
         const char *name = mover_get_text(resource, "resource"), *kind = mover_get_text(resource, "kind");
         const json_t *other = mover_find_row(present, "resource", name);
-        if (!has_text(json_object_get(c->m->source.state, "outboxes"),
-                      json_object_get(resource, "resource")) &&
-            (!is_needed(c, name) || (other == NULL && strcmp(name, archive) == 0)))
+        const bool has_outbox = mover_has_text(json_object_get(c->m->source.state, "outboxes"),
+                                               json_object_get(resource, "resource"));
+        const bool is_missing = other == NULL || !has_same_member(resource, other, "kind");
+        if (!has_outbox && (!is_needed(c, name) || (other == NULL && strcmp(name, archive) == 0)))
             continue;
-        if (other == NULL || !has_same_member(resource, other, "kind"))
-            ADD(c->problems, "the target lacks the %s resource %s", kind, name);
+        if (is_missing && has_outbox)
+            ADD(c->problems, "the target lacks the %s resource %s, which has the namespace's outbox", kind,
+                name);
+        else if (is_missing)
+            ADD_OMISSIBLE(c, "the target lacks the %s resource %s", kind, name);
         else
             check_resource(c, name, kind);
     }
@@ -203,7 +210,7 @@ static bool has_same_credentials(const json_t *identity, const json_t *other)
 {
     const json_t *tokens = json_object_get(identity, "tokens");
     for (size_t i = 0; i < json_array_size(tokens); i++)
-        if (has_text(json_object_get(other, "tokens"), json_array_get(tokens, i)))
+        if (mover_has_text(json_object_get(other, "tokens"), json_array_get(tokens, i)))
             return true;
     return mover_get_text(identity, "subject")[0] != '\0' && has_same_member(identity, other, "subject");
 }
@@ -224,7 +231,7 @@ static void check_identities(struct check *c)
         if (role == ROLE_UNSET || !is_needed(c, name))
             continue;
         if (find_grant(other, ns) < role && parse_role(other) < role)
-            ADD(c->problems, "the target lacks the identity %s with the role %s", name, role_name(role));
+            ADD_OMISSIBLE(c, "the target lacks the identity %s with the role %s", name, role_name(role));
         else if (c->m->follow && role == ROLE_CLIENT && !has_same_credentials(identity, other))
             ADD(c->problems,
                 "identity %s has other credentials at the target, so it could not follow "
@@ -278,6 +285,11 @@ void move_check_sequences(struct mover *m, json_t *problems, json_t *notes)
                  has_sequence(m, &m->target, name))
             ADD(problems, "the target has a sequence %s of its own", name);
     }
+    json_t *view = mover_send(m, &m->source, "GET", "/cluster", NULL);
+    if (json_is_true(json_object_get(view, "staleCounters")) &&
+        (!m->force || json_object_size(m->sequences) > 0))
+        ADD(problems, "the source was restored, and its counters could repeat numbers ('clock advance')");
+    json_decref(view);
     note_other_sequences(m, moving, notes);
     json_decref(moving);
 }

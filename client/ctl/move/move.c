@@ -49,6 +49,7 @@ static enum exit_code parse_option(struct mover *m, struct target_options *to, i
         const char *name;
         bool *flag;
     } flags[] = {{"--follow", &m->follow},
+                 {"--no-follow", &m->no_follow},
                  {"--dry-run", &m->dry_run},
                  {"--abandon", &m->abandon},
                  {"--force", &m->force}};
@@ -111,7 +112,7 @@ static enum exit_code parse_arguments(struct mover *m, int argc, char **argv)
         code = parse_option(m, &to, argc, argv, &i);
     if (code != EXIT_DONE)
         return code;
-    if (target->ns == NULL || to.endpoints == NULL)
+    if (target->ns == NULL || to.endpoints == NULL || to.endpoints[0] == '\0')
         return usage_error("'namespace move' needs a namespace ('' for the default one) and --to ENDPOINTS");
     if (m->dry_run && m->abandon)
         return usage_error("--abandon has no dry run");

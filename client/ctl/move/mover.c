@@ -58,7 +58,8 @@ json_t *mover_send(struct mover *m, const struct side *side, const char *method,
     json_t *data = json_incref(a.data);
     if (a.code != EXIT_DONE) {
         char message[sizeof a.message];
-        const char *advice = strcmp(a.error, "NO_ROUTE") == 0 ? "; upgrade it first"
+        const char *advice = strstr(a.message, "its last move") != NULL ? "; is another run under way?"
+                             : strcmp(a.error, "NO_ROUTE") == 0         ? "; upgrade it first"
                              : strcmp(a.error, "UNAUTHENTICATED") == 0 && side == &m->target
                                  ? "; give --to-token-file"
                                  : "";
@@ -95,6 +96,14 @@ json_t *mover_find_row(const json_t *rows, const char *key, const char *text)
             strcmp(mover_get_text(json_array_get(rows, i), key), text) == 0)
             return json_array_get(rows, i);
     return NULL;
+}
+
+bool mover_has_text(const json_t *list, const json_t *text)
+{
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (json_equal(json_array_get(list, i), text))
+            return true;
+    return false;
 }
 
 json_t *mover_add_record(const struct mover *m, json_t *body)

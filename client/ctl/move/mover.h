@@ -18,7 +18,8 @@ struct mover {
     json_t *record;  /* `by` and `reason` */
     uint64_t wait_ms;
     json_int_t page_bytes, lag_ms; /* of the latest page */
-    bool follow, dry_run, abandon, force;
+    bool could_omit;               /* --without would remove a problem */
+    bool follow, no_follow, dry_run, abandon, force;
     /* After the first failure, which has been reported, no request is sent. */
     enum exit_code code;
 };
@@ -37,6 +38,7 @@ json_t *mover_send(struct mover *m, const struct side *side, const char *method,
 json_t *mover_list(struct mover *m, const struct side *side, const char *path, const char *list);
 /* The first row whose `key` has this text; borrowed. */
 json_t *mover_find_row(const json_t *rows, const char *key, const char *text);
+bool mover_has_text(const json_t *list, const json_t *text);
 /* Returns `body` with the fields for the audit log. */
 json_t *mover_add_record(const struct mover *m, json_t *body);
 
@@ -54,7 +56,7 @@ void move_check_sequences(struct mover *m, json_t *problems, json_t *notes);
 
 /* ---- settings.c ---- */
 
-/* What all namespaces of the target share: it gets the longer retention, and the call limits that it lacks. */
+/* For all its namespaces, the target gets the longer retention, and the call limits that it lacks. */
 void move_copy_limits(struct mover *m);
 /* The quota and the pauses, once the namespace is sealed. */
 void move_copy_restrictions(struct mover *m);

@@ -5,15 +5,16 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/codec/bytes.h"
 #include "common/codec/commands/move.h"
 
 #define PAGE_BYTES_MIN  (128 * 1024)
 #define PAGES_PER_PROBE 8
 #define PROGRESS_MS     5000
 #define POLL_MS         10
-/* The source opens again by itself this long after --wait, in case the command has died. */
-#define CLOSE_MARGIN_MS 10000
-#define LISTED_MAX      20
+/* The source opens again by itself after this time, unless the command renews the closure. */
+#define CLOSE_MS   10000
+#define LISTED_MAX 20
 
 static json_int_t get_number(const struct side *side, const char *key)
 {
@@ -98,10 +99,15 @@ static json_t *describe_cluster(struct mover *m, const struct side *side, const 
                      announced != NULL ? json_string(announced) : endpoints, "nativeEndpoints", native);
 }
 
+/* A repetition keeps what an earlier run has announced, unless it says otherwise. */
 static json_t *describe_destination(struct mover *m)
 {
-    json_t *fields = describe_cluster(m, &m->target, m->announce);
-    (void)json_object_update_new(fields, json_pack("{sbsO}", "follow", m->follow, "sequences", m->sequences));
+    const bool keeps = m->announce == NULL && names_cluster(&m->source, "cluster", &m->target);
+    json_t *fields =
+        describe_cluster(m, &m->target, keeps ? mover_get_text(m->source.state, "endpoints") : m->announce);
+    (void)json_object_set_new(fields, "sequences", json_copy(m->sequences));
+    if (m->follow || m->no_follow)
+        (void)json_object_set_new(fields, "follow", json_boolean(m->follow));
     return fields;
 }
 
@@ -114,16 +120,18 @@ static void prepare_target(struct mover *m)
     remove_leftovers(m, &m->target);
 }
 
-/* False: the move must not begin. */
-static bool pass_checks(struct mover *m)
+/* False: the move must not begin.  With `copies`, all of the namespace is still to move. */
+static bool pass_checks(struct mover *m, bool copies)
 {
     json_t *problems = json_array(), *notes = json_array();
-    if (is_served(&m->source))
+    if (copies)
         move_check_clusters(m, problems, notes);
     else
         move_check_sequences(m, problems, notes);
     if (m->code == EXIT_DONE && m->source.ctl.json && (m->dry_run || json_array_size(problems) > 0)) {
-        json_t *report = json_pack("{sOsO}", "problems", problems, "notes", notes);
+        json_t *report = json_pack("{sOsOsIsI}", "problems", problems, "notes", notes, "transactions",
+                                   get_number(&m->source, "transactions"), "unfinished",
+                                   get_number(&m->source, "unfinished"));
         show_json(report);
         json_decref(report);
     }
@@ -133,9 +141,8 @@ static bool pass_checks(struct mover *m)
         mover_say(m, "- %s", json_string_value(json_array_get(problems, i)));
     if (json_array_size(problems) > 0)
         mover_fail(m, "the namespace cannot move yet.%s",
-                   is_served(&m->source)
-                       ? " --without names the resources, identities and URL prefixes that it "
-                         "does not use."
+                   m->could_omit
+                       ? " --without names the resources, identities and URL prefixes that it does not use."
                        : "");
     json_decref(notes);
     json_decref(problems);
@@ -218,15 +225,18 @@ static void list_obstacles(struct mover *m, const char *filter)
 static void seal_source(struct mover *m)
 {
     const int64_t until_ms = ctl_now_ms() + (int64_t)m->wait_ms;
-    take_step(m, &m->source, "close", json_pack("{sI}", "closeMs", (json_int_t)m->wait_ms + CLOSE_MARGIN_MS));
-    if (m->code == EXIT_DONE)
-        mover_say(m, "closed to new transactions; waiting for the open ones");
-    take_step(m, &m->source, "seal", NULL);
-    while (m->code == EXIT_DONE && mover_has_status(&m->source, "CLOSED") && ctl_now_ms() < until_ms) {
-        if (copy_page(m))
+    int64_t renew_ms = 0;
+    do {
+        if (renew_ms != 0 && copy_page(m))
             ctl_pause(POLL_MS);
+        if (ctl_now_ms() >= renew_ms) {
+            take_step(m, &m->source, "close", json_pack("{si}", "closeMs", CLOSE_MS));
+            if (m->code == EXIT_DONE && renew_ms == 0)
+                mover_say(m, "closed to new transactions; waiting for the open ones");
+            renew_ms = ctl_now_ms() + CLOSE_MS / 5;
+        }
         take_step(m, &m->source, "seal", NULL);
-    }
+    } while (m->code == EXIT_DONE && mover_has_status(&m->source, "CLOSED") && ctl_now_ms() < until_ms);
     if (m->code != EXIT_DONE || mover_has_status(&m->source, "SEALED"))
         return;
     take_step(m, &m->source, "reopen", NULL);
@@ -275,25 +285,40 @@ static void report_result(const struct mover *m, int64_t closed_ms)
     mover_say(m, "the namespace is in cluster %s at %s", mover_get_text(m->source.state, "cluster"),
               mover_get_text(m->source.state, "endpoints"));
     mover_say(m, "%s, and back up both clusters",
-              m->follow ? "the libraries follow it; configure these endpoints in its clients"
-                        : "give its clients these endpoints");
+              is_set(&m->source, "follow")
+                  ? "the libraries follow it; configure these endpoints in its clients"
+                  : "give its clients these endpoints");
 }
 
-/* Both serve it, so the source has been restored from a backup that predates the move. */
-static void retire_restored_source(struct mover *m)
+/* Has the namespace reached the target from the source, other than by the move that the source knows of? */
+static bool has_arrived_otherwise(const struct mover *m)
 {
-    if (!m->force || m->dry_run) {
+    const json_t *former = json_object_get(m->target.state, "formerClusters");
+    const bool is_former = mover_has_text(former, json_object_get(m->source.state, "ownCluster"));
+    if (!is_former || !is_served(&m->target))
+        return false;
+    return is_served(&m->source) || (mover_has_status(&m->source, "MOVED") &&
+                                     get_number(&m->source, "id") != get_number(&m->target, "arrivalId"));
+}
+
+/* The namespace has moved on since, or the source was restored from a backup that predates the move.  Only
+ * sequences can still come from there. */
+static void redirect_source(struct mover *m)
+{
+    if (is_served(&m->source) && !m->force)
         mover_fail(
             m, "the namespace has moved to the target, but the source serves it again, as after the restore "
                "of an older backup. With --force the source refuses it, and copies nothing.");
+    if (m->code != EXIT_DONE || !pass_checks(m, false) || m->dry_run)
         return;
-    }
     json_t *fields = describe_destination(m);
-    (void)json_object_update_new(fields, json_pack("{sbsIsIsO*}", "force", true, "id",
+    (void)json_object_update(json_object_get(fields, "sequences"),
+                             json_object_get(m->target.state, "sequences"));
+    (void)json_object_update_new(fields, json_pack("{sbsIsI}", "force", true, "id",
                                                    get_number(&m->target, "arrivalId"), "origin",
-                                                   get_number(&m->target, "origin"), "sequences",
-                                                   json_object_get(m->target.state, "sequences")));
+                                                   get_number(&m->target, "origin")));
     take_step(m, &m->source, "retire", fields);
+    open_target(m);
     remove_leftovers(m, &m->source);
     if (m->code == EXIT_DONE)
         report_result(m, 0);
@@ -317,7 +342,7 @@ static bool check_course(struct mover *m)
              get_number(target, "id") == get_number(source, "id"))
         mover_fail(m, "this move was being abandoned: repeat the command with --abandon");
     else if (has_opened(m) && !is_served(target) && mover_has_status(source, "MOVED"))
-        mover_fail(m, "the namespace has left the target since, for cluster %s",
+        mover_fail(m, "the namespace has left the target since, for cluster %s: name that one with --to",
                    mover_get_text(target->state, "cluster"));
     return m->code == EXIT_DONE;
 }
@@ -340,14 +365,11 @@ void move_transfer_namespace(struct mover *m)
     int64_t closed_at_ms = 0;
     read_state(m, &m->source);
     read_state(m, &m->target);
-    if (!check_course(m))
-        return;
-    if (is_served(&m->source) && is_served(&m->target) &&
-        names_cluster(&m->target, "arrivedFrom", &m->source)) {
-        retire_restored_source(m);
+    if (m->code == EXIT_DONE && has_arrived_otherwise(m)) {
+        redirect_source(m);
         return;
     }
-    if (!pass_checks(m))
+    if (!check_course(m) || !pass_checks(m, is_served(&m->source)))
         return;
     if (is_served(&m->source))
         move_copy_limits(m);
@@ -371,6 +393,42 @@ void move_transfer_namespace(struct mover *m)
         report_result(m, closed_ms);
     else if (mover_has_status(&m->source, "SEALED"))
         show_error("the source refuses the namespace until you repeat or --abandon this");
+    else if (mover_has_status(&m->source, "CLOSED"))
+        show_error("the source opens the namespace again within %d s", CLOSE_MS / 1000);
+}
+
+/* Does --to name the target of the source's move, by its announced address or its identity? */
+static bool names_peer(const struct mover *m)
+{
+    const struct ctl *to = &m->target.ctl;
+    struct assent_bytes list = bytes_of(mover_get_text(m->source.state, "endpoints"));
+    bool found = to->cluster_identity != NULL &&
+                 strcmp(to->cluster_identity, mover_get_text(m->source.state, "cluster")) == 0;
+    while (list.size > 0) {
+        struct assent_bytes address = bytes_take_to(&list, ',');
+        (void)bytes_take_to(&address, '/');
+        (void)bytes_take_to(&address, '/');
+        found = found || bytes_equal(address, bytes_of(to->endpoints[0]));
+    }
+    return found || names_cluster(&m->source, "cluster", &m->target);
+}
+
+/* A sealed source serves again only if its target can no longer open. */
+static void release_sealed_source(struct mover *m, bool discarded)
+{
+    const bool knows_move = names_cluster(&m->source, "cluster", &m->target) &&
+                            get_number(&m->target, "id") >= get_number(&m->source, "id");
+    m->code = EXIT_DONE;
+    if (!discarded && !names_peer(m))
+        mover_fail(m, "the target of the move is cluster %s at %s: name it with --to",
+                   mover_get_text(m->source.state, "cluster"), mover_get_text(m->source.state, "endpoints"));
+    else if (!discarded && knows_move)
+        mover_fail(m, "the target is running, and has not discarded the move: repeat the command");
+    else if (!discarded && !m->force)
+        mover_fail(
+            m, "the target has not confirmed that it will never open the namespace. If it is lost for good, "
+               "add --force.");
+    take_step(m, &m->source, "stay", json_pack("{sb}", "force", true));
 }
 
 /* Before the seal the source needs no consent, so a target that is down cannot keep it closed. */
@@ -395,19 +453,13 @@ void move_abandon_transfer(struct mover *m)
         mover_has_status(target, "MOVED") && get_number(target, "id") == get_number(source, "id");
     if (discarded)
         remove_leftovers(m, target);
-    if (m->force)
-        m->code = EXIT_DONE;
-    if (mover_has_status(source, "SEALED") && !discarded && !m->force) {
-        m->code = EXIT_DONE;
-        mover_fail(
-            m, "the target has not confirmed that it will never open the namespace. If it is lost for good, "
-               "add --force.");
-    } else if (mover_has_status(source, "SEALED")) {
-        take_step(m, source, "stay", json_pack("{sb}", "force", true));
-    }
+    if (mover_has_status(source, "SEALED"))
+        release_sealed_source(m, discarded);
     remove_leftovers(m, source);
     if (m->code == EXIT_DONE && source->ctl.json)
         show_json(source->state);
     if (mover_has_status(source, "SERVED"))
-        mover_say(m, "the namespace stays in the source");
+        mover_say(m, "the namespace stays in the source%s",
+                  m->code != EXIT_DONE ? "; repeat this when the target is up, so that it discards its copy"
+                                       : "");
 }

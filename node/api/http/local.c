@@ -15,6 +15,7 @@
 #include "node/replica/comparison.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
+#include "statemachine/move.h"
 #include "statemachine/restore_state.h"
 
 #define DISK_STALLED "the disk is stalled: a write of the log does not complete"
@@ -112,6 +113,11 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, enum
                                         "the state is overfull: only deletions are accepted"};
     struct archive_health archive = {.enabled = false};
     (void)archive_read_health(node, &archive);
+    bool is_sealed = false;
+    if (node_sm_enter(node)) {
+        is_sealed = sm_has_sealed_namespace(node->sm);
+        node_sm_leave(node);
+    }
     const bool below_minimum = s->free_bytes >> 20 < node->config->min_free_mb;
     const char *const warnings[] = {
         node_is_isolated(node) ? "this cluster is an isolated copy: it contacts no participant or database"
@@ -119,6 +125,7 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, enum
         node->seal_watch.missing_key != 0 ? "an encryption key of the restored backup is missing" : NULL,
         counters == SM_COUNTERS_STALE ? "sequences and clocks may repeat: run 'clock advance'" : NULL,
         counters == SM_COUNTERS_HELD ? "sequences and clocks are held: run 'clock advance'" : NULL,
+        is_sealed ? "a namespace is sealed: finish or abandon 'namespace move'" : NULL,
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space && below_minimum ? "the disk has less free space than min-free-mb" : NULL,
         s->no_space && !below_minimum ? "the disk has less free space than the state's reserve" : NULL,

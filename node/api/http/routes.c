@@ -169,7 +169,7 @@ SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfin
       UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
 SHAPE(move, "NamespaceMove", TEXT("namespace"), WORD("status", WORDS_MOVE_STATUS), TEXT("cluster"),
       TEXT("endpoints"), TEXT("nativeEndpoints"), BOOL("follow"), MAYBE(TEXT, "ownCluster"),
-      MAYBE(UINT, "id"), MAYBE(UINT, "origin"), MAYBE(UINT, "arrivalId"), MAYBE(TEXT, "arrivedFrom"),
+      MAYBE(UINT, "id"), MAYBE(UINT, "origin"), MAYBE(UINT, "arrivalId"), MAYBE(NAMES, "formerClusters"),
       MAYBE(UINT, "transactions"), MAYBE(UINT, "unfinished"), MAYBE(UINT, "flagged"),
       MAYBE(BOOL, "configured"), MAYBE(COUNTS, "sequences"), MAYBE(NAMES, "outboxes"), MAYBE(TEXT, "cursor"),
       MAYBE(BOOL, "complete"), MAYBE(BOOL, "hasLeftovers"), MAYBE(TIME, "nowUs"));

@@ -113,6 +113,8 @@ static void wake_table(const struct call *c)
     struct relay_table *t = relay_find_table(c->node->relay, &c->table.stored);
     if (t == NULL)
         return;
+    if (c->kind == OUTBOX_CALL_CLAIM) /* a round has run between the registration and the claim */
+        t->error[0] = 0;
     t->counted = false;
     t->count_ms = 0;
     relay_wake(t);
