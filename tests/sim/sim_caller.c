@@ -93,6 +93,12 @@ void caller_close(struct caller *c, void (*cb)(void *data), void *data)
     free(c);
 }
 
+uint64_t caller_read_busy_ns(struct caller *c)
+{
+    (void)c;
+    return 0; /* simulated calls have no thread */
+}
+
 static void copy(char *to, size_t size, struct assent_bytes text)
 {
     assert(text.size < size);
