@@ -60,6 +60,7 @@ json_t *mover_send(struct mover *m, const struct side *side, const char *method,
         char message[sizeof a.message];
         const char *advice = strstr(a.message, "its last move") != NULL ? "; is another run under way?"
                              : strcmp(a.error, "NO_ROUTE") == 0         ? "; upgrade it first"
+                             : strcmp(a.error, "UNSUPPORTED") == 0      ? "; finish its upgrade first"
                              : strcmp(a.error, "UNAUTHENTICATED") == 0 && side == &m->target
                                  ? "; give --to-token-file"
                                  : "";
