@@ -123,4 +123,7 @@ void restore_print_report(const struct sm_summary *backup, const struct config *
         print_item("",
                    "WARNING: sequences and clocks repeat the numbers issued after the backup until you run "
                    "'assentctl clock advance'. With --hold-counters they would refuse requests until then.");
+    print_item("namespaces",
+               "One that moved to another cluster after the backup is served here again. Before its clients "
+               "return, repeat 'assentctl namespace move' with --force.");
 }
