@@ -61,7 +61,7 @@ def follow_moves(old: Cluster, new: Cluster, token: str, pg: Postgres) -> None:
     move(old, new, "--follow", "--announce", f"http://{new.nodes[0].address}")
     client.expect("order", "has not followed: the target does not use TLS")
 
-    move(old, new, "--follow")
+    move(old, new, "--announce", new.nodes[0].url)
     for line, result in ("order", f"{OUTDATED}OK repeated"), ("other", "OK repeated"), ("sequence", "OK 2"), ("xa", "OK"):
         client.expect(line, result)
     assert int(client.call("timestamp").split()[1]) > timestamp

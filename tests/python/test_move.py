@@ -50,7 +50,7 @@ def test_a_client_follows_its_namespace(postgresql, caplog, monkeypatch):
         with pytest.raises(assent.OutcomeUnknown, match="NAMESPACE_MOVED"):
             client.sequence("invoices")
 
-        move(old, new, "--follow")
+        move(old, new, "--announce", new.nodes[0].url)
         faults.append(lost)
         assert client.sequence("invoices")[0] == 2
         assert (order(), client.sequence("invoices", key="first")[0], deposit()) == (False, 1, 2)

@@ -69,7 +69,7 @@ class MoveTest {
             move(pair[0], pair[1], "--follow", "--announce", pair[1].replace("https", "http"));
             assertStays(client, "does not use TLS");
 
-            move(pair[0], pair[1], "--follow");
+            move(pair[0], pair[1], "--announce", pair[1]);
             assertFalse(order(client.withTimeout(Duration.ofMinutes(1))));
             assertNotEquals(source, client.clusterIdentity());
             assertEquals(2, client.clocks().next("invoices"));
