@@ -98,6 +98,8 @@ static void take_sample(struct utilization *u)
     const double passed_s = (double)uv_hrtime() / 1e9 - u->last.at_s;
     if (u->node->log == NULL || u->node->executor == NULL || passed_s < SAMPLE_S_MIN)
         return;
+    if (u->node->state >= NODE_CLOSING) /* the executor's loop may be gone */
+        return;
     const struct utilization_reading now = read_counters(u->node);
     if (u->last.at_s > 0) {
         const struct utilization_values v = utilization_compute(&u->last, &now);

@@ -299,6 +299,7 @@ int caller_open(struct caller **out, uv_loop_t *loop, const struct caller_config
 
 uint64_t caller_read_busy_ns(struct caller *c)
 {
+    assert(c->closed == NULL);
     return busy_time_read_ns(&c->router.loop);
 }
 
