@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "assent/types.h"
+#include "common/words.h"
 
 struct json_cursor {
     const char *at, *end;
@@ -26,11 +27,10 @@ static inline void json_skip_space(struct json_cursor *c)
 /* Step over a string; the cursor is on its first quote. */
 static inline void json_skip_string(struct json_cursor *c)
 {
-    c->at++;
-    while (c->at < c->end && *c->at != '"')
-        c->at += *c->at == '\\' && c->at + 1 < c->end ? 2 : 1;
-    if (c->at < c->end)
-        c->at++;
+    const uint8_t *at = (const uint8_t *)c->at + 1, *end = (const uint8_t *)c->end;
+    while ((at = word_skip_plain(at, end)) < end && *at != '"')
+        at += *at == '\\' && at + 1 < end ? 2 : 1;
+    c->at = (const char *)(at < end ? at + 1 : end);
 }
 
 /* Cut the value that starts at the cursor (after white space) and step over it. */

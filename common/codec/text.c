@@ -5,23 +5,7 @@
 #include <string.h>
 
 #include "assent/limits.h"
-
-/* ---- eight bytes at a time */
-
-#define EACH(byte) (UINT64_MAX / 255 * (byte))
-
-static uint64_t eight(const uint8_t *p)
-{
-    uint64_t x;
-    memcpy(&x, p, sizeof x);
-    return x;
-}
-
-/* Not 0: one of the bytes is below `least`, at most 0x80 (Anderson, Bit Twiddling Hacks). */
-static uint64_t below(uint64_t x, uint8_t least)
-{
-    return (x - EACH(least)) & ~x & EACH(0x80);
-}
+#include "common/words.h"
 
 /* ---- text */
 
@@ -53,7 +37,8 @@ bool text_is_utf8(struct assent_bytes v)
 {
     size_t i = 0;
     while (i < v.size) {
-        if (v.size - i >= 8 && ((eight(v.base + i) & EACH(0x80)) | below(eight(v.base + i), 1)) == 0) {
+        const uint64_t x = v.size - i >= 8 ? word_load(v.base + i) : 0;
+        if (((x & WORD_OF(0x80)) | word_mark_below(x, 1)) == 0) {
             i += 8;
             continue;
         }
@@ -73,8 +58,8 @@ bool text_has_below(struct assent_bytes v, uint8_t least)
 {
     size_t i = 0;
     for (; v.size - i >= 8; i += 8) {
-        uint64_t x = eight(v.base + i);
-        if ((below(x, least) | below(x ^ EACH(0x7f), 1)) != 0)
+        uint64_t x = word_load(v.base + i);
+        if ((word_mark_below(x, least) | word_mark_below(x ^ WORD_OF(0x7f), 1)) != 0)
             return true;
     }
     for (; i < v.size; i++)
@@ -212,7 +197,7 @@ static bool scan_string(struct scan *s)
 {
     if (!take(s, '"'))
         return false;
-    while (s->p < s->end) {
+    while ((s->p = word_skip_plain(s->p, s->end)) < s->end) {
         uint8_t b = *s->p;
         if (b < 0x20)
             return false;

@@ -30,13 +30,8 @@ void text_reset(struct text *t)
     t->overflow = false;
 }
 
-/* Room for `size` more bytes, or overflow. */
-static bool text_reserve(struct text *t, size_t size)
+static bool grow_text(struct text *t, size_t size)
 {
-    if (t->overflow)
-        return false;
-    if (size <= t->capacity - t->size)
-        return true;
     if (size > t->max - t->size) {
         t->overflow = true;
         return false;
@@ -56,6 +51,12 @@ static bool text_reserve(struct text *t, size_t size)
     return true;
 }
 
+/* Room for `size` more bytes, or overflow. */
+static inline bool text_reserve(struct text *t, size_t size)
+{
+    return !t->overflow && (size <= t->capacity - t->size || grow_text(t, size));
+}
+
 void text_put(struct text *t, const char *bytes, size_t size)
 {
     if (size == 0 || !text_reserve(t, size))
@@ -71,7 +72,8 @@ void text_cstr(struct text *t, const char *s)
 
 void text_char(struct text *t, char c)
 {
-    text_put(t, &c, 1);
+    if (text_reserve(t, 1))
+        t->base[t->size++] = c;
 }
 
 void text_uint(struct text *t, uint64_t v)
@@ -176,9 +178,16 @@ static uint32_t unseen(const uint8_t *s, size_t length)
 
 static void quote(struct text *t, struct assent_bytes s, bool visible)
 {
+    if (s.size > 0 && word_skip_plain(s.base, s.base + s.size) == s.base + s.size &&
+        t->capacity - t->size >= s.size + 2 && !t->overflow) { /* as most are */
+        t->base[t->size] = t->base[t->size + 1 + s.size] = '"';
+        memcpy(t->base + t->size + 1, s.base, s.size);
+        t->size += s.size + 2;
+        return;
+    }
     text_char(t, '"');
     size_t plain = 0, at = 0; /* [plain, at) waits to be copied as it is */
-    while (at < s.size) {
+    while (at < s.size && (at = (size_t)(word_skip_plain(s.base + at, s.base + s.size) - s.base)) < s.size) {
         uint8_t c = s.base[at];
         size_t length = utf8_length(s.base + at, s.size - at);
         const uint32_t hidden = visible ? unseen(s.base + at, length) : 0;
@@ -292,25 +301,22 @@ bool json_compact(struct text *out, struct assent_bytes raw)
 {
     struct json_cursor c = {(const char *)raw.base, (const char *)raw.base + raw.size};
     uint32_t depth = 0;
+    const char *start = c.at; /* of what waits to be copied */
     while (c.at < c.end) {
-        const char *start = c.at;
-        if (json_is_space(*start)) {
-            c.at++;
-            continue;
-        }
-        if (*start == '"') {
+        const char ch = *c.at;
+        if (ch == '"') {
             json_skip_string(&c);
+        } else if (json_is_space(ch)) {
+            text_put(out, start, (size_t)(c.at - start));
+            start = ++c.at;
         } else {
-            while (c.at < c.end && *c.at != '"' && !json_is_space(*c.at)) {
-                if ((*c.at == '{' || *c.at == '[') && ++depth > ASSENT_NESTING_MAX)
-                    return false;
-                if (*c.at == '}' || *c.at == ']')
-                    depth--;
-                c.at++;
-            }
+            if ((ch == '{' || ch == '[') && ++depth > ASSENT_NESTING_MAX)
+                return false;
+            depth -= ch == '}' || ch == ']';
+            c.at++;
         }
-        text_put(out, start, (size_t)(c.at - start));
     }
+    text_put(out, start, (size_t)(c.at - start));
     return true;
 }
 

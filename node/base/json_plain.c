@@ -8,6 +8,7 @@
 
 #include "assent/limits.h"
 #include "common/codec/text.h"
+#include "common/words.h"
 
 #define FLAGS            (JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL)
 #define WHOLE_DIGITS_MAX 18 /* they fit into 64 bits */
@@ -51,7 +52,7 @@ static struct assent_bytes read_run(struct reader *r)
 {
     const uint8_t *from = (const uint8_t *)r->at, *at = from, *end = (const uint8_t *)r->end;
     uint8_t all = 0;
-    while (at < end && *at >= 0x20 && *at != '"' && *at != '\\')
+    while ((at = word_skip_plain(at, end)) < end && *at >= 0x20 && *at != '"' && *at != '\\')
         all |= *at++;
     const struct assent_bytes run = {from, (size_t)(at - from)};
     r->at = all < 0x80 || text_is_utf8(run) ? (const char *)at : r->end;

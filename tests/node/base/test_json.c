@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -42,6 +43,23 @@ static void strings_are_escaped_and_repaired(void **state)
         expect(&t, rows[i].out);
     }
     text_close(&t);
+}
+
+static void every_special_byte_is_found_at_every_offset(void **state)
+{
+    (void)state;
+    for (size_t size = 1; size <= 25; size++) {
+        uint8_t *text = malloc(size); /* so that a read past its end is noticed */
+        for (size_t at = 0; at < size; at++) {
+            for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
+                const bool special = byte < 0x20 || byte >= 0x7f || byte == '"' || byte == '\\';
+                memset(text, at % 2 == 0 ? ' ' : '~', size);
+                text[at] = (uint8_t)byte;
+                assert_ptr_equal(word_skip_plain(text, text + size), text + (special ? at : size));
+            }
+        }
+        free(text);
+    }
 }
 
 static void numbers_reach_their_limits(void **state)
@@ -171,6 +189,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(strings_are_escaped_and_repaired),
+        cmocka_unit_test(every_special_byte_is_found_at_every_offset),
         cmocka_unit_test(numbers_reach_their_limits),
         cmocka_unit_test(a_full_buffer_says_so_and_writes_no_more),
         cmocka_unit_test(long_formats_fit_exactly),
